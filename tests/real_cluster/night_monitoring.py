@@ -1,5 +1,6 @@
 """What is scraped in `night` and in recordings besides cAdvisor: a stand-in for kube-state-metrics, and the pods."""
 
+import contextlib
 import http.server
 import json
 import threading
@@ -121,7 +122,9 @@ def serve(kubernetes: Kubernetes, scrapes_applications: bool) -> list[Json]:
             self.send_response(200)
             self.send_header("Content-Type", "text/plain; version=0.0.4" if is_metrics else "application/json")
             self.end_headers()
-            self.wfile.write(body.encode())
+            # On a starved node, Prometheus gives up first.
+            with contextlib.suppress(ConnectionError):
+                self.wfile.write(body.encode())
 
         def log_message(self, *_: object) -> None:
             pass

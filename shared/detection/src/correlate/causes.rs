@@ -5,6 +5,7 @@ use super::failure::{Failure, OwnFault, Surroundings};
 use super::neighbours::leader;
 use super::nodes::is_node;
 use super::shared::{Search, SharedCause, TOGETHER_MS};
+use super::starvation::Starvation;
 use crate::detector::NodeLoad;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, SHARED_FAULT};
 use picket_core::graph::ServiceGraph;
@@ -46,6 +47,7 @@ pub(super) struct CommonCauses {
     shared: Vec<(SharedCause, Timestamp)>,
     /// Since when each service has had errors that no shared cause explained.
     apart: BTreeMap<ServiceId, Timestamp>,
+    starvation: Starvation,
 }
 
 impl CommonCauses {
@@ -85,6 +87,7 @@ impl CommonCauses {
             monitored: round.monitored,
             now: round.seen,
         };
+        self.starvation.mark_victims(&mut search);
         let mut earlier = std::mem::take(&mut self.shared);
         earlier.retain(|(_, at)| round.seen.since_ms(*at) <= RECOVERY_MS);
         let found = find_causes(&mut search, &earlier);
@@ -195,6 +198,7 @@ impl CommonCauses {
                 is_settled: round.seen.since_ms(first_seen) >= SETTLE_MS,
                 around: round.around,
                 apart_since,
+                is_starved: false,
                 harm,
                 onset,
                 own,
@@ -272,7 +276,8 @@ fn find_causes(
             !is_explained
                 && is_exposed
                 && may_follow
-                && !one.has_news_after(cause.until, lag_ms)
+                && ((one.is_starved && is_node(&cause.root))
+                    || !one.has_news_after(cause.until, lag_ms))
                 && cause.crowd.admits(one)
         })?;
         (same.crowd, same.until) = (cause.crowd, cause.until);

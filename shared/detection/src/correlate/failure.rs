@@ -106,6 +106,8 @@ pub(super) struct Failure<'a> {
     pub is_settled: bool,
     /// Since when it has had errors that no shared cause explained.
     pub apart_since: Option<Timestamp>,
+    /// Whether its node is so slow that this explains its delays and timeouts.
+    pub is_starved: bool,
     pub around: &'a Surroundings,
 }
 
@@ -232,9 +234,10 @@ impl Failure<'_> {
         };
         // A starved workload loses its pods when its probes time out.
         let has_pods = !self.around.lost_pods.contains_key(&self.root);
-        self.apart_since.is_some()
-            || self.fails_by_itself()
-            || (has_pods && self.harm.iter().any(is_out))
+        !self.is_starved
+            && (self.apart_since.is_some()
+                || self.fails_by_itself()
+                || (has_pods && self.harm.iter().any(is_out)))
     }
 
     /// Returns true if requests fail quickly, which no lack of CPU explains while the root has pods.

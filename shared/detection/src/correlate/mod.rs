@@ -15,6 +15,7 @@ mod failure;
 mod neighbours;
 mod nodes;
 mod shared;
+mod starvation;
 mod symptoms;
 
 pub use correlator::{CorrelationSettings, Correlator, IncidentEvent};

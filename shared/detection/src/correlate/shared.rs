@@ -12,7 +12,7 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cause that nothing else shows needs this many unrelated victims.
-const UNNAMED_VICTIMS_MIN: usize = 3;
+pub(super) const UNNAMED_VICTIMS_MIN: usize = 3;
 /// Failures that began this much earlier than most have another cause.
 const SPREAD_MS: i64 = 5 * 60_000;
 /// A node is short of CPU from this load on. So it is if one pod takes `HOG_SHARE` of it, and more
@@ -69,7 +69,7 @@ pub(super) struct Search<'a> {
     pub now: Timestamp,
 }
 
-fn median<T: PartialOrd>(values: impl Iterator<Item = T>) -> Option<T> {
+pub(super) fn median<T: PartialOrd>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut values: Vec<_> = values.collect();
     values.sort_by(|a, b| a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal));
     let middle = values.len().saturating_sub(1) / 2;
@@ -81,12 +81,12 @@ fn median_delay_ms(failures: &[&Failure<'_>]) -> Option<f64> {
 }
 
 impl<'a> Search<'a> {
-    fn select(&self, fits: impl Fn(&Failure<'a>) -> bool) -> Vec<&Failure<'a>> {
+    pub fn select(&self, fits: impl Fn(&Failure<'a>) -> bool) -> Vec<&Failure<'a>> {
         self.failures.iter().filter(|one| fits(one)).collect()
     }
 
     /// Returns true if at least `count` of the failures neither call each other nor are called.
-    fn are_unrelated(&self, failures: &[&Failure<'_>], count: usize) -> bool {
+    pub fn are_unrelated(&self, failures: &[&Failure<'_>], count: usize) -> bool {
         let mut related = BTreeSet::new();
         let apart = failures.iter().filter(|one| {
             let is_new = !related.contains(&one.root);
@@ -101,7 +101,8 @@ impl<'a> Search<'a> {
 
     /// Returns true if nothing but a shared cause accounts for a failure.
     fn is_unexplained(&self, one: &Failure<'_>) -> bool {
-        one.own == OwnFault::None && !one.is_confined() && !self.has_unique_error(one)
+        one.is_starved
+            || (one.own == OwnFault::None && !one.is_confined() && !self.has_unique_error(one))
     }
 
     fn has_unique_error(&self, one: &Failure<'_>) -> bool {
@@ -131,7 +132,7 @@ impl<'a> Search<'a> {
         let roots: BTreeSet<_> = beyond.iter().map(|one| one.root.clone()).collect();
         (self
             .failures
-            .extract_if(.., |one| roots.contains(&one.root)))
+            .extract_if(.., |one| !one.is_starved && roots.contains(&one.root)))
         .collect()
     }
 
@@ -326,7 +327,8 @@ impl<'a> Search<'a> {
         // If there is no other node, failed requests say nothing about this one.
         let has_others = self.around.nodes.len() > 1;
         let is_here = |one: &Failure<'_>| {
-            one.runs_on(name) && (one.is_only_slow() || (has_others && !one.is_between_pods()))
+            one.runs_on(name)
+                && (one.is_only_slow() || one.is_starved || (has_others && !one.is_between_pods()))
         };
         let here = self.select(is_here);
         let all = self.select(|one| self.is_unexplained(one));
@@ -433,7 +435,7 @@ pub(super) enum Crowd {
 impl Crowd {
     fn of(victims: &[&Failure<'_>]) -> Self {
         let mut slow = victims.to_vec();
-        slow.retain(|one| one.is_only_slow());
+        slow.retain(|one| one.is_only_slow() || one.is_starved);
         let delay = median_delay_ms(&slow).filter(|_| 2 * slow.len() >= victims.len());
         delay.map_or(Self::Fails, |by_ms| Self::Slows { by_ms })
     }
@@ -458,6 +460,7 @@ impl Crowd {
         match self {
             Self::Any => true,
             Self::Fails => !is_slow || delay >= Some(NOTICEABLE_DELAY_MS),
+            Self::Slows { .. } if one.is_starved => true,
             Self::Slows { .. } if one.stands_out() => false,
             Self::Slows { by_ms } if self.is_mild() => {
                 let may_time_out = by_ms >= NOTICEABLE_DELAY_MS && delay >= Some(by_ms);

@@ -51,13 +51,23 @@ fn slightly_slow_neighbour_does_not_explain_an_outage() {
 }
 
 #[test]
-fn victim_of_a_starved_node_gets_its_own_incident_when_most_requests_time_out() {
+fn victim_of_a_starved_node_gets_its_own_incident_when_all_requests_time_out() {
     for (is_traced, cores) in [(true, 0.1), (true, 1.8), (false, 0.1), (false, 1.8)] {
         let mut cluster = slow_node(is_traced, cores, 2_000.0, 0);
         assert_eq!(cluster.run(0..60), ["east/_/Node/one"]);
         cluster.add(id(8, "api"), Symptom::ErrorRateHigh, 1.0, 60);
         assert_eq!(cluster.run(60..200), ["east/_/Node/one", "east/team8/api"]);
         assert_eq!(cluster.fixture.open_incidents()[1].opened_at, at_second(60));
+    }
+}
+
+#[test]
+fn growing_queues_on_a_starved_node_open_no_further_incident() {
+    for (is_traced, cores) in [(true, 0.1), (true, 1.8), (false, 0.1), (false, 1.8)] {
+        let mut cluster = slow_node(is_traced, cores, 2_000.0, 0);
+        cluster.slow(9, 60_000.0, 0);
+        cluster.add(id(8, "api"), Symptom::ErrorRateHigh, 0.7, 90);
+        assert_eq!(cluster.run(0..300), ["east/_/Node/one"]);
     }
 }
 
