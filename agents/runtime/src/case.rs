@@ -135,6 +135,7 @@ pub struct IncidentCase {
     /// Whether the remedy is in its cooldown. The agent cannot act during a cooldown, so it pages
     /// the on-call engineer at once.
     in_cooldown: bool,
+    /// The kinds of remedy that a catalogued cause may not propose again.
     tried: BTreeSet<RemediationKind>,
     /// The actions that did not end the harm. A mitigation may repeat their kind on another workload.
     pub(super) useless: Vec<Action>,

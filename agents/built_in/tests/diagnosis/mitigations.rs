@@ -17,6 +17,10 @@ impl IncidentScene {
     }
 
     fn logging(self, text: &str) -> Self {
+        self.logging_in("pricing", text)
+    }
+
+    fn logging_in(self, service: &str, text: &str) -> Self {
         let (first_at, now) = (timestamp_at_second(600), self.context.now);
         let pattern = LogPattern {
             text: text.into(),
@@ -30,7 +34,7 @@ impl IncidentScene {
             patterns: vec![pattern],
             is_partial: false,
         };
-        self.edit_clues("pricing", |clues| clues.logs = Some(logs))
+        self.edit_clues(service, |clues| clues.logs = Some(logs))
     }
 
     fn with_store(self, trouble: StoreTrouble) -> Self {
@@ -164,4 +168,28 @@ fn no_log_lets_the_callee_of_a_release_be_restarted_without_approval() {
         let misled = scene.logging(NO_DESCRIPTORS).remedy();
         assert!(misled.is_none_or(|(.., needs_approval)| needs_approval));
     }
+}
+
+#[test]
+fn caller_with_an_old_secret_is_restarted_instead_of_the_server_that_refuses_it() {
+    let scene = |error| {
+        let changed = Some(("key".into(), timestamp_at_second(590)));
+        (broken().logging(error))
+            .with_symptom("cart", Symptom::ErrorRateHigh, 601)
+            .edit_clues("cart", |clues| clues.changed_secret = changed)
+    };
+    let refused = scene("password authentication failed for user cart");
+    assert_eq!(refused.remedy(), offer("cart", RolloutRestart));
+    assert_eq!(
+        scene(NO_DESCRIPTORS).remedy(),
+        offer("pricing", RolloutRestart)
+    );
+}
+
+#[test]
+fn error_of_a_silent_stores_exporter_does_not_blame_the_client() {
+    let scene = broken()
+        .logging("TimeoutError: timed out")
+        .logging_in("db", "use of closed network connection");
+    assert_eq!(scene.remedy(), offer("db", RolloutRestart));
 }

@@ -4,7 +4,8 @@ use super::errors::{Errors, NewError};
 use super::harm::Harm;
 use super::scene::Scene;
 use picket_core::anomaly::Symptom;
-use picket_core::error_runbook::End;
+use picket_core::clues::{AFTER_SECRET_MS, ErrorKind};
+use picket_core::error_runbook::{End, Step};
 use picket_core::ids::ServiceId;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
@@ -38,18 +39,35 @@ impl Place {
         {
             relays.push(std::mem::replace(&mut origin, next));
         }
-        let is_first = relays.is_empty();
+        let mut server = client
+            .and(Some(start.clone()))
+            .filter(|_| relays.is_empty());
+        if server.is_none()
+            && let Some(caller) = refused_caller(&origin, harm, errors)?
+        {
+            relays.retain(|one| one != caller);
+            server = Some(std::mem::replace(&mut origin, caller.clone()));
+        }
         add_suffering_callers(&mut relays, &origin, harm, scene);
         let own = errors.most_telling(&origin)?;
         let named_outside = errors.outside_host(&origin);
-        let dependency = match client {
-            Some(_) if is_first => Some(start.clone()),
-            _ => troubled_callee(&origin, harm, errors).or_else(|| {
+        let dependency = server
+            .or_else(|| troubled_callee(&origin, harm, errors))
+            .or_else(|| {
                 only_callee(&origin, own.as_ref()?, scene).filter(|_| named_outside.is_none())
-            }),
+            });
+        let gets_no_answer = match own.as_ref().and_then(|error| error.runbook.as_ref()) {
+            Some(runbook) => runbook.is_vague,
+            None => scene.requests(&origin).is_some_and(|r| r.show_waiting()),
+        };
+        // A server logs the errors that it sends to clients. If it sends nothing, an error that
+        // blames a client comes from another process in its pod, such as an exporter.
+        let is_about_call = |error: &NewError| {
+            !gets_no_answer || error.kind().is_none_or(|kind| kind.end != End::Own)
         };
         let theirs = dependency.as_ref().map(|one| errors.most_telling(one));
-        let both = theirs.transpose()?.flatten().into_iter().chain(own);
+        let theirs = theirs.transpose()?.flatten().filter(is_about_call);
+        let both = theirs.into_iter().chain(own);
         let is_outside = |one: &&ServiceId| match &scene.context.facts {
             Some(facts) => !facts.services.contains_key(one),
             None => one.namespace.is_empty(),
@@ -63,6 +81,33 @@ impl Place {
             dependency,
         })
     }
+}
+
+/// A server that refuses old credentials fails those requests, but its caller has the fault.
+fn refused_caller<'a>(
+    server: &ServiceId,
+    harm: &Harm,
+    errors: Errors<'a>,
+) -> PortResult<Option<&'a ServiceId>> {
+    let scene = errors.scene;
+    let has_old_secret = |one: &ServiceId| {
+        scene.clues(one).is_some_and(|clues| {
+            clues.changed_secret.as_ref().is_some_and(|(_, at)| {
+                AFTER_SECRET_MS.contains(&harm.since.since_ms(*at))
+                    || clues.has_error(ErrorKind::Authentication, scene.context.now)
+            })
+        })
+    };
+    let mut callers = scene.callers(server).into_iter();
+    let caller = callers.find(|one| harm.sufferers.contains(one) && has_old_secret(one));
+    if caller.is_none() || has_old_secret(server) || troubled_callee(server, harm, errors).is_some()
+    {
+        return Ok(None);
+    }
+    let error = errors.most_telling(server)?;
+    let kind = error.as_ref().and_then(NewError::kind);
+    let fits = kind.is_none_or(|kind| kind.helps.contains(&(Step::Restart, End::Caller)));
+    Ok(caller.filter(|_| fits && !harm.is_only_delay))
 }
 
 fn add_suffering_callers(

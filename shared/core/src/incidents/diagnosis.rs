@@ -140,7 +140,7 @@ impl Diagnosis {
         self.details.assessment.as_deref().filter(|_| leads)
     }
 
-    /// Returns where the fault lies, if the diagnosis says so.
+    /// Returns the workload at fault, or `None` if the diagnosis names none.
     #[must_use]
     pub fn place(&self) -> Option<&ServiceId> {
         match (self.leading_assessment(), &self.verdict) {

@@ -273,7 +273,7 @@ impl<'a> Linker<'a> {
                     && links.wiring.jobs.len() < JOBS_MAX
                 {
                     links.wiring.jobs.push(ClientJob {
-                        // Whoever sees the workload may not see the Job's namespace.
+                        // The workload's team may have no role in the Job's namespace.
                         name: if *namespace == workload.namespace {
                             name.clone()
                         } else {

@@ -52,9 +52,11 @@ fn unless_leaking(
 fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let one = &candidate.action.service;
     let is_shown = candidate.ground == Ground::Measured || facts.odd_pods(one).is_some();
+    // A pool also runs dry when its database hangs, and the client's restart then does not help.
+    let was_wrong = facts.was_tried(candidate.action.kind(), &facts.place.origin);
     facts
         .advice_against(Step::Restart, one)
-        .filter(|_| !is_shown)
+        .filter(|_| !is_shown && !was_wrong)
 }
 
 fn fresh_pods_fail_too(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
@@ -207,9 +209,13 @@ fn load_has_peaked(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
 fn store_may_have_stopped(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let dependency = facts.place.dependency.as_ref()?;
     let answered_at = facts.scene.clues(dependency)?.store.as_ref()?.answered_at?;
+    // On a busy node, single calls time out long before the hang.
+    let failures = facts.scene.anomalies(&facts.place.origin);
+    let failures = failures.filter(|a| a.added_delay_ms().is_none() && a.is_noticeable());
+    let since = failures.map(|a| a.onset).fold(facts.harm.since, Ord::max);
     (candidate.ground == Ground::Guess
         && candidate.action.service != *dependency
-        && answered_at.since_ms(facts.harm.since) < STILL_ANSWERING_MS)
+        && answered_at.since_ms(since) < STILL_ANSWERING_MS)
         .then(|| {
             format!(
                 "it is not yet clear whether {} still answers",

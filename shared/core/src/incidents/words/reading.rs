@@ -236,7 +236,7 @@ impl<'a> Reading<'a> {
     /// An agent that has a repair also abstains if it cannot propose it. The reason then counts.
     pub fn decision(&self) -> Option<CaseDecision> {
         let sentence = self.record.decision.as_deref()?;
-        // Whoever closes an incident for its agent replaces only the sentence.
+        // A process that closes an incident for its agent replaces only the sentence.
         let stored = self
             .details
             .decision
