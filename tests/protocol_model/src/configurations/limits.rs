@@ -54,7 +54,7 @@ pub const MITIGATION: Setup = Setup {
         guards: false,
         ..PROTECTED_WORKLOADS.bounds
     },
-    states_min: 100,
+    states_min: 4_000,
     ..PROTECTED_WORKLOADS
 };
 
