@@ -449,3 +449,19 @@ async fn request_reaches_exactly_one_subscriber() {
     );
     answering.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
+async fn read_of_topics_ends_while_they_keep_changing() {
+    let (_dir, server) = start_server().await;
+    let mut writers = tokio::task::JoinSet::new();
+    let bus = connect(&server).await;
+    for n in 0..40 {
+        let (bus, topic) = (bus.clone(), format!("busy.{n}"));
+        bus.put(&topic, vec![1]).await.unwrap();
+        writers.spawn(async move { while bus.put(&topic, vec![2]).await.is_ok() {} });
+    }
+    let values = connect(&server).await.latest("busy.", 0).await.unwrap();
+    let topics = BTreeSet::from_iter(values.iter().map(|one| &one.topic));
+    assert_eq!((topics.len(), values.len()), (40, 40));
+}

@@ -9,6 +9,7 @@ use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
 use async_nats::jetstream::stream::{DirectGetErrorKind, Stream};
 use futures::StreamExt as _;
 use picket_core::ports::{PortError, PortResult, TopicValue};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -54,7 +55,8 @@ pub(super) async fn read_latest_values(
         check,
         stamp,
         after: if is_of_this_stream { after } else { 0 },
-        values: Vec::new(),
+        values: BTreeMap::new(),
+        has_repeated: false,
     };
     let is_wanted = |topic: &str| !is_whole_topic || topic == prefix;
     // The index keeps no signatures.
@@ -70,15 +72,23 @@ pub(super) async fn read_latest_values(
         }
         count += 1;
         if count >= SINGLE_READS_MIN && started.elapsed() >= SINGLE_READS_TIME {
-            if let Err(error) = read.next_batches().await {
+            let batches = read.next_batches().await;
+            if let Err(error) = &batches {
                 tracing::debug!(%error, "cannot read topics in batches");
             }
-            // Single reads find whatever the batches have left.
-            while with_timeout(CALL_TIMEOUT, &info.config.name, read.next_value()).await? {}
+            // Single reads find whatever the batches have left. Once a topic comes again, they
+            // only follow new writes, and may never catch up.
+            read.has_repeated = false;
+            while !(batches.is_ok() && read.has_repeated)
+                && with_timeout(CALL_TIMEOUT, &info.config.name, read.next_value()).await?
+            {
+            }
             break;
         }
     }
-    Ok(read.values)
+    let mut values = Vec::from_iter(read.values.into_values());
+    values.sort_by_key(|one| one.revision);
+    Ok(values)
 }
 
 struct TopicRead<'a> {
@@ -89,7 +99,8 @@ struct TopicRead<'a> {
     stamp: u64,
     /// The sequence number up to which everything is read.
     after: u64,
-    values: Vec<TopicValue>,
+    values: BTreeMap<String, TopicValue>,
+    has_repeated: bool,
 }
 
 impl TopicRead<'_> {
@@ -100,7 +111,7 @@ impl TopicRead<'_> {
             let is_believed = self
                 .check
                 .is_none_or(|check| check(topic, value, signature_in(headers)));
-            self.values.push(TopicValue {
+            let value = TopicValue {
                 topic: topic.to_owned(),
                 value: if is_believed {
                     value.to_vec()
@@ -108,7 +119,8 @@ impl TopicRead<'_> {
                     Vec::new()
                 },
                 revision: self.stamp + sequence,
-            });
+            };
+            self.has_repeated |= self.values.insert(topic.to_owned(), value).is_some();
         }
     }
 
@@ -157,9 +169,13 @@ impl TopicRead<'_> {
         let consumer = self.stream.create_consumer(config).await?;
         let (mut left, mut received) = (consumer.cached_info().num_pending, 0);
         while left > 0 {
-            let (wanted, before) = (VALUES_PER_BATCH.min(left as usize), received);
-            let mut batch = consumer.fetch().max_messages(wanted).messages().await?;
-            loop {
+            let before = received;
+            let mut batch = consumer
+                .fetch()
+                .max_messages(VALUES_PER_BATCH)
+                .messages()
+                .await?;
+            while left > 0 {
                 let next = timeout(REQUEST_TIMEOUT, batch.next()).await?;
                 let Some(message) = next.transpose()? else {
                     break;
@@ -173,7 +189,8 @@ impl TopicRead<'_> {
                 let (sequence, headers) = (info.stream_sequence, message.headers.as_ref());
                 self.add(&message.subject, sequence, &message.payload, headers);
             }
-            if received == before {
+            // The server may count replaced values as pending, so a short batch also shows the end.
+            if received - before < VALUES_PER_BATCH as u64 {
                 break;
             }
         }
