@@ -53,7 +53,7 @@ impl PlantedFault {
     /// detect it, which keeps the test fast.
     const fn first_seed(self) -> u64 {
         match self {
-            Self::Node(node::Fault::TornTailAccepted) => 89,
+            Self::Node(node::Fault::TornTailAccepted) => 127,
             Self::Node(node::Fault::HintAfterFailure) => 137,
             _ => 1,
         }
