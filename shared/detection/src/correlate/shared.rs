@@ -69,7 +69,7 @@ pub(super) struct Search<'a> {
     pub now: Timestamp,
 }
 
-pub(super) fn median<T: PartialOrd>(values: impl Iterator<Item = T>) -> Option<T> {
+fn median<T: PartialOrd>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut values: Vec<_> = values.collect();
     values.sort_by(|a, b| a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal));
     let middle = values.len().saturating_sub(1) / 2;
