@@ -10,7 +10,7 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// A starved workload still serves some requests, and a broken one does not.
-const BROKEN_SHARE: f64 = 0.9;
+const BROKEN_SHARE: f64 = 0.95;
 
 /// When each node was last seen to starve.
 #[derive(Clone, Debug, Default)]
