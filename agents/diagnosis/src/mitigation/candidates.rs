@@ -272,6 +272,7 @@ fn from_runbook(facts: &Facts<'_>) -> Vec<Candidate> {
             End::Own => &place.origin,
             End::Dependency => place.dependency.as_ref()?,
             End::OtherClient => other_client(facts)?,
+            // With a dependency in play, the error is about that call, in which no caller takes part.
             End::Caller if *step == Step::Restart && place.dependency.is_some() => return None,
             End::Caller => the_one(scene.callers(&place.origin), |one| {
                 facts.harm.sufferers.contains(one)
