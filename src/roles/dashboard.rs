@@ -19,7 +19,7 @@ use picket_core::parts::Part;
 use picket_core::policy::{Policy, PolicyVersion};
 use picket_core::ports::{Bus as _, Coordinator as _, PortError, PortResult, TopicValue};
 use picket_core::secret::Secret;
-use picket_dashboard_server::{Call, Dashboard, DashboardConfig, Mesh};
+use picket_dashboard_server::{Call, Dashboard, DashboardConfig, Mesh, Receivers};
 use picket_nats::JetStreamBus;
 use picket_sign_in::client::{SignIn, SignInClient};
 use picket_store::{StoreRequest, StoreResponse};
@@ -48,6 +48,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         proxy_authenticates: settings.dashboard_proxy_authenticates,
         gate: wiring.config.gate_rule(),
         sandbox: crate::setup::sandbox::is_sandbox(wiring)?,
+        receivers: receivers(wiring),
         runbooks: picket_built_in_agents::built_in_documents(),
         ..DashboardConfig::default()
     };
@@ -90,6 +91,22 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let (page, embedded) = tokio::join!(page, embedded);
     page?;
     embedded
+}
+
+fn receivers(wiring: &Wiring) -> Receivers {
+    let has_channel = match crate::setup::side_files::read_chat_settings(&wiring.config) {
+        Ok(mut settings) => {
+            // Answers to other systems' alerts tell nobody about an incident.
+            settings.answers = Default::default();
+            !settings.is_off()
+        }
+        // The file may exist only on the notifier's machine. The notifier's health then decides.
+        Err(_) => true,
+    };
+    Receivers {
+        has_page_url: !wiring.config.mesh.page_url.is_empty(),
+        has_channel,
+    }
 }
 
 fn connect_to_sign_in(wiring: &Wiring) -> anyhow::Result<Option<Arc<dyn SignIn>>> {

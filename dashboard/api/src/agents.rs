@@ -47,6 +47,9 @@ pub struct Savings {
     pub totals: Vec<Amounts>,
     /// Largest first.
     pub page: Page<Saving>,
+    /// Where findings may be missing for lack of data, and why; empty if everything was checked.
+    pub not_measured: String,
+    pub unknown: Vec<crate::findings::UnknownCheck>,
 }
 
 /// Amounts per month. What is applied is no longer found, and what is realised is also applied.

@@ -19,6 +19,8 @@ pub struct Findings {
     pub checks: Vec<CheckFindings>,
     /// The number of findings about what Kubernetes, its components and Picket need.
     pub set_apart: u32,
+    /// Where findings may be missing for lack of data, and why; empty if everything was checked.
+    pub not_measured: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -72,7 +74,7 @@ pub struct Finding {
     pub diff: String,
     /// The steps of an attack path.
     pub chain: Vec<String>,
-    /// True for a system component that needs its privileges.
+    /// True for a system component that needs its privileges, and for a lesser finding about Picket.
     pub is_system: bool,
 }
 
@@ -90,6 +92,8 @@ pub struct Security {
     pub unknown: Vec<UnknownCheck>,
     /// What is missing on the page and why; empty if nothing is.
     pub notice: String,
+    /// Where findings may be missing for lack of data, and why; empty if everything was checked.
+    pub not_measured: String,
 }
 
 /// Numbers of open findings. Those of system components count only under `system`.

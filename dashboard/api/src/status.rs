@@ -85,6 +85,32 @@ pub struct Overview {
     /// The last repair that has ended, unless its diagnosis is judged or the caller may not judge it.
     pub to_judge: Option<Incident>,
     pub blind_spots: Vec<BlindSpot>,
+    /// Empty unless a step is known to be left.
+    pub checklist: Vec<SetupStep>,
+}
+
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SetupKind {
+    #[default]
+    Metrics,
+    Receiver,
+    Writes,
+    Assist,
+}
+
+/// Something that a new installation needs. A step that is done has no cluster and no texts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SetupStep {
+    pub kind: SetupKind,
+    pub is_done: bool,
+    /// The cluster to begin with.
+    pub cluster: Option<String>,
+    /// What is missing.
+    pub what: String,
+    /// What the caller can do about it.
+    pub next: String,
 }
 
 /// Something that Picket cannot see at present, because a source fails or a limit drops data.

@@ -4,6 +4,7 @@
 use crate::ServerState;
 use crate::listen::report_unreadable_record;
 use crate::mesh::{Mesh, with_timeout};
+use crate::own_objects::OwnObjects;
 use picket_core::access::Target;
 use picket_core::finding_record::{CheckCoverage, FindingRecord, FindingState};
 use picket_core::graph::GraphSnapshot;
@@ -38,6 +39,9 @@ pub struct Inventory {
     pub coverage: BTreeMap<ClusterName, Arc<TelemetryCoverage>>,
     pub lags: BTreeMap<ClusterName, DetectionLag>,
     finding_pages: BTreeMap<String, Arc<Vec<FindingRecord>>>,
+    /// The same pages, with the findings about `own_objects` set apart.
+    marked_pages: Vec<Arc<Vec<FindingRecord>>>,
+    own_objects: Arc<OwnObjects>,
     pub finding_totals: Arc<Vec<FindingTotals>>,
     pub checks: BTreeMap<String, CheckCoverage>,
     pub grades: Arc<BTreeMap<IncidentId, Adjudication>>,
@@ -58,7 +62,7 @@ pub struct FindingTotals {
 
 impl Inventory {
     pub fn findings(&self) -> impl Iterator<Item = &FindingRecord> {
-        self.finding_pages.values().flat_map(|page| page.iter())
+        self.marked_pages.iter().flat_map(|page| page.iter())
     }
 
     async fn read<T: DeserializeOwned>(
@@ -104,9 +108,15 @@ impl Inventory {
             self.checks.insert(topic, checks);
         }
         let pages = self.read(mesh, topics::FINDING).await?;
-        let has_changed = !pages.is_empty();
+        let own = OwnObjects::among(&self.workloads);
+        let has_changed = !pages.is_empty() || own != *self.own_objects;
         for (topic, page) in pages {
             self.finding_pages.insert(topic, Arc::new(page));
+        }
+        if has_changed {
+            let pages = self.finding_pages.values();
+            self.marked_pages = pages.map(|page| own.mark(page)).collect();
+            self.own_objects = Arc::new(own);
         }
         self.is_loaded = true;
         Ok(has_changed)
@@ -124,6 +134,7 @@ impl Inventory {
                 DefaultHasher::new(),
             );
             (totals.digest, &finding.id, record.updated_at, is_open).hash(&mut hasher);
+            finding.is_system.hash(&mut hasher);
             totals.digest = hasher.finish();
             match finding.monthly_saving_usd {
                 _ if !is_open => {}

@@ -22,6 +22,7 @@ mod listen;
 mod measures;
 mod mesh;
 mod outage;
+mod own_objects;
 mod pages;
 mod patch_diff;
 mod project;
@@ -34,6 +35,7 @@ pub use words::describe_way_back;
 
 pub use mesh::{Call, Mesh};
 pub use pages::ask::{ANSWER_TIME_MAX, QuestionModel, describe_investigation};
+pub use pages::checklist::Receivers;
 pub use picket_dashboard_api::wire;
 
 use axum::Router;
@@ -90,6 +92,7 @@ pub struct DashboardConfig {
     pub old_after_ms: u64,
     /// Shows a banner that marks the clusters as a sandbox.
     pub sandbox: bool,
+    pub receivers: Receivers,
     /// The built-in runbooks, which questions search.
     pub runbooks: Vec<Document>,
 }
@@ -108,6 +111,7 @@ impl Default for DashboardConfig {
             fresh_within_ms: 60_000,
             old_after_ms: 10_000,
             sandbox: false,
+            receivers: Receivers::default(),
             runbooks: Vec::new(),
         }
     }
@@ -163,6 +167,7 @@ struct ServerState {
     warning: Option<String>,
     settings: ViewSettings,
     sandbox: bool,
+    receivers: Receivers,
     clock: Clock,
     polled: watch::Sender<Arc<PolledState>>,
     inventory: watch::Sender<Arc<Inventory>>,
@@ -275,6 +280,7 @@ impl Dashboard {
                 fresh_within_ms: config.fresh_within_ms,
             },
             sandbox: config.sandbox,
+            receivers: config.receivers,
             polled: watch::Sender::new(Arc::new(PolledState::before_first_answer())),
             inventory: watch::Sender::new(Arc::default()),
             refresh: Notify::new(),

@@ -5,6 +5,7 @@ mod ask;
 mod blind_spots;
 mod episodes;
 mod fake;
+mod new_installation;
 mod pages;
 mod roles;
 

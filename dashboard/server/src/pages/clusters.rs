@@ -1,5 +1,6 @@
 //! Clusters with their health and coverage, and the graph of their services.
 
+use super::measured::{gap, is_running};
 use super::overview::allowed;
 use crate::caller::Caller;
 use crate::commands::{reason_or, submit};
@@ -14,7 +15,7 @@ use picket_core::coordination::Command;
 use picket_core::graph::{CallEdge, EdgeSource};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::parts::{Part, format_duration_ms};
+use picket_core::parts::format_duration_ms;
 use picket_core::phase::Phase;
 use picket_core::telemetry_coverage::ServiceCoverage;
 use picket_core::topics::{PublishedService, graph_topic};
@@ -25,10 +26,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// An older report of the coverage says nothing about the present.
 const COVERAGE_AGE_MAX_MS: i64 = 3 * 60_000;
 /// A restart of the observer leaves a shorter gap.
-const GAP_MIN_MS: i64 = 30_000;
+pub const GAP_MIN_MS: i64 = 30_000;
 const MISSING_NAMES_MAX: usize = 20;
 
-fn workloads<'a>(view: &'a View, cluster: &ClusterName) -> Vec<&'a PublishedService> {
+pub fn workloads<'a>(view: &'a View, cluster: &ClusterName) -> Vec<&'a PublishedService> {
     // The list of clusters calls this for each, so it must not read the workloads of the others.
     let first = ServiceId::new(cluster.clone(), "", "");
     let from_first = view
@@ -49,7 +50,7 @@ fn calls<'a>(view: &'a View, cluster: &ClusterName) -> &'a [CallEdge] {
     }
 }
 
-fn coverage_of(view: &View, service: &ServiceId) -> ServiceCoverage {
+pub fn coverage_of(view: &View, service: &ServiceId) -> ServiceCoverage {
     let report = view.inventory.coverage.get(&service.cluster);
     let report = report.filter(|report| view.now.since_ms(report.at) < COVERAGE_AGE_MAX_MS);
     report
@@ -290,19 +291,6 @@ fn describe_gap(age_ms: i64) -> Option<String> {
     })
 }
 
-/// The bus keeps the findings of an agent that has stopped.
-fn is_running(view: &View, kind: AgentKind) -> bool {
-    let (agent, mut parts) = (Part::Agent { kind }, view.polled.parts.iter());
-    !parts.any(|one| one.part == agent && one.standing.is_unhealthy())
-}
-
-/// A check without data finds nothing.
-fn has_all_results(view: &View, cluster: &ClusterName, kind: AgentKind) -> bool {
-    let mut checks = view.inventory.checks.values();
-    view.access.sees_agent(kind)
-        && checks.any(|one| one.cluster == *cluster && one.agent == kind && one.unknown.is_empty())
-}
-
 fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
     let (workloads, target) = (workloads(view, name), Target::cluster(name));
     let degraded = workloads.iter().filter_map(|one| one.facts.as_ref());
@@ -402,10 +390,10 @@ fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
             cluster.risks_high += totals.risks_high;
         }
     }
+    let is_checked = |kind| gap(view, name, "", kind).is_none();
     cluster.is_saving_measured = cluster.is_connected
         && is_running(view, AgentKind::FinOps)
-        && (cluster.monthly_saving_usd > 0.0 || has_all_results(view, name, AgentKind::FinOps));
-    let is_checked = |kind| is_running(view, kind) && has_all_results(view, name, kind);
+        && (cluster.monthly_saving_usd > 0.0 || is_checked(AgentKind::FinOps));
     cluster.are_risks_measured = cluster.is_connected
         && (cluster.risks_high > 0
             || (is_checked(AgentKind::Sre) && is_checked(AgentKind::SecOps)));

@@ -1,6 +1,6 @@
 //! The list of findings, and accepting one until a date.
 
-use super::lists;
+use super::{lists, measured};
 use crate::caller::Caller;
 use crate::commands::{done, reason_or};
 use crate::failure::{Failure, Reply};
@@ -222,11 +222,17 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Findin
     if !view.inventory.is_loaded || view.polled.bus.is_old {
         page.notice = "The bus has not answered, so findings may be missing.".to_owned();
     }
+    let checkers = match agent {
+        Some(agent) => vec![agent],
+        None if list.kind == "saving" => vec![AgentKind::FinOps],
+        None => vec![AgentKind::Sre, AgentKind::SecOps],
+    };
     Ok(Json(Findings {
         page,
         total,
         checks,
         set_apart,
+        not_measured: measured::describe_gaps(&view, &filters, &checkers),
         agents,
         unknown: unknown_checks(&view, &filters.cluster, agent),
     }))

@@ -1,7 +1,7 @@
 //! The signed-in user, the overview and the approvals.
 
 use super::access::admin_requests;
-use super::{incidents, lists, savings};
+use super::{checklist, incidents, lists, savings};
 use crate::caller::{Caller, to_api_role};
 use crate::failure::Reply;
 use crate::project::{self, awaits_approval};
@@ -127,6 +127,7 @@ pub async fn show(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Overvi
     Ok(Json(Overview {
         status,
         blind_spots: blind_spots(&view, &list.cluster),
+        checklist: checklist::steps(&view, &list.cluster, caller.server.receivers),
         stories,
         to_judge: to_judge(&view, &recent),
         needs_you: approvals

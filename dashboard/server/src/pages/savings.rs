@@ -1,6 +1,7 @@
 //! An agent's savings: found, applied and realised.
 
-use super::lists;
+use super::findings::unknown_checks;
+use super::{lists, measured};
 use crate::caller::Caller;
 use crate::failure::Reply;
 use axum::Json;
@@ -87,5 +88,7 @@ pub async fn show(
     Ok(Json(Savings {
         totals: report.totals.into_iter().map(to_amounts).collect(),
         page,
+        not_measured: measured::describe_gaps(&view, &filters, &[agent]),
+        unknown: unknown_checks(&view, &filters.cluster, Some(agent)),
     }))
 }

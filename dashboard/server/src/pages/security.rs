@@ -1,7 +1,7 @@
 //! An agent's attack paths, its findings by namespace, and their number over time.
 
 use super::findings::{to_finding, unknown_checks};
-use super::lists;
+use super::{lists, measured};
 use crate::caller::Caller;
 use crate::failure::Reply;
 use axum::Json;
@@ -111,6 +111,7 @@ pub async fn show(
         path_count: records.len() as u32,
         namespaces,
         curves,
+        not_measured: measured::describe_gaps(&view, &filters, &[agent]),
         unknown: unknown_checks(&view, &filters.cluster, Some(agent)),
         notice: notice.unwrap_or_default().to_owned(),
     }))

@@ -141,6 +141,12 @@ pub async fn start_dashboard_with_model(model: Arc<dyn QuestionModel>) -> Runnin
     start(config_with_sign_in(), Some(model)).await
 }
 
+pub async fn start_dashboard_with_channel() -> RunningDashboard {
+    let mut config = config_with_sign_in();
+    config.receivers.has_channel = true;
+    start(config, None).await
+}
+
 fn config_with_sign_in() -> DashboardConfig {
     DashboardConfig {
         sign_in: Some(Arc::new(FakeSignIn)),

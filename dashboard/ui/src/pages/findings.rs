@@ -101,10 +101,11 @@ fn results(findings: &Findings, selection: Selection) -> AnyView {
     let empty = empty_text(
         "No risk is open. A lasting state that deserves a look appears here, such as a privileged container.",
     );
+    let empty = if_measured(empty, &findings.not_measured);
     let mut parts = if is_grouped() {
         let headers = ["Severity", "Check", "Findings", "Where"];
         let apart = format!(
-            "Set apart: {} about what Kubernetes and system components need",
+            "Set apart: {} about Picket itself and system components",
             count(findings.set_apart, "finding")
         );
         vec![
@@ -178,6 +179,15 @@ fn check_row(group: &CheckFindings) -> Row {
         text_cell("quiet", &(group.names.join(", ") + more)),
     ];
     (group.worst.check.clone(), cells)
+}
+
+/// Returns the text for an empty list, which is good news only if everything was checked.
+pub fn if_measured<'a>(good_news: &'a str, not_measured: &'a str) -> &'a str {
+    if not_measured.is_empty() {
+        good_news
+    } else {
+        not_measured
+    }
 }
 
 pub fn unknown_checks(checks: &[UnknownCheck]) -> AnyView {

@@ -7,6 +7,7 @@ mod agents;
 mod approvals;
 mod ask;
 mod audit;
+mod checklist;
 mod clusters;
 mod findings;
 mod incident;

@@ -1,7 +1,7 @@
 //! What waits for the user, how far the agents can be trusted, and what is broken, on one screen.
 
 use super::agent::judgement_prompt;
-use super::{agents, clusters, incidents};
+use super::{agents, checklist, clusters, incidents};
 use crate::app::{Connection, app};
 use crate::entry::{approval_card, waits};
 use crate::remote::{Refresh, remote, remote_rows};
@@ -41,7 +41,10 @@ pub fn page() -> Vec<AnyView> {
     );
     let heading = vec![
         live(move || {
-            current.with(|overview| app().status.with(|status| headline(status, overview)))
+            current.with(|overview| {
+                let headline = app().status.with(|status| headline(status, overview));
+                block("line", vec![headline, checklist::reminder(overview)])
+            })
         }),
         remote(
             || in_cluster(routes::RESULTS),
@@ -62,6 +65,7 @@ pub fn page() -> Vec<AnyView> {
                 .with(|status| restoration(&status.safety.stop, false))
         }),
         top,
+        live(move || current.with(checklist::steps)),
         live(|| {
             app()
                 .status

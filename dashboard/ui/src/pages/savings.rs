@@ -1,5 +1,6 @@
 //! Savings: found, applied and realised, with usage against request.
 
+use super::findings::{if_measured, unknown_checks};
 use crate::app::app;
 use crate::chart::{chart, time_scale};
 use crate::filters::{list_query, namespace_filter, page_end};
@@ -81,14 +82,22 @@ fn tiles(total: &Amounts) -> AnyView {
 fn results(savings: Savings) -> AnyView {
     let empty =
         "The agent has found no saving. Oversized requests and unused resources appear here.";
+    let empty = if_measured(empty, &savings.not_measured);
     let headers = [
         "Object", "Cluster", "Advice", "Found", "Applied", "Realised", "Change",
     ];
     let rows = savings.page.items.iter().map(saving_row).collect();
     let mut parts: Vec<AnyView> = savings.totals.iter().map(tiles).collect();
+    if !savings.page.items.is_empty() {
+        parts.push(paragraph("note asks", &savings.not_measured));
+    }
     parts.push(block(
         "panel",
-        vec![sortable(&headers, rows, empty), page_end(&savings.page)],
+        vec![
+            sortable(&headers, rows, empty),
+            page_end(&savings.page),
+            unknown_checks(&savings.unknown),
+        ],
     ));
     block("stack", parts)
 }

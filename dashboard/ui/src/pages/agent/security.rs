@@ -2,7 +2,7 @@
 
 use crate::chart::{chart, time_scale};
 use crate::filters::{list_query, namespace_filter};
-use crate::pages::findings::{finding_table, unknown_checks};
+use crate::pages::findings::{finding_table, if_measured, unknown_checks};
 use crate::remote::{Refresh, remote};
 use crate::table::table;
 use crate::widgets::{block, link, nothing, panel, problem, span};
@@ -30,7 +30,11 @@ fn results(agent: &str, found: &Security) -> AnyView {
         "Attack paths, worst first".to_owned()
     };
     let no_path = "No path is known from outside the cluster to something that an intruder wants.";
-    let paths = finding_table(&found.paths, None, no_path);
+    let paths = finding_table(
+        &found.paths,
+        None,
+        if_measured(no_path, &found.not_measured),
+    );
     let time = time_scale(&found.curves);
     let counted = found
         .curves
@@ -52,7 +56,8 @@ fn results(agent: &str, found: &Security) -> AnyView {
         "System",
     ];
     let rows = found.namespaces.iter().map(|row| namespace_row(agent, row));
-    let namespaces = table(&headers, rows.collect(), "No finding is open.");
+    let empty = if_measured("No finding is open.", &found.not_measured);
+    let namespaces = table(&headers, rows.collect(), empty);
     let parts = vec![
         problem(&found.notice),
         panel(&heading, vec![paths, unknown_checks(&found.unknown)]),
