@@ -10,3 +10,4 @@ pub mod manifest;
 pub mod phase;
 pub mod policy;
 pub mod rules;
+pub mod selector;
