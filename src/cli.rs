@@ -5,7 +5,7 @@ use crate::commands::local_mesh::DEFAULT_USER;
 use crate::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, gitops,
     hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, policy, reference,
-    replay, role, savings, shadow, support_bundle, top, uninstall,
+    replay, role, route, savings, shadow, support_bundle, top, uninstall,
 };
 use crate::commands::{scan, up};
 use crate::process::lab::{self, LabCommand};
@@ -171,6 +171,10 @@ enum Command {
     /// Show and change limits, approvals, freezes and rules.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
+    /// Show which receivers get the pages of a workload, and send them a test.
+    ///
+    /// Run it where the notifier runs, because it needs the channels file and its secrets.
+    Route(route::RouteOptions),
     /// Add, list, cap and remove clusters.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -234,6 +238,7 @@ impl Command {
         !matches!(
             self,
             Self::Doctor(_)
+                | Self::Route(_)
                 | Self::SupportBundle(_)
                 | Self::Backup(_)
                 | Self::Restore(_)
@@ -259,6 +264,7 @@ impl Command {
             | Self::SupportBundle(_)
             | Self::Phase(_)
             | Self::Role(_)
+            | Self::Route(_)
             | Self::Lease(_)
             | Self::Openapi { .. }
             | Self::Model(_)
@@ -366,6 +372,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::SupportBundle(options) => support_bundle::run(&wiring()?, &options).await?,
         Command::Phase(command) => phase::run(&wiring()?, &command).await?,
         Command::Role(command) => role::run(&wiring()?, &command).await?,
+        Command::Route(options) => route::run(&wiring()?, &options).await?,
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,

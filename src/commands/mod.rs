@@ -36,6 +36,7 @@ pub mod records;
 pub mod reference;
 pub mod replay;
 pub mod role;
+pub mod route;
 mod rules;
 pub mod savings;
 pub mod scan;

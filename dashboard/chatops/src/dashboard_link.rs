@@ -1,5 +1,6 @@
 //! Links to the dashboard.
 
+use crate::bridge::pending::MessageSubject;
 use picket_core::ids::{EntryId, IncidentId};
 use reqwest::Url;
 
@@ -55,6 +56,17 @@ impl DashboardLinks {
     pub fn incident_url(&self, id: &IncidentId) -> Option<String> {
         let link = self.link_to("incident", id.as_str());
         link.filter(|_| !id.as_str().is_empty())
+    }
+
+    /// Returns the address of the page that shows the subject of a message.
+    #[must_use]
+    pub fn subject_url(&self, subject: &MessageSubject) -> Option<String> {
+        match subject {
+            MessageSubject::Entry(_) | MessageSubject::Gone(_) => self.entry_url(subject.id()),
+            MessageSubject::Part(_) => self.components_url(),
+            MessageSubject::Problem(update) => self.incident_url(&update.problem.incident),
+            MessageSubject::Notice(_) => self.0.clone().map(String::from),
+        }
     }
 
     fn link_to(&self, section: &str, id: &str) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Shows approvals and pages from the ledger in Slack, Microsoft Teams and PagerDuty.
+//! Shows approvals and pages from the ledger in Slack, Microsoft Teams, PagerDuty and webhooks.
 //!
 //! This crate makes no decisions. Messages are projections of ledger entries ([`summary`],
 //! [`slack::message`], [`teams`], [`pagerduty`]). A button submits one command in the name of the
@@ -11,6 +11,7 @@
 //! - Secrets never appear in logs.
 //! - A button has no effect if Picket did not create it or its approval request is closed.
 //! - A channel that is down does not delay the others.
+//! - A receiver reads nothing about namespaces outside its routes ([`routing`]).
 
 pub mod answers;
 pub mod approver;
@@ -20,6 +21,7 @@ pub mod http;
 pub mod pagerduty;
 pub mod people;
 pub mod retry;
+pub mod routing;
 pub mod secret;
 pub mod service;
 pub mod settings;
@@ -27,4 +29,5 @@ pub mod slack;
 pub mod summary;
 pub mod teams;
 pub mod text;
+pub mod webhook;
 pub mod words;

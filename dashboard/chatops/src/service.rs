@@ -19,16 +19,20 @@ use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
 use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
 use crate::bridge::sent_log::SentMessageLogFile;
+use crate::bridge::stop::announce_stops;
 use crate::bridge::worker::{ChannelWorker, RetryDelays};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::RetryingHttpClient;
-use crate::pagerduty::delivery::PagerDutyDelivery;
 use crate::retry::RetryLimits;
+use crate::routing::channel::ChannelOpener;
+pub use crate::routing::channel::ServiceClocks;
+use crate::routing::routes::Routes;
+use crate::routing::settings::{DEFAULT_RECEIVER, SlackDestination};
+use crate::routing::surroundings::Surroundings;
 use crate::secret::read_secret;
-use crate::settings::{ChatOpsSettings, SlackSettings};
+use crate::settings::ChatOpsSettings;
 use crate::slack::button::ButtonKey;
-use crate::slack::client::{SlackClient, SlackTransport};
-use crate::slack::delivery::SlackDelivery;
+use crate::slack::client::SlackClient;
 use crate::slack::interaction::AllowedSource;
 use crate::slack::press::{
     APPROVE_BACKOFF, APPROVE_DEADLINE, ButtonClickHandler, ButtonClickLimiter,
@@ -36,28 +40,19 @@ use crate::slack::press::{
 use crate::slack::press_log::ButtonClickLog;
 use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
-use crate::teams::delivery::TeamsDelivery;
 use picket_core::ids::ClusterName;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult};
 use picket_core::time::Clock;
-use picket_files::TokenFile;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Deadline of one attempt to post a message.
-const POST_DEADLINE: Duration = Duration::from_secs(5);
-/// Backoff between the attempts to post one message.
-const POST_BACKOFF: RetryLimits = RetryLimits {
-    base_ms: 500,
-    cap_ms: 4000,
-    attempts: 4,
-};
 /// Maximum number of button clicks in progress.
 const CONCURRENT_CLICKS_MAX: u32 = 64;
 /// How long a shutdown waits for button clicks in progress.
@@ -87,6 +82,8 @@ pub struct ChatOps<A> {
     problems: ProblemsView,
     reporter: Arc<dyn HealthReporter>,
     answers: AlertReplyClients,
+    routes: Routes,
+    surroundings: watch::Sender<Surroundings>,
 }
 
 /// The clients and stored state for sending diagnoses in reply to alerts.
@@ -152,15 +149,6 @@ struct ButtonServer<A> {
     handler: Arc<ButtonClickHandler<A>>,
 }
 
-/// The two clocks that the service reads. They differ only if a demo speeds up time.
-#[derive(Clone)]
-pub struct ServiceClocks {
-    /// The mesh's clock, which the coordinator's deadlines use.
-    pub run: Clock,
-    /// The wall clock, which Slack and PagerDuty use.
-    pub wall: Clock,
-}
-
 impl<A: Approver> ChatOps<A> {
     /// Reads the secrets, opens `folder`, binds the listener for button clicks, and starts the
     /// channels. `folder` stores the record of sent messages, which is read only now, and the key
@@ -175,17 +163,18 @@ impl<A: Approver> ChatOps<A> {
         approver: A,
         clocks: ServiceClocks,
     ) -> PortResult<Self> {
-        let refused = |what: &str, why: String| PortError::refused(what, why);
         if let Some(problem) = settings.find_problems("chatops").into_iter().next() {
-            return Err(refused(&problem.key, problem.why));
+            return Err(PortError::refused(problem.key, problem.why));
         }
         std::fs::create_dir_all(folder).map_err(|e| PortError::Unavailable {
             what: folder.display().to_string(),
             why: e.to_string(),
         })?;
-        let dashboard = DashboardLinks::new(&settings.dashboard_url)
-            .map_err(|why| refused("chatops.dashboard_url", why))?;
-        let http = RetryingHttpClient::new(POST_DEADLINE, POST_BACKOFF)?;
+        let mut opener = ChannelOpener::new(settings, clocks.clone())?;
+        if !settings.slack.listen.is_empty() {
+            let key = ButtonKey::read_or_create(&folder.join("button.key"), &rand::random())?;
+            opener.button_key = Some(key);
+        }
         let [of_entries, of_parts] = SENT_LOG_FILES.map(|name| folder.join(name));
         let mut chat = Self {
             store: Arc::new(SentMessageLogFile::open(of_entries)?),
@@ -202,57 +191,54 @@ impl<A: Approver> ChatOps<A> {
             answers: AlertReplyClients::open(
                 &settings.answers,
                 folder,
-                &http,
-                &dashboard,
+                &opener.http,
+                &opener.dashboard,
                 &clocks.wall,
             )?,
+            routes: opener.routes.clone(),
+            surroundings: opener.surroundings.clone(),
         };
-        chat.add_slack(
-            &settings.slack,
-            folder,
-            &http,
-            &dashboard,
-            approver,
-            &clocks,
-        )
-        .await?;
-        if !settings.teams.webhook.is_empty() {
-            chat.add_channel(TeamsDelivery::new(
-                http.clone(),
-                &settings.teams.webhook,
-                dashboard.clone(),
-                clocks.run.clone(),
-            )?);
+        let receivers = settings.all_receivers();
+        for receiver in &receivers {
+            let (name, channels) = (receiver.name.as_str(), receiver.channels());
+            if channels.is_empty() && !settings.routes.is_empty() {
+                tracing::warn!(
+                    receiver = name,
+                    "this receiver has no channel, so nobody gets its messages"
+                );
+            }
+            if name == DEFAULT_RECEIVER && channels.contains(&NotificationChannel::Slack) {
+                let client = opener.slack_client(&receiver.slack)?;
+                chat.answers.slack = Some((client, opener.button_key.clone()));
+            }
+            for channel in channels {
+                let opened = opener.open(receiver, channel);
+                chat.add_channel(name, opened.map_err(|error| name_receiver(name, error))?);
+            }
         }
-        if !settings.pagerduty.routing_key_file.is_empty() {
-            let key = read_secret(Path::new(&settings.pagerduty.routing_key_file))?;
-            chat.add_channel(PagerDutyDelivery::new(
-                http,
-                &settings.pagerduty.url,
-                key,
-                dashboard,
-                clocks.wall,
-            )?);
-        }
-        if let Some((client, _)) = chat
-            .answers
-            .slack
-            .as_ref()
-            .filter(|_| !settings.answers.thread_in.is_empty())
-        {
+        chat.listen_for_buttons(settings, &opener, approver).await?;
+        if !settings.answers.thread_in.is_empty() {
             chat.answers.thread = Some(SlackThreadReplier::new(
-                client.clone(),
+                opener.slack_client(&SlackDestination::default())?,
                 &settings.answers.thread_in,
-                chat.answers.dashboard.clone(),
+                opener.dashboard.clone(),
             ));
         }
-        let channels: Vec<NotificationChannel> =
-            chat.queues.iter().map(|queue| queue.channel()).collect();
-        chat.store
-            .update_and_save(|sent_log| sent_log.retain_channels(&channels))?;
-        chat.parts_store
-            .update_and_save(|sent_log| sent_log.retain_channels(&channels))?;
+        for store in [&chat.store, &chat.parts_store] {
+            store.update_and_save(|sent_log| sent_log.retain_receivers(&receivers))?;
+        }
         Ok(chat)
+    }
+
+    /// Returns what the caller must keep current. Without it, a team's messages have no details.
+    #[must_use]
+    pub fn surroundings(&self) -> watch::Sender<Surroundings> {
+        self.surroundings.clone()
+    }
+
+    #[must_use]
+    pub fn has_routes(&self) -> bool {
+        !self.routes.is_empty()
     }
 
     /// Also reports components of the mesh that have had a problem for `grace_period`.
@@ -342,46 +328,35 @@ impl<A: Approver> ChatOps<A> {
         Self { reporter, ..self }
     }
 
-    async fn add_slack(
+    async fn listen_for_buttons(
         &mut self,
-        slack: &SlackSettings,
-        folder: &Path,
-        http: &RetryingHttpClient,
-        dashboard: &DashboardLinks,
+        settings: &ChatOpsSettings,
+        opener: &ChannelOpener,
         approver: A,
-        clocks: &ServiceClocks,
     ) -> PortResult<()> {
-        let transport = if !slack.bot_token_file.is_empty() {
-            let file = TokenFile::open(&slack.bot_token_file);
-            let token = file
-                .map_err(|e| PortError::refused("chatops.slack.bot_token_file", e.to_string()))?;
-            SlackTransport::bot(token, &slack.channel, &slack.api_url)?
-        } else if !slack.webhook.is_empty() {
-            SlackTransport::webhook(&slack.webhook)?
-        } else {
-            return Ok(());
-        };
-        let client = Arc::new(SlackClient::new(http.clone(), transport));
-        let mut key = None;
-        if !slack.listen.is_empty() {
-            let seal = ButtonKey::read_or_create(&folder.join("button.key"), &rand::random())?;
-            key = Some(seal.clone());
+        let (slack, clocks) = (&settings.slack, &opener.clocks);
+        // A response to a click goes to the click's own address, so any client can send it.
+        let receivers = settings.all_receivers();
+        let in_slack = receivers
+            .iter()
+            .find(|one| one.channels().contains(&NotificationChannel::Slack));
+        if let (Some(key), Some(receiver)) = (&opener.button_key, in_slack) {
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
             let origin = ResponseOrigin::new(&slack.response_origin)
                 .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
             let handler = ButtonClickHandler {
                 signing: read_secret(Path::new(&slack.signing_secret_file))?,
-                key: seal,
+                key: key.clone(),
                 directory: slack.people_directory(),
                 approver,
-                client: client.clone(),
+                client: opener.slack_client(&receiver.slack)?,
                 entry_cache: self.entry_cache.clone(),
                 expected: AllowedSource {
                     team: some(&slack.team),
                     app: some(&slack.app),
                     origin,
                 },
-                dashboard: dashboard.clone(),
+                dashboard: opener.dashboard.clone(),
                 clock: clocks.run.clone(),
                 wall: clocks.wall.clone(),
                 approve_deadline: APPROVE_DEADLINE,
@@ -389,6 +364,7 @@ impl<A: Approver> ChatOps<A> {
                 answered: Mutex::new(ButtonClickLog::default()),
                 presses: ButtonClickLimiter::new(CONCURRENT_CLICKS_MAX),
                 silences: self.answers.silences.clone(),
+                has_routes: self.has_routes(),
             };
             let unavailable = |e: std::io::Error| PortError::Unavailable {
                 what: format!("chatops.slack.listen {}", slack.listen),
@@ -402,18 +378,12 @@ impl<A: Approver> ChatOps<A> {
                 handler: Arc::new(handler),
             });
         }
-        self.answers.slack = Some((client.clone(), key.clone()));
-        self.add_channel(SlackDelivery {
-            client,
-            key,
-            dashboard: dashboard.clone(),
-            clock: clocks.run.clone(),
-        });
         Ok(())
     }
 
-    fn add_channel<D: ChannelSender>(&mut self, deliver: D) {
-        let queue = Arc::new(ChannelQueue::new(deliver.channel(), QUEUED_ENTRIES_MAX));
+    fn add_channel<D: ChannelSender>(&mut self, receiver: &str, deliver: D) {
+        let queue = ChannelQueue::new(deliver.channel(), QUEUED_ENTRIES_MAX);
+        let queue = Arc::new(queue.of_receiver(receiver));
         self.queues.push(queue.clone());
         let (store, parts) = (self.store.clone(), self.parts_store.clone());
         let worker = ChannelWorker {
@@ -457,13 +427,17 @@ impl<A: Approver> ChatOps<A> {
             grace_period,
             problems,
             reporter,
+            routes,
+            surroundings,
             ..
         } = self;
         let notifier = HealthNotifier {
             parts,
             grace_period,
             problems,
-            store: parts_store,
+            store: parts_store.clone(),
+            routes: routes.clone(),
+            surroundings: surroundings.subscribe(),
             queues: queues.clone(),
         };
         let presses = server.as_ref().map(|server| server.handler.clone());
@@ -480,11 +454,9 @@ impl<A: Approver> ChatOps<A> {
                 }
             }
         };
-        let followed = follow_ledger(
-            LedgerFollower::new(coordinator, entry_cache, store, queues.clone(), clock),
-            &queues,
-            &*reporter,
-        );
+        let follower = LedgerFollower::new(coordinator, entry_cache, store, queues.clone(), clock);
+        let coordinator = follower.coordinator();
+        let followed = follow_ledger(follower.with_routes(routes), &queues, &*reporter);
         let broken = |what: &str, why: String| PortError::Unavailable {
             what: what.to_owned(),
             why,
@@ -492,6 +464,7 @@ impl<A: Approver> ChatOps<A> {
         let ended = tokio::select! {
             () = shutdown => Ok(()),
             () = followed => Ok(()),
+            () = announce_stops(&*coordinator, &parts_store, &queues) => Ok(()),
             () = notifier.run() => Ok(()),
             served = served => Err(broken("the listener for Slack buttons", served.err().map_or_else(|| "it ended".into(), |e| e.to_string()))),
             dead = wait_for_worker_exit(&mut workers) => Err(broken("a channel", dead)),
@@ -512,7 +485,9 @@ async fn follow_ledger<C: Coordinator>(
     loop {
         let followed = follower.step().await;
         // Report the step as failed if a channel cannot send its messages.
-        let last_error = queues.iter().find_map(|queue| queue.last_error());
+        let last_error = queues
+            .iter()
+            .find_map(|queue| Some(name_receiver(queue.receiver(), queue.last_error()?)));
         reporter.record_step(
             followed
                 .as_ref()
@@ -530,6 +505,16 @@ async fn follow_ledger<C: Coordinator>(
             .wait_ms(failures, None, rand::random())
             .unwrap_or(LEDGER_POLL_BACKOFF.cap_ms);
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+    }
+}
+
+fn name_receiver(receiver: &str, error: PortError) -> PortError {
+    match receiver {
+        DEFAULT_RECEIVER => error,
+        _ => PortError::Unavailable {
+            what: format!("the receiver {receiver}"),
+            why: error.to_string(),
+        },
     }
 }
 

@@ -4,6 +4,8 @@ use crate::answers::settings::{AnswerSettings, parse_server_url};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::parse_secure_url;
 use crate::people::{ChatRole, PeopleDirectory, PersonName, SlackUser};
+use crate::routing::settings::{Receiver, Route};
+use crate::webhook::WebhookSettings;
 use picket_core::config::ConfigProblem;
 use picket_core::secret::Secret;
 use schemars::JsonSchema;
@@ -22,6 +24,12 @@ pub struct ChatOpsSettings {
     pub teams: TeamsSettings,
     /// PagerDuty: alerts, one-way.
     pub pagerduty: PagerDutySettings,
+    /// A webhook that gets each message as JSON.
+    pub webhook: WebhookSettings,
+    /// The channels of each team. The channels above are the receiver `default`.
+    pub receivers: Vec<Receiver>,
+    /// Which receiver gets what. The first route that matches decides, and `default` gets the rest.
+    pub routes: Vec<Route>,
     /// Replies to alerts with Picket's diagnosis. Each kind of reply is off until it is configured.
     pub answers: AnswerSettings,
     /// The dashboard's URL, for links in messages. Empty disables links. Required with Teams, whose
@@ -39,7 +47,8 @@ pub struct SlackSettings {
     /// File with the bot token (`xoxb-…`, scope `chat:write`); empty for none. Takes precedence
     /// over the webhook. A bot updates its messages in place.
     pub bot_token_file: String,
-    /// Channel id (`C…`) that the bot posts to; needed with `bot_token_file`.
+    /// Channel id (`C…`) that the bot posts to; needed with `bot_token_file`, unless a receiver
+    /// has one.
     pub channel: String,
     /// File with the app's signing secret; needed with `listen`.
     pub signing_secret_file: String,
@@ -131,22 +140,11 @@ impl ChatOpsSettings {
             at,
             problems: Vec::new(),
         };
-        self.slack.validate(&mut validator);
-        validator.check_secure_url("teams.webhook", self.teams.webhook.expose());
-        validator.check_secure_url("pagerduty.url", &self.pagerduty.url);
-        validator.require(
-            !self.pagerduty.url.is_empty(),
-            "pagerduty.url",
-            "must not be empty; omit it to use the default",
-        );
+        self.slack.validate(&self.receivers, &mut validator);
+        self.validate_routing(&mut validator);
         if let Err(why) = DashboardLinks::new(&self.dashboard_url) {
             validator.require(false, "dashboard_url", &why);
         }
-        validator.require(
-            self.teams.webhook.is_empty() || !self.dashboard_url.is_empty(),
-            "dashboard_url",
-            "is needed with Teams: the card's button links to it",
-        );
         self.validate_alert_reply_settings(&mut validator);
         validator.problems
     }
@@ -209,30 +207,31 @@ impl ChatOpsSettings {
             &self.slack.bot_token_file,
             &self.slack.signing_secret_file,
             &self.pagerduty.routing_key_file,
+            &self.webhook.token_file,
             &self.answers.grafana.token_file,
         ];
         let of_silences = self.answers.silences.iter().map(|one| &one.token_file);
-        let all = files.into_iter().chain(of_silences).map(String::as_str);
+        let of_receivers = (self.receivers.iter())
+            .flat_map(|one| [&one.pagerduty.routing_key_file, &one.webhook.token_file]);
+        let all = files
+            .into_iter()
+            .chain(of_silences)
+            .chain(of_receivers)
+            .map(String::as_str);
         all.filter(|file| !file.is_empty()).collect()
     }
 
     /// Returns true if no notification channel and no reply to alerts is configured.
     #[must_use]
-    pub const fn is_off(&self) -> bool {
-        !self.slack.can_post()
-            && self.teams.webhook.is_empty()
-            && self.pagerduty.routing_key_file.is_empty()
+    pub fn is_off(&self) -> bool {
+        // A named receiver counts without a channel, because only the notifier may have its URL.
+        self.receivers.is_empty()
+            && self.top_receiver().channels().is_empty()
             && self.answers.is_off()
     }
 }
 
 impl SlackSettings {
-    /// Returns true if messages can be posted to Slack.
-    #[must_use]
-    pub const fn can_post(&self) -> bool {
-        !self.webhook.is_empty() || !self.bot_token_file.is_empty()
-    }
-
     /// Builds the map from Slack accounts to users. Skips the invalid entries that
     /// [`ChatOpsSettings::find_problems`] reports.
     #[must_use]
@@ -247,8 +246,7 @@ impl SlackSettings {
         PeopleDirectory::new(self.people.iter().filter_map(read))
     }
 
-    fn validate(&self, validator: &mut SettingsValidator<'_>) {
-        validator.check_secure_url("slack.webhook", self.webhook.expose());
+    fn validate(&self, receivers: &[Receiver], validator: &mut SettingsValidator<'_>) {
         validator.check_secure_url("slack.api_url", &self.api_url);
         validator.check_secure_url("slack.response_origin", &self.response_origin);
         validator.require(
@@ -262,7 +260,9 @@ impl SlackSettings {
             "must end with `/`; omit it to use the default",
         );
         validator.require(
-            self.bot_token_file.is_empty() || is_slack_id(&self.channel, &['C', 'G']),
+            self.bot_token_file.is_empty()
+                || !self.channel.is_empty()
+                || receivers.iter().any(|one| !one.slack.channel.is_empty()),
             "slack.channel",
             "must be a channel id such as C012AB3CD when there is a bot token",
         );
@@ -283,7 +283,9 @@ impl SlackSettings {
                 "is not IP:PORT",
             );
             validator.require(
-                self.can_post(),
+                !self.webhook.is_empty()
+                    || !self.bot_token_file.is_empty()
+                    || receivers.iter().any(|one| !one.slack.webhook.is_empty()),
                 "slack.listen",
                 "needs `webhook` or `bot_token_file`: without messages there are no buttons",
             );
@@ -325,7 +327,7 @@ impl SlackSettings {
     }
 }
 
-fn is_slack_id(text: &str, first: &[char]) -> bool {
+pub(crate) fn is_slack_id(text: &str, first: &[char]) -> bool {
     (3..=32).contains(&text.len())
         && text.starts_with(first)
         && text
@@ -333,13 +335,13 @@ fn is_slack_id(text: &str, first: &[char]) -> bool {
             .all(|b| b.is_ascii_uppercase() || b.is_ascii_digit())
 }
 
-struct SettingsValidator<'a> {
+pub(crate) struct SettingsValidator<'a> {
     at: &'a str,
     problems: Vec<ConfigProblem>,
 }
 
 impl SettingsValidator<'_> {
-    fn require(&mut self, holds: bool, key: &str, why: &str) {
+    pub(crate) fn require(&mut self, holds: bool, key: &str, why: &str) {
         if !holds {
             self.problems.push(ConfigProblem {
                 key: format!("{}.{key}", self.at),
@@ -356,7 +358,7 @@ impl SettingsValidator<'_> {
         }
     }
 
-    fn check_secure_url(&mut self, key: &str, text: &str) {
+    pub(crate) fn check_secure_url(&mut self, key: &str, text: &str) {
         if let Err(why) = parse_secure_url(text)
             && !text.is_empty()
         {

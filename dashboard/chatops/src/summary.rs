@@ -2,6 +2,8 @@
 //! shortened and contain no markup.
 
 use crate::bridge::decide::MessageKind;
+use crate::bridge::notice::Notice;
+use crate::bridge::pending::MessageSubject;
 use crate::bridge::problems::WorkloadProblem;
 use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
@@ -44,6 +46,29 @@ pub struct MessageContent {
 }
 
 impl MessageContent {
+    /// Creates the content of any message. `now` is the time on the mesh's clock.
+    #[must_use]
+    pub fn for_subject(kind: MessageKind, subject: &MessageSubject, now: Timestamp) -> Self {
+        match subject {
+            MessageSubject::Entry(entry) => Self::for_entry(kind, entry, now),
+            MessageSubject::Gone(id) => Self::for_removed_entry(id),
+            MessageSubject::Part(update) => Self::for_component(&update.state),
+            MessageSubject::Problem(update) => Self::for_workload_problem(&update.problem),
+            MessageSubject::Notice(notice) => Self::for_notice(notice),
+        }
+    }
+
+    #[must_use]
+    pub fn for_notice(notice: &Notice) -> Self {
+        Self {
+            title: sanitize_line(&notice.title, TITLE_CHARS_MAX),
+            body: sanitize_line(&notice.body, BODY_CHARS_MAX),
+            facts: Vec::new(),
+            until: None,
+            footer: notice.id.to_string(),
+        }
+    }
+
     /// Creates the content of a message of the given kind about an entry. `now` is the time on the
     /// mesh's clock.
     #[must_use]

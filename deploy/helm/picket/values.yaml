@@ -40,7 +40,7 @@ join:
   # A Secret with the key `token`, instead of the value above.
   existingSecret: ""
 
-# The URL that receives pages by HTTP POST.
+# The URL that receives the text of all pages by HTTP POST. For routes and resolutions, use notifier.channels.
 pageUrl: ""
 # Keys of picket.yaml (docs/reference/configuration-reference.md). They override those that the chart sets.
 config: {}
@@ -209,6 +209,7 @@ recorder:
   storage: 8Gi
 notifier:
   # The channels file (docs/guides/chatops.md). For Slack's buttons, set slack.listen to "[::]:8088".
+  # Its `receivers` and `routes` give each team its own pages (docs/guides/routes.md).
   channels: {}
   service: { type: ClusterIP }
 hub:

@@ -1,13 +1,16 @@
 //! Takes pages from the bus to the channels: those of the observer, and those of the agents.
 
 use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
+use picket_chatops::routing::surroundings::Surroundings;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, Notifier, PortResult};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
+use picket_core::topics;
+use picket_store::services_named_in;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -54,10 +57,16 @@ pub async fn send_unsent_pages<B: Bus, N: Notifier>(
 /// Polls the bus for pages about all clusters, which the chat channels then post. Polling stops
 /// when the returned view is dropped. The view keeps pages that the bus has deleted.
 #[must_use]
-pub fn watch_pages<B: Bus + 'static>(bus: B) -> ProblemsView {
+pub fn watch_pages<B: Bus + 'static>(
+    bus: B,
+    surroundings: watch::Sender<Surroundings>,
+) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
-        let mut pages = PublishedPages::default();
+        let mut pages = PublishedPages {
+            surroundings,
+            ..PublishedPages::default()
+        };
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         while !sender.is_closed() {
@@ -71,6 +80,22 @@ pub fn watch_pages<B: Bus + 'static>(bus: B) -> ProblemsView {
     Arc::new(move || receiver.borrow().clone())
 }
 
+/// Tells the channels which namespaces exist, until they are closed. It runs apart from the pages,
+/// which must not wait for the names of a large fleet.
+pub async fn watch_namespaces<B: Bus>(bus: B, surroundings: watch::Sender<Surroundings>) {
+    let mut revision = 0;
+    while !surroundings.is_closed() {
+        if let Ok(names) = topics::NAMES.all().read_new(&bus, &mut revision).await {
+            let found = BTreeSet::from_iter(names.map(|one| ServiceId {
+                name: String::new(),
+                ..one.workload
+            }));
+            surroundings.send_modify(|all| all.namespaces.get_or_insert_default().extend(found));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 /// The newest pages about each workload.
 #[derive(Default)]
 struct PublishedPages {
@@ -80,6 +105,8 @@ struct PublishedPages {
     ended: BTreeMap<ServiceId, ProblemPage>,
     /// The last revisions read of observers' pages, agents' pages and incidents.
     revisions: [u64; 3],
+    /// Gets each incident before the channels get its page.
+    surroundings: watch::Sender<Surroundings>,
 }
 
 impl PublishedPages {
@@ -104,16 +131,28 @@ impl PublishedPages {
         self.of_agents
             .extend(pages(1).map(|page| (page.incident.clone(), page)));
         for value in &values[2] {
-            if let Ok(IncidentRecord {
-                incident,
-                has_recovered,
-                ..
-            }) = serde_json::from_slice(&value.value)
-                && incident.status == IncidentStatus::Resolved
-            {
-                self.end(&incident.id, incident.updated_at, has_recovered);
+            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
+                continue;
+            };
+            let (incident, named) = (&record.incident, services_named_in(&record));
+            self.surroundings
+                .send_modify(|all| all.add(&record, &named));
+            if incident.status == IncidentStatus::Resolved {
+                self.end(&incident.id, incident.updated_at, record.has_recovered);
             }
         }
+        // An agent's page replaces the observer's, but each broken workload's team must hear of it.
+        self.surroundings.send_modify(|all| {
+            for page in self
+                .of_observers
+                .values()
+                .filter(|one| one.over_at.is_none())
+            {
+                if let Some(parties) = all.incidents.get_mut(&page.incident) {
+                    parties.affected.insert(page.workload.clone());
+                }
+            }
+        });
         Ok(())
     }
 
@@ -227,6 +266,11 @@ mod tests {
             let problems: Vec<_> = pages.problems().iter().map(|p| p.is_over).collect();
             assert_eq!(problems, [is_over]);
             assert_eq!(pages.problems()[0].has_recovered, is_over);
+            let parties = pages.surroundings.borrow().incidents[&page.incident].clone();
+            assert!(
+                parties.affected.contains(&page.workload)
+                    && parties.retold.contains(&page.workload)
+            );
         }
     }
 

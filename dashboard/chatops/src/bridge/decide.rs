@@ -15,10 +15,13 @@ pub enum NotificationChannel {
     Slack,
     Teams,
     PagerDuty,
+    Webhook,
 }
 
 impl NotificationChannel {
-    pub const ALL: [Self; 3] = [Self::Slack, Self::Teams, Self::PagerDuty];
+    pub const ALL: [Self; 4] = [Self::Slack, Self::Teams, Self::PagerDuty, Self::Webhook];
+    /// The channels that get every approval request and its result.
+    const CHATS: [Self; 3] = [Self::Slack, Self::Teams, Self::Webhook];
 
     /// Returns the name used in metrics.
     #[must_use]
@@ -27,6 +30,7 @@ impl NotificationChannel {
             Self::Slack => "slack",
             Self::Teams => "teams",
             Self::PagerDuty => "pagerduty",
+            Self::Webhook => "webhook",
         }
     }
 }
@@ -132,7 +136,7 @@ pub fn due_entry_messages(
         }
     };
     let mut all = Vec::new();
-    for channel in [NotificationChannel::Slack, NotificationChannel::Teams] {
+    for channel in NotificationChannel::CHATS {
         all.extend(
             due_chat_messages(sent_log.and_then(|s| s.last_message(channel)), entry, now)
                 .into_iter()
@@ -156,7 +160,7 @@ pub fn due_messages_for_removed_entry(
     let Some(sent_log) = previous.messages_for(id) else {
         return Vec::new();
     };
-    let chats = [NotificationChannel::Slack, NotificationChannel::Teams]
+    let chats = NotificationChannel::CHATS
         .into_iter()
         .filter(|c| sent_log.last_message(*c).is_some())
         .map(|c| (c, MessageKind::Gone));

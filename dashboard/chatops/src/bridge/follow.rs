@@ -1,9 +1,10 @@
 //! Follows the ledger and queues entries on the channels that may need a message.
 
 use super::entry_cache::EntryCache;
-use super::pending::{MessageSubject, QueueItem};
+use super::pending::MessageSubject;
 use super::queue::ChannelQueue;
 use super::sent_log::SentMessageLogFile;
+use crate::routing::routes::{Event, Routes};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -22,7 +23,8 @@ const LEDGER_WATCH_TIMEOUT_MS: u64 = 5000;
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
 
 pub struct LedgerFollower<C> {
-    coordinator: C,
+    coordinator: Arc<C>,
+    routes: Routes,
     entry_cache: Arc<EntryCache>,
     store: Arc<SentMessageLogFile>,
     queues: Vec<Arc<ChannelQueue>>,
@@ -45,7 +47,8 @@ impl<C: Coordinator> LedgerFollower<C> {
         clock: Clock,
     ) -> Self {
         Self {
-            coordinator,
+            coordinator: Arc::new(coordinator),
+            routes: Routes::default(),
             entry_cache,
             store,
             queues,
@@ -55,6 +58,15 @@ impl<C: Coordinator> LedgerFollower<C> {
             needs_full_read: true,
             has_followed: false,
         }
+    }
+
+    #[must_use]
+    pub fn with_routes(self, routes: Routes) -> Self {
+        Self { routes, ..self }
+    }
+
+    pub(crate) fn coordinator(&self) -> Arc<C> {
+        self.coordinator.clone()
     }
 
     /// Sets how long to wait for a change.
@@ -89,8 +101,10 @@ impl<C: Coordinator> LedgerFollower<C> {
         // Collect the ids from the sent log before reading the ledger. Otherwise an id recorded in
         // between would look like that of a removed entry.
         let open: BTreeSet<EntryId> = if self.needs_full_read {
-            self.store
-                .read(|sent_log| sent_log.ids().cloned().collect())
+            self.store.read(|all| {
+                let logs = self.queues.iter().map(|queue| all.of(queue.receiver()));
+                logs.flat_map(|sent| sent.ids().cloned()).collect()
+            })
         } else {
             BTreeSet::new()
         };
@@ -144,22 +158,13 @@ impl<C: Coordinator> LedgerFollower<C> {
     }
 
     fn enqueue(&self, subject: MessageSubject, stop_epoch: u64) {
+        let event = subject.entry().map(Event::of_entry);
+        let receivers = event
+            .map(|one| self.routes.receivers(&one))
+            .unwrap_or_default();
         for queue in &self.queues {
-            // Check the queue first: a worker records its messages before it finishes an item.
-            let is_known = queue.contains(subject.id());
-            let needs = is_known
-                || self
-                    .store
-                    .read(|sent_log| subject.due_messages(sent_log, (self.clock)()))
-                    .iter()
-                    .any(|out| out.channel == queue.channel());
-            if needs {
-                queue.put(QueueItem {
-                    subject: subject.clone(),
-                    stop_epoch,
-                    due: None,
-                });
-            }
+            let is_routed = receivers.contains(queue.receiver());
+            queue.offer(&subject, is_routed, &self.store, (self.clock)(), stop_epoch);
         }
     }
 }

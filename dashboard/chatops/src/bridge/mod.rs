@@ -3,9 +3,11 @@
 pub mod decide;
 pub mod entry_cache;
 pub mod follow;
+pub mod notice;
 pub mod parts;
 pub mod pending;
 pub mod problems;
 pub mod queue;
 pub mod sent_log;
+pub mod stop;
 pub mod worker;

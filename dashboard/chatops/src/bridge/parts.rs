@@ -2,16 +2,19 @@
 //! breaks, and another when it recovers.
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
-use super::pending::{MessageSubject, QueueItem};
+use super::pending::MessageSubject;
 use super::problems::ProblemsView;
 use super::queue::ChannelQueue;
 use super::sent_log::{SentMessageLog, SentMessageLogFile};
+use crate::routing::routes::{Event, Routes};
+use crate::routing::surroundings::Surroundings;
 use picket_core::ids::EntryId;
 use picket_core::parts::{ComponentHealthProvider, Part, PartHealth, PartState};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// How often the components and the workloads are checked.
@@ -58,20 +61,12 @@ pub fn due_health_messages(
     id: &EntryId,
     is_broken: Option<bool>,
 ) -> Vec<OutgoingMessage> {
-    let sent_log = previous.messages_for(id);
-    let is_notified = |channel: NotificationChannel| match channel {
-        NotificationChannel::PagerDuty => sent_log.is_some_and(|sent_log| sent_log.alarm.is_some()),
-        chat => sent_log.is_some_and(|sent_log| sent_log.last_message(chat).is_some()),
-    };
+    let is_notified = |channel: NotificationChannel| previous.is_open(id, channel);
     let kind_for = |channel: NotificationChannel| match (channel, is_notified(channel), is_broken) {
         (NotificationChannel::PagerDuty, false, Some(true)) => Some(MessageKind::Raise),
         (NotificationChannel::PagerDuty, true, Some(false)) => Some(MessageKind::Resolve),
-        (NotificationChannel::Slack | NotificationChannel::Teams, false, Some(true)) => {
-            Some(MessageKind::Page)
-        }
-        (NotificationChannel::Slack | NotificationChannel::Teams, true, Some(false)) => {
-            Some(MessageKind::Over)
-        }
+        (_, false, Some(true)) => Some(MessageKind::Page),
+        (_, true, Some(false)) => Some(MessageKind::Over),
         _ => None,
     };
     let out = |channel: NotificationChannel| {
@@ -100,6 +95,8 @@ pub struct HealthNotifier {
     /// The log of messages sent about components and workloads. Ledger entries have a separate log.
     pub store: Arc<SentMessageLogFile>,
     pub queues: Vec<Arc<ChannelQueue>>,
+    pub routes: Routes,
+    pub surroundings: watch::Receiver<Surroundings>,
 }
 
 impl HealthNotifier {
@@ -121,29 +118,33 @@ impl HealthNotifier {
                 {
                     continue;
                 }
-                self.enqueue(&MessageSubject::Part(Box::new(state.into())));
+                let receivers = self
+                    .routes
+                    .receivers(&Event::of_component(state.part.cluster()));
+                self.enqueue(&MessageSubject::Part(Box::new(state.into())), &receivers);
             }
-            for problem in (self.problems)() {
-                self.enqueue(&MessageSubject::Problem(Box::new(problem.into())));
-            }
+            self.enqueue_problems();
         }
     }
 
-    fn enqueue(&self, subject: &MessageSubject) {
-        // Health messages have no deadline, so any timestamp gives the same result.
-        let due = self
-            .store
-            .read(|sent_log| subject.due_messages(sent_log, Timestamp::default()));
+    fn enqueue_problems(&self) {
+        let problems = (self.problems)();
+        let all = self
+            .routes
+            .receivers_of_problems(&problems, &self.surroundings.borrow());
+        for (problem, receivers) in problems.into_iter().zip(all) {
+            self.enqueue(
+                &MessageSubject::Problem(Box::new(problem.into())),
+                &receivers,
+            );
+        }
+    }
+
+    fn enqueue(&self, subject: &MessageSubject, receivers: &BTreeSet<&str>) {
         for queue in &self.queues {
-            // If an item is already queued, replace it, because it may be outdated.
-            if queue.contains(subject.id()) || due.iter().any(|out| out.channel == queue.channel())
-            {
-                queue.put(QueueItem {
-                    subject: subject.clone(),
-                    stop_epoch: 0,
-                    due: None,
-                });
-            }
+            let is_routed = receivers.contains(queue.receiver());
+            // Health messages have no deadline, so any timestamp gives the same result.
+            queue.offer(subject, is_routed, &self.store, Timestamp::default(), 0);
         }
     }
 }

@@ -4,7 +4,8 @@
 use super::decide::{
     OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_operator,
 };
-use super::parts::{ComponentHealthUpdate, due_component_messages};
+use super::notice::Notice;
+use super::parts::{ComponentHealthUpdate, due_component_messages, due_health_messages};
 use super::problems::{ProblemUpdate, due_problem_messages};
 use super::sent_log::SentMessageLog;
 use picket_core::coordination::LedgerEntry;
@@ -24,6 +25,8 @@ pub enum MessageSubject {
     Part(Box<ComponentHealthUpdate>),
     /// A problem of a workload.
     Problem(Box<ProblemUpdate>),
+    /// A STOP or a test.
+    Notice(Box<Notice>),
 }
 
 impl MessageSubject {
@@ -34,6 +37,7 @@ impl MessageSubject {
             Self::Gone(id) => id,
             Self::Part(update) => &update.id,
             Self::Problem(update) => &update.id,
+            Self::Notice(notice) => &notice.id,
         }
     }
 
@@ -42,7 +46,7 @@ impl MessageSubject {
     pub fn entry(&self) -> Option<&LedgerEntry> {
         match self {
             Self::Entry(entry) => Some(entry),
-            Self::Gone(_) | Self::Part(_) | Self::Problem(_) => None,
+            Self::Gone(_) | Self::Part(_) | Self::Problem(_) | Self::Notice(_) => None,
         }
     }
 
@@ -55,6 +59,9 @@ impl MessageSubject {
             Self::Gone(id) => due_messages_for_removed_entry(sent_log, id),
             Self::Part(update) => due_component_messages(sent_log, update),
             Self::Problem(update) => due_problem_messages(sent_log, update),
+            Self::Notice(notice) => {
+                due_health_messages(sent_log, &notice.id, Some(!notice.is_over))
+            }
         }
     }
 
@@ -64,6 +71,7 @@ impl MessageSubject {
             Self::Gone(_) => false,
             Self::Part(update) => update.state.standing.is_unhealthy(),
             Self::Problem(update) => !update.problem.is_over,
+            Self::Notice(notice) => !notice.is_over,
         }
     }
 

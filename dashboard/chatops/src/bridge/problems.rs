@@ -4,7 +4,7 @@ use super::decide::OutgoingMessage;
 use super::parts::due_health_messages;
 use super::sent_log::SentMessageLog;
 use picket_core::fleet::ClusterCap;
-use picket_core::ids::{ClusterName, EntryId, IncidentId, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, IncidentId, ServiceId};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
@@ -67,6 +67,8 @@ pub type ProblemsView = Arc<dyn Fn() -> Vec<WorkloadProblem> + Send + Sync>;
 pub struct ProblemUpdate {
     pub id: EntryId,
     pub problem: WorkloadProblem,
+    /// The agent of its incident, which the channel looks up.
+    pub agent: Option<AgentKind>,
 }
 
 impl From<WorkloadProblem> for ProblemUpdate {
@@ -74,6 +76,7 @@ impl From<WorkloadProblem> for ProblemUpdate {
         Self {
             id: format!("problem-{}", problem.workload).into(),
             problem,
+            agent: None,
         }
     }
 }

@@ -4,9 +4,12 @@
 use super::decide::{MessageKind, NotificationChannel};
 pub use super::pending::MessageSubject;
 use super::pending::{EnqueueOutcome, PendingItems, QueueItem};
+use super::sent_log::SentMessageLogFile;
+use crate::routing::settings::DEFAULT_RECEIVER;
 use crate::slack::client::PostedMessageRef;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::time::Timestamp;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -33,6 +36,7 @@ pub const QUEUED_ENTRIES_MAX: usize = 1024;
 /// The pending notifications of one channel, such as Slack. The channel's worker sends them.
 #[derive(Debug)]
 pub struct ChannelQueue {
+    receiver: String,
     channel: NotificationChannel,
     max: usize,
     inner: Mutex<QueueState>,
@@ -51,7 +55,7 @@ struct QueueState {
 }
 
 impl ChannelQueue {
-    /// Creates a queue for at most `max` entries.
+    /// Creates a queue of the default receiver for at most `max` entries.
     #[must_use]
     pub fn new(channel: NotificationChannel, max: usize) -> Self {
         let inner = QueueState {
@@ -61,10 +65,49 @@ impl ChannelQueue {
             last_error: None,
         };
         Self {
+            receiver: DEFAULT_RECEIVER.to_owned(),
             channel,
             max,
             inner: Mutex::new(inner),
             wakeup: Notify::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn of_receiver(self, receiver: &str) -> Self {
+        let receiver = receiver.to_owned();
+        Self { receiver, ..self }
+    }
+
+    #[must_use]
+    pub fn receiver(&self) -> &str {
+        &self.receiver
+    }
+
+    /// Queues a subject if this channel may need a message about it. A receiver that has heard of a
+    /// subject hears of its end, even if the routes now lead elsewhere.
+    pub fn offer(
+        &self,
+        subject: &MessageSubject,
+        is_routed: bool,
+        store: &SentMessageLogFile,
+        now: Timestamp,
+        stop_epoch: u64,
+    ) {
+        // Check the queue first: a worker records its messages before it finishes an item.
+        let is_needed = self.contains(subject.id())
+            || store.read(|all| {
+                let sent = all.of(&self.receiver);
+                (is_routed || sent.is_open(subject.id(), self.channel))
+                    && (subject.due_messages(sent, now).iter())
+                        .any(|out| out.channel == self.channel)
+            });
+        if is_needed {
+            self.put(QueueItem {
+                subject: subject.clone(),
+                stop_epoch,
+                due: None,
+            });
         }
     }
 
@@ -104,7 +147,7 @@ impl ChannelQueue {
     pub fn put(&self, item: QueueItem) {
         let mut inner = self.lock();
         inner.put(self.channel, item);
-        inner.update_length_gauge(self.channel);
+        inner.update_length_gauge(self.channel, &self.receiver);
         drop(inner);
         self.wakeup.notify_one();
     }
@@ -150,7 +193,7 @@ impl ChannelQueue {
         if let Some(item) = again {
             inner.put(self.channel, item);
         }
-        inner.update_length_gauge(self.channel);
+        inner.update_length_gauge(self.channel, &self.receiver);
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueState> {
@@ -159,8 +202,8 @@ impl ChannelQueue {
 }
 
 impl QueueState {
-    fn update_length_gauge(&self, channel: NotificationChannel) {
-        metrics::gauge!("picket_chatops_waiting", "channel" => channel.as_str())
+    fn update_length_gauge(&self, channel: NotificationChannel, receiver: &str) {
+        metrics::gauge!("picket_chatops_waiting", "channel" => channel.as_str(), "receiver" => receiver.to_owned())
             .set(self.pending.len() as f64);
     }
 

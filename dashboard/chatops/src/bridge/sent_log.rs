@@ -6,6 +6,7 @@
 //! alert.
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
+use crate::routing::settings::{DEFAULT_RECEIVER, Receiver};
 use crate::slack::client::PostedMessageRef;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -85,6 +86,10 @@ impl EntryMessages {
 pub struct SentMessageLog {
     entries: BTreeMap<EntryId, EntryMessages>,
     noted: u64,
+    /// The logs of the named receivers. The fields above are the log of the default receiver, so a
+    /// file from a release without receivers means the same.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    receivers: BTreeMap<String, SentMessageLog>,
 }
 
 /// Maximum number of ledger entries in a [`SentMessageLog`]. The coordinator has far fewer unfinished
@@ -92,6 +97,45 @@ pub struct SentMessageLog {
 pub const ENTRIES_MAX: usize = 4096;
 
 impl SentMessageLog {
+    /// Returns the log of one receiver.
+    #[must_use]
+    pub fn of(&self, receiver: &str) -> &Self {
+        static EMPTY: SentMessageLog = SentMessageLog {
+            entries: BTreeMap::new(),
+            noted: 0,
+            receivers: BTreeMap::new(),
+        };
+        match receiver {
+            DEFAULT_RECEIVER => self,
+            _ => self.receivers.get(receiver).unwrap_or(&EMPTY),
+        }
+    }
+
+    fn of_mut(&mut self, receiver: &str) -> &mut Self {
+        match receiver {
+            DEFAULT_RECEIVER => self,
+            _ => self.receivers.entry(receiver.to_owned()).or_default(),
+        }
+    }
+
+    /// Removes the records of receivers and channels that are no longer configured.
+    pub fn retain_receivers(&mut self, receivers: &[Receiver]) {
+        self.receivers
+            .retain(|name, _| receivers.iter().any(|one| one.name == *name));
+        for one in receivers {
+            self.of_mut(&one.name).retain_channels(&one.channels());
+        }
+    }
+
+    /// Returns true if the channel has a message or an alert about `id` that is not closed.
+    #[must_use]
+    pub fn is_open(&self, id: &EntryId, channel: NotificationChannel) -> bool {
+        self.entries.get(id).is_some_and(|sent| match channel {
+            NotificationChannel::PagerDuty => sent.alarm.is_some(),
+            chat => sent.chats.contains_key(&chat),
+        })
+    }
+
     /// Returns the open messages about a ledger entry.
     #[must_use]
     pub fn messages_for(&self, id: &EntryId) -> Option<&EntryMessages> {
@@ -238,6 +282,7 @@ impl SentMessageLogFile {
     /// Same as [`SentMessageLogFile::update_and_save`].
     pub fn record(
         &self,
+        receiver: &str,
         sent: &OutgoingMessage,
         entry: Option<&LedgerEntry>,
         post: Option<PostedMessageRef>,
@@ -247,7 +292,7 @@ impl SentMessageLogFile {
                 && e.state != picket_core::ledger::EntryState::AwaitingApproval
         });
         if let Some(forgotten) =
-            self.update_and_save(|sent_log| sent_log.record(sent, looks, post))?
+            self.update_and_save(|sent_log| sent_log.of_mut(receiver).record(sent, looks, post))?
         {
             tracing::error!(entry = %forgotten, "too many open entries; dropped the record of messages sent for this one");
             metrics::counter!("picket_chatops_forgotten_total").increment(1);

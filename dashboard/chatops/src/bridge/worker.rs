@@ -70,6 +70,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
         loop {
             let item = self.queue.take().await;
             let channel = self.queue.channel().as_str();
+            let receiver = self.queue.receiver();
             match self.send_due(&item).await {
                 Ok(()) => {
                     failures = 0;
@@ -77,7 +78,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
                     self.queue.finish_current_item(None);
                 }
                 Err(SendError::Refused(error)) => {
-                    tracing::error!(channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
+                    tracing::error!(receiver, channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
                     self.queue.set_last_error(Some(error));
                     self.queue.finish_current_item(Some(QueueItem {
                         due: Some(Instant::now() + self.pauses.refused),
@@ -86,7 +87,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
                 }
                 Err(SendError::Down(error)) => {
                     failures = failures.saturating_add(1);
-                    tracing::warn!(channel, entry = %item.subject.id(), %error, failures, "channel is down; retrying");
+                    tracing::warn!(receiver, channel, entry = %item.subject.id(), %error, failures, "channel is down; retrying");
                     self.queue.set_last_error(Some(error.clone()));
                     self.queue.finish_current_item(Some(item));
                     tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures)))
@@ -117,6 +118,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
             };
             let post = self.sent_log_for(&item.subject).read(|sent_log| {
                 sent_log
+                    .of(self.queue.receiver())
                     .messages_for(&next.entry)
                     .and_then(|s| s.last_message(next.channel)?.post.clone())
             });
@@ -145,7 +147,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
                 }
                 Err(error) => {
                     let channel = self.queue.channel().as_str();
-                    tracing::error!(channel, entry = %next.entry, say = next.kind.as_str(), %error, "channel rejected a status update; skipping it");
+                    tracing::error!(receiver = self.queue.receiver(), channel, entry = %next.entry, say = next.kind.as_str(), %error, "channel rejected a status update; skipping it");
                     ("refused", post)
                 }
             };
@@ -156,9 +158,9 @@ impl<D: ChannelSender> ChannelWorker<D> {
     }
 
     fn next_due_message(&self, subject: &MessageSubject) -> Option<OutgoingMessage> {
-        let all = self
-            .sent_log_for(subject)
-            .read(|sent_log| subject.due_messages(sent_log, (self.clock)()));
+        let all = self.sent_log_for(subject).read(|sent_log| {
+            subject.due_messages(sent_log.of(self.queue.receiver()), (self.clock)())
+        });
         all.into_iter()
             .find(|out| out.channel == self.queue.channel())
     }
@@ -166,7 +168,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
     fn sent_log_for(&self, subject: &MessageSubject) -> &SentMessageLogFile {
         if matches!(
             subject,
-            MessageSubject::Part(_) | MessageSubject::Problem(_)
+            MessageSubject::Part(_) | MessageSubject::Problem(_) | MessageSubject::Notice(_)
         ) {
             &self.parts
         } else {
@@ -180,9 +182,9 @@ impl<D: ChannelSender> ChannelWorker<D> {
         subject: &MessageSubject,
         post: Option<crate::slack::client::PostedMessageRef>,
     ) {
-        let noted: PortResult<()> = self
-            .sent_log_for(subject)
-            .record(sent, subject.entry(), post);
+        let noted: PortResult<()> =
+            self.sent_log_for(subject)
+                .record(self.queue.receiver(), sent, subject.entry(), post);
         if let Err(error) = noted {
             tracing::error!(%error, "cannot record a sent message; a restart will send it again");
             metrics::counter!("picket_chatops_unnoted_total").increment(1);
@@ -191,6 +193,6 @@ impl<D: ChannelSender> ChannelWorker<D> {
 
     fn count_message(&self, kind: MessageKind, result: &'static str) {
         let channel = self.queue.channel().as_str();
-        metrics::counter!("picket_chatops_sent_total", "channel" => channel, "say" => kind.as_str(), "result" => result).increment(1);
+        metrics::counter!("picket_chatops_sent_total", "channel" => channel, "say" => kind.as_str(), "result" => result, "receiver" => self.queue.receiver().to_owned()).increment(1);
     }
 }

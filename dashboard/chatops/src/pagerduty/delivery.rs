@@ -85,6 +85,12 @@ impl ChannelSender for PagerDutyDelivery {
                 &self.dashboard,
                 (self.clock)(),
             ),
+            (MessageKind::Raise, MessageSubject::Notice(notice)) => event::notice_trigger_event(
+                &self.routing_key,
+                notice,
+                self.dashboard.subject_url(subject),
+                (self.clock)(),
+            ),
             (_, subject) => event::resolve_event(&self.routing_key, subject.id()),
         };
         self.http

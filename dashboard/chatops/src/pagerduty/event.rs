@@ -1,6 +1,7 @@
 //! Builds events for the Events API v2.
 
 use crate::bridge::decide::MessageKind;
+use crate::bridge::notice::Notice;
 use crate::bridge::parts::ComponentHealthUpdate;
 use crate::bridge::problems::ProblemUpdate;
 use crate::dashboard_link::DashboardLinks;
@@ -137,6 +138,25 @@ pub fn problem_trigger_event(
         payload,
         link,
     )
+}
+
+/// Builds an event that opens an alert for a STOP or a test.
+#[must_use]
+pub fn notice_trigger_event(
+    routing_key: &Secret,
+    notice: &Notice,
+    link: Option<String>,
+    now: Timestamp,
+) -> Value {
+    let payload = json!({
+        "source": "picket",
+        "severity": severity_name(Severity::Four),
+        "timestamp": now.to_rfc3339(),
+        "class": notice.kind.as_str(),
+    });
+    let content = MessageContent::for_notice(notice);
+    let link = link.map(|url| (url, "Picket's dashboard"));
+    health_trigger_event(routing_key, &notice.id, content, payload, link)
 }
 
 fn health_trigger_event(

@@ -6,6 +6,7 @@ use super::message::{self, MessageContext};
 use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
+use crate::summary::MessageContent;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use std::sync::Arc;
@@ -41,13 +42,10 @@ impl ChannelSender for SlackDelivery {
                 };
                 message::entry_message(kind, entry, context)
             }
-            MessageSubject::Gone(id) => message::removed_entry_message(id, &self.dashboard),
-            MessageSubject::Part(update) => {
-                message::component_message(&update.state, &self.dashboard)
-            }
-            MessageSubject::Problem(update) => {
-                message::problem_message(&update.problem, &self.dashboard)
-            }
+            _ => message::plain_message(
+                &MessageContent::for_subject(kind, subject, (self.clock)()),
+                self.dashboard.subject_url(subject),
+            ),
         };
         // Post approval requests and pages as new messages, because Slack does not notify users of
         // edits. All other changes edit the existing message.

@@ -7,14 +7,12 @@ use super::button::{ApprovalRequest, ButtonAction, ButtonKey};
 use super::interaction::OPEN_ACTION_ID;
 use crate::answers::silence::SilenceProposal;
 use crate::bridge::decide::MessageKind;
-use crate::bridge::problems::WorkloadProblem;
 use crate::dashboard_link::DashboardLinks;
 use crate::summary::MessageContent;
 use crate::text::{escape_and_truncate, sanitize_line};
 use crate::words;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
-use picket_core::parts::PartState;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
@@ -66,37 +64,6 @@ pub fn entry_message(
         _ => Vec::new(),
     };
     render_entry_summary(&summary, &entry.id, buttons, context.dashboard)
-}
-
-/// Builds the message for an entry that the ledger no longer contains.
-#[must_use]
-pub fn removed_entry_message(id: &EntryId, dashboard: &DashboardLinks) -> SlackMessage {
-    render_entry_summary(
-        &MessageContent::for_removed_entry(id),
-        id,
-        Vec::new(),
-        dashboard,
-    )
-}
-
-/// Builds the message for a component that has a problem or works again.
-#[must_use]
-pub fn component_message(state: &PartState, dashboard: &DashboardLinks) -> SlackMessage {
-    render_with_link(
-        &MessageContent::for_component(state),
-        Vec::new(),
-        dashboard.components_url(),
-    )
-}
-
-/// Builds the message for a workload that is broken or works again.
-#[must_use]
-pub fn problem_message(problem: &WorkloadProblem, dashboard: &DashboardLinks) -> SlackMessage {
-    render_with_link(
-        &MessageContent::for_workload_problem(problem),
-        Vec::new(),
-        dashboard.incident_url(&problem.incident),
-    )
 }
 
 /// Builds a message without decision buttons, such as a reply in an alert's thread.

@@ -15,6 +15,7 @@ use crate::retry::RetryLimits;
 use crate::summary;
 use picket_core::coordination::{Answer, Decision};
 use picket_core::ledger::EntryState;
+use picket_core::limits::LimitRule;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Clock;
@@ -53,6 +54,8 @@ pub struct ButtonClickHandler<A> {
     pub presses: ButtonClickLimiter,
     /// The proposed silences.
     pub silences: Arc<AlertSilencer>,
+    /// True if a button may be in the channel of a team that must not read about other teams.
+    pub has_routes: bool,
 }
 
 /// Limits the number of button clicks in progress.
@@ -338,6 +341,13 @@ impl<A: Approver> ButtonClickHandler<A> {
                 ButtonAction::Silence => {}
             }
             entry.history.push((now, entry.state));
+        }
+        if self.has_routes {
+            // The channel's worker sends these texts, as far as its receiver may read them.
+            (entry.outcome, entry.report) = (None, None);
+            entry
+                .violations
+                .retain(|one| one.rule == LimitRule::DeniedByHuman);
         }
         let context = MessageContext {
             key: None,

@@ -1,9 +1,7 @@
 //! Builds Adaptive Cards that are small enough for a workflow (28 KB).
 
-use crate::dashboard_link::DashboardLinks;
 use crate::summary::MessageContent;
 use crate::text::escape_and_truncate;
-use picket_core::ids::EntryId;
 use serde_json::{Value, json};
 
 /// Maximum length of an element's text in UTF-16 units. All texts together stay far below 28 KB.
@@ -11,16 +9,6 @@ const TEXT_UTF16_LEN_MAX: usize = 2000;
 
 /// Builds the body for the webhook. Text from outside is placed in text runs, where Teams does not
 /// parse Markdown. Teams does parse it in a `FactSet`, so that text is escaped.
-#[must_use]
-pub fn render_entry_card(
-    summary: &MessageContent,
-    id: &EntryId,
-    dashboard: &DashboardLinks,
-) -> Value {
-    render_with_link(summary, dashboard.entry_url(id))
-}
-
-/// Same as [`render_entry_card`], with another link or none.
 #[must_use]
 pub fn render_with_link(summary: &MessageContent, link: Option<String>) -> Value {
     let mut body = vec![rich_text_block(&summary.title, "Large", "Bolder")];

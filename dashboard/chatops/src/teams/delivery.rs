@@ -1,6 +1,6 @@
 //! Sends notifications to Microsoft Teams.
 
-use super::card::{render_entry_card, render_with_link};
+use super::card::render_with_link;
 use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
@@ -54,24 +54,8 @@ impl ChannelSender for TeamsDelivery {
         _: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
         let what = "the Teams workflow";
-        let body = match subject {
-            MessageSubject::Entry(entry) => render_entry_card(
-                &MessageContent::for_entry(kind, entry, (self.clock)()),
-                &entry.id,
-                &self.dashboard,
-            ),
-            MessageSubject::Gone(id) => {
-                render_entry_card(&MessageContent::for_removed_entry(id), id, &self.dashboard)
-            }
-            MessageSubject::Part(update) => render_with_link(
-                &MessageContent::for_component(&update.state),
-                self.dashboard.components_url(),
-            ),
-            MessageSubject::Problem(update) => render_with_link(
-                &MessageContent::for_workload_problem(&update.problem),
-                self.dashboard.incident_url(&update.problem.incident),
-            ),
-        };
+        let content = MessageContent::for_subject(kind, subject, (self.clock)());
+        let body = render_with_link(&content, self.dashboard.subject_url(subject));
         self.http
             .post(what, &self.webhook, None, &body, |reply| {
                 reply.outcome_by_status(what)

@@ -235,6 +235,7 @@ fn late_regression_pages_until_resolved() {
         [
             (NotificationChannel::Slack, MessageKind::Page),
             (NotificationChannel::Teams, MessageKind::Page),
+            (NotificationChannel::Webhook, MessageKind::Page),
             (NotificationChannel::PagerDuty, MessageKind::Raise)
         ]
     );
@@ -248,6 +249,7 @@ fn late_regression_pages_until_resolved() {
         [
             (NotificationChannel::Slack, MessageKind::Over),
             (NotificationChannel::Teams, MessageKind::Over),
+            (NotificationChannel::Webhook, MessageKind::Over),
             (NotificationChannel::PagerDuty, MessageKind::Resolve)
         ]
     );
@@ -381,6 +383,7 @@ fn closes_removed_entry_on_all_channels() {
         [
             (NotificationChannel::Slack, MessageKind::Gone),
             (NotificationChannel::Teams, MessageKind::Gone),
+            (NotificationChannel::Webhook, MessageKind::Gone),
             (NotificationChannel::PagerDuty, MessageKind::Resolve)
         ]
     );
@@ -403,7 +406,7 @@ fn sent_messages_survive_restart() {
     let store = SentMessageLogFile::open(&path).unwrap();
     let entry = entry_awaiting_approval("a");
     for out in store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)) {
-        store.record(&out, Some(&entry), None).unwrap();
+        store.record("default", &out, Some(&entry), None).unwrap();
     }
     drop(store);
     let store = SentMessageLogFile::open(&path).unwrap();

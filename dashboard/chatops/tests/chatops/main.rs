@@ -12,6 +12,7 @@ mod mock;
 mod parts;
 mod problems;
 mod queue;
+mod receivers;
 mod routes;
 mod secrets;
 mod silence_button;

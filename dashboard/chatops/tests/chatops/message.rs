@@ -9,7 +9,7 @@ use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::slack::button::{ButtonAction, ButtonKey};
 use picket_chatops::slack::message::{MessageContext, entry_message, ephemeral_response_body};
 use picket_chatops::summary::MessageContent;
-use picket_chatops::teams::card::render_entry_card;
+use picket_chatops::teams::card::render_with_link;
 use picket_core::action::{Action, Remediation};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
@@ -343,10 +343,9 @@ pub fn check_card(body: &Value) {
 #[test]
 fn card_has_details_and_dashboard_link() {
     let entry = entry_awaiting_approval("act-7");
-    let body = render_entry_card(
+    let body = render_with_link(
         &MessageContent::for_entry(MessageKind::Ask, &entry, START_TIME),
-        &entry.id,
-        &dashboard_links(),
+        dashboard_links().entry_url(&entry.id),
     );
     check_card(&body);
     let card = &body["attachments"][0]["content"];
@@ -373,10 +372,9 @@ fn card_escapes_telemetry() {
         for text in [text, &long] {
             for kind in ALL_MESSAGE_KINDS {
                 let entry = entry_with_hostile_text(text);
-                check_card(&render_entry_card(
+                check_card(&render_with_link(
                     &MessageContent::for_entry(kind, &entry, START_TIME),
-                    &entry.id,
-                    &dashboard_links(),
+                    dashboard_links().entry_url(&entry.id),
                 ));
             }
         }
@@ -397,7 +395,7 @@ proptest! {
             if (1000..4_000_000_000_000).contains(&deadline) {
                 check_body(&message.to_post_body(None));
             }
-            check_card(&render_entry_card(&MessageContent::for_entry(kind, &entry, Timestamp(now)), &entry.id, &dashboard));
+            check_card(&render_with_link(&MessageContent::for_entry(kind, &entry, Timestamp(now)), dashboard.entry_url(&entry.id)));
         }
     }
 }

@@ -113,6 +113,7 @@ impl ButtonServerFixture {
             dashboard: DashboardLinks::new("https://picket.example").unwrap(),
             clock: clock.clone(),
             wall: clock,
+            has_routes: false,
             approve_deadline,
             backoff: RetryLimits {
                 base_ms: 5,

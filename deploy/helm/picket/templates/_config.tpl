@@ -92,7 +92,11 @@ cluster, as Argo CD does, calls every upgrade an installation. It gets no list, 
 {{- $base := include "picket.baseConfig" . | fromYaml -}}
 {{- with $base.Error }}{{ fail . }}{{ end -}}
 {{- $files := dict "picket.yaml" (mergeOverwrite $base (deepCopy .Values.config) | toYaml) -}}
-{{- with .Values.notifier.channels }}{{ $_ := set $files "channels.yaml" (toYaml .) }}{{ end -}}
+{{- with .Values.notifier.channels -}}
+{{- $channels := deepCopy . -}}
+{{- if and (or .receivers .webhook) (not (hasKey . "dashboard_url")) }}{{ $_ := set $channels "dashboard_url" $.Values.dashboard.url }}{{ end -}}
+{{- $_ := set $files "channels.yaml" (toYaml $channels) -}}
+{{- end -}}
 {{- merge $files .Values.files | toYaml -}}
 {{- end }}
 

@@ -1,0 +1,146 @@
+//! Tells every receiver of a STOP, and of its end.
+
+use super::decide::NotificationChannel;
+use super::notice::{Notice, NoticeKind};
+use super::pending::MessageSubject;
+use super::queue::ChannelQueue;
+use super::sent_log::{SentMessageLog, SentMessageLogFile};
+use picket_core::coordination::StopView;
+use picket_core::ids::EntryId;
+use picket_core::ports::Coordinator;
+use picket_core::time::Timestamp;
+use std::sync::Arc;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const CALL_DEADLINE: Duration = Duration::from_secs(10);
+const ID_PREFIX: &str = "stop-";
+
+/// Runs until it is dropped.
+pub async fn announce_stops(
+    coordinator: &impl Coordinator,
+    store: &SentMessageLogFile,
+    queues: &[Arc<ChannelQueue>],
+) {
+    // A STOP is no reason to wake a team that has another way to hear of it.
+    let is_pager = |queue: &ChannelQueue| queue.channel() == NotificationChannel::PagerDuty;
+    let mut listeners = Vec::new();
+    for queue in queues {
+        let is_other =
+            |one: &Arc<ChannelQueue>| one.receiver() == queue.receiver() && !is_pager(one);
+        if !(is_pager(queue) && queues.iter().any(is_other)) {
+            listeners.push((queue, None));
+        }
+    }
+    loop {
+        // The ledger's follower reports a coordinator that does not answer.
+        if let Ok(Ok(status)) = tokio::time::timeout(CALL_DEADLINE, coordinator.status()).await {
+            for (queue, heard) in &mut listeners {
+                let notices = store.read(|all| {
+                    notices(
+                        &status.stop,
+                        all.of(queue.receiver()),
+                        queue.channel(),
+                        heard,
+                    )
+                });
+                for notice in notices {
+                    let subject = MessageSubject::Notice(Box::new(notice));
+                    queue.offer(&subject, true, store, Timestamp::default(), 0);
+                }
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the state of each STOP for one channel. `heard` is the last epoch that needs no more
+/// announcement: a STOP that has ended stays open until then, because it has taken the agents' phases.
+fn notices(
+    stop: &StopView,
+    sent: &SentMessageLog,
+    channel: NotificationChannel,
+    heard: &mut Option<u64>,
+) -> Vec<Notice> {
+    let id = EntryId::from(format!("{ID_PREFIX}{}", stop.epoch));
+    let heard = heard.get_or_insert(stop.epoch.saturating_sub(u64::from(stop.set)));
+    if sent.is_open(&id, channel) {
+        *heard = stop.epoch;
+    }
+    let notice = |id: &EntryId, title: String, body: &str, is_over: bool| Notice {
+        id: id.clone(),
+        kind: NoticeKind::Stop,
+        title,
+        body: body.to_owned(),
+        is_over,
+    };
+    let earlier = (sent.ids()).filter(|one| one.as_str().starts_with(ID_PREFIX) && **one != id);
+    let mut all = Vec::from_iter(earlier.map(|one| {
+        notice(
+            one,
+            "A later STOP has replaced this one".to_owned(),
+            "",
+            true,
+        )
+    }));
+    all.push(if stop.set || *heard != stop.epoch {
+        let body = "Picket starts no repair in any cluster, and has cancelled those that waited. \
+                    Pages still arrive. `picket resume` ends the STOP.";
+        notice(
+            &id,
+            format!("STOP: {} has stopped Picket", stop.by),
+            body,
+            false,
+        )
+    } else {
+        let title = format!(
+            "Resolved: {} has ended the STOP by {}",
+            stop.released_by, stop.by
+        );
+        notice(
+            &id,
+            title,
+            "`picket phase show` lists what the agents may do now.",
+            true,
+        )
+    });
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bridge::decide::MessageKind::{Over, Page};
+
+    #[test]
+    fn each_stop_is_announced_once_even_if_it_ends_between_two_reads() {
+        let (mut sent, mut heard) = (SentMessageLog::default(), None);
+        let slack = NotificationChannel::Slack;
+        for (set, epoch, expected) in [
+            (false, 3, vec![]),
+            (false, 4, vec![Page]),
+            (false, 4, vec![Over]),
+            (false, 4, vec![]),
+            (true, 5, vec![Page]),
+            (true, 5, vec![]),
+            (true, 6, vec![Over, Page]),
+            (false, 6, vec![Over]),
+        ] {
+            let stop = StopView {
+                set,
+                epoch,
+                ..StopView::default()
+            };
+            let mut kinds = Vec::new();
+            for notice in notices(&stop, &sent, slack, &mut heard) {
+                let subject = MessageSubject::Notice(Box::new(notice));
+                let due = subject.due_messages(&sent, Timestamp::default());
+                for out in due.iter().filter(|out| out.channel == slack) {
+                    sent.record(out, false, None);
+                    kinds.push(out.kind);
+                }
+            }
+            assert_eq!(kinds, expected, "{set} {epoch}");
+        }
+    }
+}

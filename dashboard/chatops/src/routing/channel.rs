@@ -1,0 +1,227 @@
+//! Opens a receiver's channels, and sends on them only what the receiver may read.
+
+use super::confine::{confine, parties_of};
+use super::routes::Routes;
+use super::settings::{DEFAULT_RECEIVER, Receiver, SlackDestination};
+use super::surroundings::Surroundings;
+use crate::bridge::decide::{MessageKind, NotificationChannel};
+use crate::bridge::notice::{Notice, NoticeKind};
+use crate::bridge::queue::{ChannelSender, MessageSubject};
+use crate::dashboard_link::DashboardLinks;
+use crate::http::RetryingHttpClient;
+use crate::pagerduty::delivery::PagerDutyDelivery;
+use crate::retry::RetryLimits;
+use crate::secret::read_secret;
+use crate::settings::{ChatOpsSettings, SlackSettings};
+use crate::slack::button::ButtonKey;
+use crate::slack::client::{PostedMessageRef, SlackClient, SlackTransport};
+use crate::slack::delivery::SlackDelivery;
+use crate::teams::delivery::TeamsDelivery;
+use crate::webhook::WebhookDelivery;
+use picket_core::action::Digest;
+use picket_core::ports::{PortError, PortResult};
+use picket_core::time::Clock;
+use picket_files::TokenFile;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Deadline of one attempt to post a message.
+const POST_DEADLINE: Duration = Duration::from_secs(5);
+/// Backoff between the attempts to post one message.
+const POST_BACKOFF: RetryLimits = RetryLimits {
+    base_ms: 500,
+    cap_ms: 4000,
+    attempts: 4,
+};
+/// The ledger shows a proposal before the bus shows its incident. This allows two reads of the bus.
+const WAIT_FOR_INCIDENT: Duration = Duration::from_secs(5);
+/// After a wait in vain, messages do not wait for this long, so that a bus that is down does not
+/// delay each of a backlog.
+const PAUSE_OF_WAITS_MS: i64 = 30_000;
+
+/// The two clocks that the service reads. They differ only if a demo speeds up time.
+#[derive(Clone)]
+pub struct ServiceClocks {
+    /// The mesh's clock, which the coordinator's deadlines use.
+    pub run: Clock,
+    /// The wall clock, which Slack and PagerDuty use.
+    pub wall: Clock,
+}
+
+/// What the channels of all receivers share.
+pub struct ChannelOpener {
+    slack: SlackSettings,
+    pub(crate) clocks: ServiceClocks,
+    pub(crate) http: RetryingHttpClient,
+    pub(crate) dashboard: DashboardLinks,
+    pub(crate) routes: Routes,
+    pub(crate) surroundings: watch::Sender<Surroundings>,
+    pub(crate) button_key: Option<ButtonKey>,
+}
+
+impl ChannelOpener {
+    /// # Errors
+    /// Returns an error if the dashboard's address is invalid, or there can be no HTTP client.
+    pub fn new(settings: &ChatOpsSettings, clocks: ServiceClocks) -> PortResult<Self> {
+        Ok(Self {
+            slack: settings.slack.clone(),
+            clocks,
+            http: RetryingHttpClient::new(POST_DEADLINE, POST_BACKOFF)?,
+            dashboard: DashboardLinks::new(&settings.dashboard_url)
+                .map_err(|why| PortError::refused("chatops.dashboard_url", why))?,
+            routes: Routes::new(&settings.routes),
+            surroundings: watch::Sender::new(Surroundings::default()),
+            button_key: None,
+        })
+    }
+
+    /// Returns the bot's client, unless the destination has only a webhook.
+    pub(crate) fn slack_client(&self, to: &SlackDestination) -> PortResult<Arc<SlackClient>> {
+        let transport = if to.channel.is_empty() && !to.webhook.is_empty() {
+            SlackTransport::webhook(&to.webhook)?
+        } else {
+            let token = TokenFile::open(&self.slack.bot_token_file)
+                .map_err(|e| PortError::refused("chatops.slack.bot_token_file", e.to_string()))?;
+            SlackTransport::bot(token, &to.channel, &self.slack.api_url)?
+        };
+        Ok(Arc::new(SlackClient::new(self.http.clone(), transport)))
+    }
+
+    pub(crate) fn open(&self, to: &Receiver, channel: NotificationChannel) -> PortResult<Channel> {
+        let (http, dashboard) = (self.http.clone(), self.dashboard.clone());
+        let ServiceClocks { run, wall } = self.clocks.clone();
+        let delivery = match channel {
+            NotificationChannel::Slack => Delivery::Slack(Box::new(SlackDelivery {
+                client: self.slack_client(&to.slack)?,
+                key: self.button_key.clone(),
+                dashboard,
+                clock: run,
+            })),
+            NotificationChannel::Teams => {
+                Delivery::Teams(TeamsDelivery::new(http, &to.teams.webhook, dashboard, run)?)
+            }
+            NotificationChannel::PagerDuty => {
+                let key = read_secret(Path::new(&to.pagerduty.routing_key_file))?;
+                let url = &to.pagerduty.url;
+                Delivery::PagerDuty(PagerDutyDelivery::new(http, url, key, dashboard, wall)?)
+            }
+            NotificationChannel::Webhook => {
+                let webhook = WebhookDelivery::new(http, &to.name, &to.webhook, dashboard, run)?;
+                Delivery::Webhook(webhook)
+            }
+        };
+        Ok(Channel {
+            kind: channel,
+            delivery,
+            receiver: to.name.clone(),
+            routes: self.routes.clone(),
+            surroundings: self.surroundings.subscribe(),
+            wall: self.clocks.wall.clone(),
+            waits_again_at_ms: AtomicI64::new(0),
+        })
+    }
+
+    /// Sends a test message. An alert that it opens is resolved at once.
+    ///
+    /// # Errors
+    /// Returns an error if a secret cannot be read, or the channel does not accept the message.
+    pub async fn send_test(&self, to: &Receiver, channel: NotificationChannel) -> PortResult<()> {
+        let kinds: &[MessageKind] = match channel {
+            NotificationChannel::Slack | NotificationChannel::Teams => &[MessageKind::Page],
+            NotificationChannel::PagerDuty => &[MessageKind::Raise, MessageKind::Resolve],
+            NotificationChannel::Webhook => &[MessageKind::Page, MessageKind::Over],
+        };
+        let test = MessageSubject::Notice(Box::new(Notice {
+            id: format!("test-{:016x}", rand::random::<u64>()).into(),
+            kind: NoticeKind::Test,
+            title: format!("Picket: a test of the receiver {}", to.name),
+            body: "Somebody ran `picket route --send-test`. There is nothing to do.".to_owned(),
+            is_over: false,
+        }));
+        let channel = self.open(to, channel)?;
+        for kind in kinds {
+            channel.send(*kind, &test, 0, None).await?;
+        }
+        Ok(())
+    }
+}
+
+enum Delivery {
+    Slack(Box<SlackDelivery>),
+    Teams(TeamsDelivery),
+    PagerDuty(PagerDutyDelivery),
+    Webhook(WebhookDelivery),
+}
+
+/// One channel of one receiver.
+pub(crate) struct Channel {
+    kind: NotificationChannel,
+    delivery: Delivery,
+    receiver: String,
+    routes: Routes,
+    surroundings: watch::Receiver<Surroundings>,
+    wall: Clock,
+    waits_again_at_ms: AtomicI64,
+}
+
+impl Channel {
+    async fn wait_for_incident(&self, subject: &MessageSubject) {
+        let has_incident = match subject {
+            MessageSubject::Problem(update) => !update.problem.is_cap(),
+            other => other.entry().is_some(),
+        };
+        let is_paused = (self.wall)().0 < self.waits_again_at_ms.load(Ordering::Relaxed);
+        if !has_incident || is_paused || self.routes.shows_everything(&self.receiver) {
+            return;
+        }
+        let mut surroundings = self.surroundings.clone();
+        let known = surroundings
+            .wait_for(|all| all.namespaces.is_some() && parties_of(subject, all).is_some());
+        if tokio::time::timeout(WAIT_FOR_INCIDENT, known)
+            .await
+            .is_err()
+        {
+            let again_at = (self.wall)().plus_ms(PAUSE_OF_WAITS_MS);
+            self.waits_again_at_ms.store(again_at.0, Ordering::Relaxed);
+        }
+    }
+
+    fn prepare(&self, mut subject: MessageSubject) -> MessageSubject {
+        let surroundings = self.surroundings.borrow();
+        if let MessageSubject::Problem(update) = &mut subject {
+            update.agent = surroundings.agent_of(&update.problem);
+            // The id becomes the key of an alert, and may name another team's workload.
+            if self.receiver != DEFAULT_RECEIVER {
+                let digest = Digest::of(format!("{}|{}", self.receiver, update.id).as_bytes());
+                update.id = format!("problem-{digest}").into();
+            }
+        }
+        confine(subject, &self.receiver, &self.routes, &surroundings)
+    }
+}
+
+impl ChannelSender for Channel {
+    fn channel(&self) -> NotificationChannel {
+        self.kind
+    }
+
+    async fn send(
+        &self,
+        kind: MessageKind,
+        subject: &MessageSubject,
+        stop_epoch: u64,
+        post: Option<&PostedMessageRef>,
+    ) -> PortResult<Option<PostedMessageRef>> {
+        self.wait_for_incident(subject).await;
+        let subject = self.prepare(subject.clone());
+        match &self.delivery {
+            Delivery::Slack(to) => to.send(kind, &subject, stop_epoch, post).await,
+            Delivery::Teams(to) => to.send(kind, &subject, stop_epoch, post).await,
+            Delivery::PagerDuty(to) => to.send(kind, &subject, stop_epoch, post).await,
+            Delivery::Webhook(to) => to.post(kind, &subject).await.map(|()| None),
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Which workloads each incident involves, and which namespaces exist.
+
+use crate::bridge::problems::WorkloadProblem;
+use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Beyond this many incidents, the older half of those that have ended is forgotten. A later message
+/// about one of them says that its details are left out.
+const INCIDENTS_MAX: usize = 8192;
+
+/// What the bus says about incidents and namespaces.
+#[derive(Clone, Debug, Default)]
+pub struct Surroundings {
+    pub incidents: BTreeMap<IncidentId, Parties>,
+    /// Each namespace, as a service without a name. `None` until the bus has been read.
+    pub namespaces: Option<BTreeSet<ServiceId>>,
+}
+
+/// The workloads of an incident. The sets only grow, because a page keeps its first words.
+#[derive(Clone, Debug, Default)]
+pub struct Parties {
+    pub agent: Option<AgentKind>,
+    /// Those whose teams are paged: the harmed ones, and the one with the fault.
+    pub affected: BTreeSet<ServiceId>,
+    /// Those whose state, changes or output a text may retell without their name.
+    pub retold: BTreeSet<ServiceId>,
+    /// All that a text may call by their bare name.
+    pub named: BTreeSet<ServiceId>,
+    /// The entries whose diagnoses are part of these sets.
+    pub entries: BTreeSet<EntryId>,
+    pub has_recovered: bool,
+    pub ended_at: Option<Timestamp>,
+}
+
+impl Surroundings {
+    /// Adds a version of an incident. `named` are all services that the record names.
+    pub fn add(&mut self, record: &IncidentRecord, named: &[&ServiceId]) {
+        let incident = &record.incident;
+        let parties = self.incidents.entry(incident.id.clone()).or_default();
+        (parties.agent, parties.has_recovered) = (Some(incident.agent), record.has_recovered);
+        parties.ended_at =
+            (incident.status == IncidentStatus::Resolved).then_some(incident.updated_at);
+        parties.entries.extend(record.entry.clone());
+        parties.named.extend(named.iter().copied().cloned());
+
+        let mut retold = vec![&incident.service];
+        retold.extend(record.diagnosis.as_ref().and_then(|one| one.place()));
+        let harmed = (incident.anomalies.iter()).filter(|one| one.confirmed_harm().is_some());
+        let affected = harmed.map(|one| &one.service).chain(retold.iter().copied());
+        (parties.affected).extend(affected.filter(|one| !one.namespace.is_empty()).cloned());
+
+        if let Some(diagnosis) = &record.diagnosis {
+            retold.extend(
+                diagnosis
+                    .verdict
+                    .remedy()
+                    .map(|(_, action)| &action.service),
+            );
+            retold.extend(diagnosis.details.new_error.iter().map(|(one, _)| one));
+            if let Some(assessment) = &diagnosis.details.assessment {
+                retold.push(&assessment.place);
+                retold.extend(assessment.error.iter().map(|(one, _)| one));
+                retold.extend(assessment.log_patterns.iter().map(|(one, _)| one));
+            }
+        }
+        parties.retold.extend(retold.into_iter().cloned());
+        for suspect in &record.suspects {
+            let object = &suspect.change.object;
+            let namespace = match object.kind.as_str() {
+                "Namespace" => object.name.as_str(),
+                _ => object.namespace.as_str(),
+            };
+            let changed = ServiceId {
+                namespace: namespace.to_owned(),
+                ..suspect.workload.clone()
+            };
+            parties.retold.extend([suspect.workload.clone(), changed]);
+        }
+        self.forget_ended();
+    }
+
+    fn forget_ended(&mut self) {
+        if self.incidents.len() <= INCIDENTS_MAX {
+            return;
+        }
+        let mut ends = Vec::from_iter(self.incidents.values().filter_map(|one| one.ended_at));
+        ends.sort_unstable();
+        if let Some(&middle) = ends.get(ends.len() / 2) {
+            (self.incidents).retain(|_, one| one.ended_at.is_none_or(|at| at > middle));
+        }
+    }
+
+    /// Returns the agent of a problem's incident. The observer's pages count as the SRE agent's.
+    #[must_use]
+    pub fn agent_of(&self, problem: &WorkloadProblem) -> Option<AgentKind> {
+        let known = (self.incidents.get(&problem.incident)).and_then(|one| one.agent);
+        (!problem.is_cap()).then_some(known.unwrap_or(AgentKind::Sre))
+    }
+}

@@ -1,0 +1,156 @@
+//! Posts each message as JSON with typed fields, for paging systems and scripts.
+
+use crate::bridge::decide::MessageKind;
+use crate::bridge::pending::MessageSubject;
+use crate::dashboard_link::DashboardLinks;
+use crate::http::{RetryingHttpClient, parse_secure_url};
+use crate::pagerduty::event::dedup_key;
+use crate::routing::routes::Event;
+use crate::summary::{MessageContent, describe_action};
+use picket_core::ports::{PortError, PortResult};
+use picket_core::secret::Secret;
+use picket_core::time::Clock;
+use picket_files::TokenFile;
+use reqwest::Url;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Settings for a structured webhook.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct WebhookSettings {
+    /// The URL that receives the messages; empty for none. It is a secret.
+    pub url: Secret,
+    /// File with a bearer token; empty for none. It needs an https URL.
+    pub token_file: String,
+}
+
+impl WebhookSettings {
+    /// Without a token, plain http is allowed, as services inside a cluster often have no TLS.
+    pub(crate) fn parse_url(&self) -> Result<Url, String> {
+        if !self.token_file.is_empty() {
+            return parse_secure_url(self.url.expose());
+        }
+        let url = Url::parse(self.url.expose()).map_err(|e| format!("is not a valid URL: {e}"))?;
+        match url.scheme() {
+            "http" | "https" => Ok(url),
+            _ => Err("must be an http or https URL".to_owned()),
+        }
+    }
+}
+
+pub(crate) struct WebhookDelivery {
+    http: RetryingHttpClient,
+    receiver: String,
+    url: Url,
+    token: Option<Box<TokenFile>>,
+    dashboard: DashboardLinks,
+    clock: Clock,
+}
+
+impl WebhookDelivery {
+    pub fn new(
+        http: RetryingHttpClient,
+        receiver: &str,
+        settings: &WebhookSettings,
+        dashboard: DashboardLinks,
+        clock: Clock,
+    ) -> PortResult<Self> {
+        let url = settings.parse_url();
+        let token = (!settings.token_file.is_empty())
+            .then(|| TokenFile::open(&settings.token_file))
+            .transpose()
+            .map_err(|e| PortError::refused("webhook.token_file", e.to_string()))?;
+        Ok(Self {
+            http,
+            receiver: receiver.to_owned(),
+            url: url.map_err(|why| PortError::refused("webhook.url", why))?,
+            token: token.map(Box::new),
+            dashboard,
+            clock,
+        })
+    }
+
+    pub async fn post(&self, kind: MessageKind, subject: &MessageSubject) -> PortResult<()> {
+        let (what, body) = ("the webhook", self.body(kind, subject));
+        let token = self.token.as_ref().map(|one| Secret::new(&*one.current()));
+        self.http
+            .post(what, &self.url, token.as_ref(), &body, |reply| {
+                reply.outcome_by_status(what)
+            })
+            .await
+            .map(drop)
+    }
+
+    fn body(&self, kind: MessageKind, subject: &MessageSubject) -> Value {
+        let content = MessageContent::for_subject(kind, subject, (self.clock)());
+        let is_firing = matches!(kind, MessageKind::Ask | MessageKind::Page);
+        let link = self.dashboard.subject_url(subject);
+        let (mut event, mut incident, mut approvals) = (None, None, Vec::new());
+        let (about, resolution) = match subject {
+            MessageSubject::Entry(entry) => {
+                event = Some(Event::of_entry(entry));
+                incident = Some(&entry.proposal.incident);
+                if kind == MessageKind::Ask {
+                    approvals.push(json!({
+                        "id": entry.id,
+                        "action": describe_action(entry),
+                        "digest": entry.digest,
+                        "expires_at": entry.deadline.map(|at| at.to_rfc3339()),
+                        "link": link,
+                    }));
+                }
+                let outcome = entry.outcome.as_ref().map(|one| one.as_str());
+                let resolution = json!({ "state": entry.state, "outcome": outcome, "approved_by": entry.approved_by });
+                ("action", resolution)
+            }
+            MessageSubject::Gone(_) => ("action", json!({ "state": "unknown" })),
+            MessageSubject::Part(update) => {
+                event = Some(Event::of_component(update.state.part.cluster()));
+                ("component", json!({ "state": "recovered" }))
+            }
+            MessageSubject::Problem(update) => {
+                let problem = &update.problem;
+                event = Some(Event {
+                    place: problem.workload.clone(),
+                    agent: update.agent,
+                    severity: problem.severity,
+                });
+                incident = (!problem.is_cap()).then_some(&problem.incident);
+                let about = if problem.is_cap() { "cap" } else { "incident" };
+                let state = if problem.has_recovered {
+                    "recovered"
+                } else {
+                    "ended"
+                };
+                (about, json!({ "state": state }))
+            }
+            MessageSubject::Notice(notice) => (notice.kind.as_str(), json!({ "state": "ended" })),
+        };
+        let event = event.as_ref();
+        let place = event.map(|one| one.place.clone()).unwrap_or_default();
+        let name = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+        let status = if is_firing { "firing" } else { "resolved" };
+        json!({
+            "version": 1,
+            "receiver": self.receiver,
+            "key": dedup_key(subject.id()),
+            "kind": about,
+            "status": status,
+            "cluster": name(place.cluster.as_str()),
+            "namespace": name(&place.namespace),
+            "workload": name(&place.name),
+            "agent": event.and_then(|one| one.agent),
+            "severity": event.map(|one| one.severity),
+            "incident": incident,
+            "title": content.title,
+            "text": content.body,
+            "details": BTreeMap::from_iter(content.facts),
+            "link": link,
+            "approvals": approvals,
+            "resolution": (!is_firing).then_some(resolution),
+        })
+    }
+}

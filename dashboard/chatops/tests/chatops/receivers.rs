@@ -1,0 +1,256 @@
+//! Tests that each team gets its own messages, and reads nothing about the others.
+
+use super::bridge::{RunningService, settings_with_all_channels};
+use super::entries::{START_TIME, entry_awaiting_approval};
+use super::mock::MockServer;
+use picket_chatops::approver::ClientsByPerson;
+use picket_chatops::bridge::decide::NotificationChannel;
+use picket_chatops::bridge::pending::MessageSubject;
+use picket_chatops::bridge::problems::WorkloadProblem;
+use picket_chatops::routing::channel::ChannelOpener;
+use picket_chatops::routing::confine::confine;
+use picket_chatops::routing::routes::{Event, Routes};
+use picket_chatops::routing::surroundings::{Parties, Surroundings};
+use picket_chatops::service::{ChatOps, ServiceClocks};
+use picket_chatops::settings::ChatOpsSettings;
+use picket_core::ids::ServiceId;
+use picket_core::ledger::EntryState;
+use picket_core::severity::Severity;
+use picket_test_kit::ScriptedCoordinator;
+use std::sync::{Arc, Mutex};
+
+const ROUTES: &str = "routes: [{receiver: pay, namespaces: 'pay-*'}, {receiver: shop, clusters: [east], namespaces: [shop]}]";
+
+fn parse(text: &str) -> ChatOpsSettings {
+    serde_saphyr::from_str(text).unwrap()
+}
+
+fn service(text: &str) -> ServiceId {
+    ServiceId::try_from(text.to_owned()).unwrap()
+}
+
+fn clocks() -> ServiceClocks {
+    ServiceClocks {
+        run: Arc::new(|| START_TIME),
+        wall: Arc::new(|| START_TIME),
+    }
+}
+
+/// An incident of `cart` and `ledger`, with the fault in `fault`.
+fn shared_incident(fault: &str) -> Surroundings {
+    let both = ["east/shop/cart", "east/pay-eu/ledger"].map(service);
+    let parties = Parties {
+        affected: both.clone().into(),
+        named: both.into(),
+        retold: [service(fault)].into(),
+        entries: ["act-1".into()].into(),
+        has_recovered: true,
+        ..Parties::default()
+    };
+    Surroundings {
+        incidents: [("inc-3".into(), parties)].into(),
+        namespaces: Some(
+            ["east/shop/", "east/batch/", "west/shop/"]
+                .map(service)
+                .into(),
+        ),
+    }
+}
+
+fn problem(workload: &str) -> WorkloadProblem {
+    WorkloadProblem {
+        workload: service(workload),
+        incident: "inc-3".into(),
+        severity: Severity::One,
+        summary: "It logs: no such table".into(),
+        next_step: "kubectl -n pay-eu logs ledger".into(),
+        since: START_TIME,
+        is_over: false,
+        has_recovered: false,
+    }
+}
+
+#[test]
+fn the_guide_routes_as_it_says() {
+    let guide = include_str!("../../../../docs/guides/routes.md");
+    let block = guide.split("```").nth(1).unwrap();
+    let settings = parse(block.trim_start_matches("yaml"));
+    assert_eq!(settings.find_problems("chatops"), []);
+    let routes = Routes::new(&settings.routes);
+    for (place, agent, severity, expected) in [
+        ("prod-1/pay-eu/api", "sre", Severity::One, "pay pay-pager"),
+        ("prod-1/pay-eu/api", "sre", Severity::Three, "pay"),
+        ("test/pay-eu/api", "sre", Severity::One, "pay"),
+        ("test/shop/api", "secops", Severity::Two, "security shop"),
+        ("test/dev/api", "sre", Severity::One, "nobody"),
+        ("test/batch/api", "sre", Severity::One, "default"),
+        ("prod-1//", "sre", Severity::Two, "default"),
+    ] {
+        let event = Event {
+            place: service(place),
+            agent: agent.parse().ok(),
+            severity,
+        };
+        assert_eq!(Vec::from_iter(routes.receivers(&event)).join(" "), expected);
+    }
+}
+
+#[test]
+fn mistakes_name_their_key() {
+    let misspelt = "routes: [{receiver: default, namespce: shop}]";
+    assert!(serde_saphyr::from_str::<ChatOpsSettings>(misspelt).is_err());
+    for (text, key) in [
+        ("routes: [{receiver: pay}]", "routes[0].receiver"),
+        (
+            "routes: [{receiver: default, namespaces: a/b}]",
+            "routes[0]",
+        ),
+        ("receivers: [{name: a}, {name: a}]", "receivers[1].name"),
+        (
+            "receivers: [{name: a, slack: {channel: C1AB}}]",
+            "receivers[0].slack.channel",
+        ),
+        (
+            "webhook: {url: 'http://a.example', token_file: t}",
+            "webhook.url",
+        ),
+    ] {
+        let problems = parse(text).find_problems("chatops");
+        let keys = Vec::from_iter(problems.into_iter().map(|one| one.key));
+        assert_eq!(keys, [format!("chatops.{key}")]);
+    }
+}
+
+#[test]
+fn sentences_about_other_teams_are_left_out() {
+    let routes = Routes::new(&parse(ROUTES).routes);
+    let shown = |sentence: &str, receiver: &str, surroundings: &Surroundings| {
+        let mut entry = entry_awaiting_approval("act-1");
+        entry.proposal.sentence = format!("cart leaks. {sentence}");
+        let subject = MessageSubject::Entry(Box::new(entry));
+        let subject = confine(subject, receiver, &routes, surroundings);
+        subject.entry().unwrap().proposal.sentence.clone()
+    };
+    let own_fault = shared_incident("east/shop/cart");
+    for (sentence, is_shown) in [
+        ("A batch of east/shop/cart fails.", true),
+        ("Ledger fails 38 % of its calls.", false),
+        ("The pod ledger-5d8-x2 restarted.", false),
+        ("It cannot reach db.batch.svc:5432.", false),
+        ("It waits for the action on east/batch/report.", false),
+        ("A lease is held in batch.", false),
+        ("It made west/shop/cart worse.", false),
+    ] {
+        let text = shown(sentence, "shop", &own_fault);
+        assert!(text.starts_with("cart leaks."), "{text}");
+        assert_eq!(text.contains(sentence), is_shown, "{text}");
+        assert_ne!(text.contains("left out"), is_shown, "{text}");
+    }
+    for unsafe_to_tell in [
+        shared_incident("east/pay-eu/ledger"),
+        Surroundings::default(),
+    ] {
+        assert!(!shown("", "shop", &unsafe_to_tell).contains("leaks"));
+        assert!(shown("", "default", &unsafe_to_tell).contains("leaks"));
+    }
+}
+
+#[test]
+fn a_team_with_its_own_page_gets_no_second_one() {
+    let routes = Routes::new(&parse(ROUTES).routes);
+    let problems = ["east/pay-eu/ledger", "east/shop/cart"].map(problem);
+    let all = routes.receivers_of_problems(&problems, &shared_incident("east/shop/cart"));
+    assert_eq!(Vec::from_iter(all.into_iter().flatten()), ["pay", "shop"]);
+}
+
+#[tokio::test]
+async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_down() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let url = mock.url("");
+    let receivers = ["default", "pay", "shop"]
+        .map(|name| format!("{{name: {name}, webhook: {{url: '{url}/{name}'}}}}"));
+    let receivers = receivers.join(", ");
+    let settings = parse(&format!(
+        "dashboard_url: https://picket.example\nreceivers: [{receivers}]\n{ROUTES}"
+    ));
+    mock.set_down("/default", true);
+    let ledger = ScriptedCoordinator::default();
+    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
+    let chat = ChatOps::start(&settings, folder.path(), approver, clocks())
+        .await
+        .unwrap();
+    chat.surroundings()
+        .send_replace(shared_incident("east/pay-eu/ledger"));
+    let page = Arc::new(Mutex::new(problem("east/pay-eu/ledger")));
+    let shown = page.clone();
+    let chat = chat.with_workload_problems(Arc::new(move || {
+        let other = WorkloadProblem {
+            incident: "inc-4".into(),
+            ..problem("east/batch/report")
+        };
+        vec![other, shown.lock().unwrap().clone()]
+    }));
+    let task = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));
+    let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
+
+    assert_eq!(nth("/default", 1).await["workload"], "report");
+    let paged = nth("/pay", 1).await;
+    assert_eq!(paged["text"], "It logs: no such table");
+    assert_eq!(paged["link"], "https://picket.example/#/incident/inc-3");
+    assert_eq!(nth("/shop", 1).await["workload"], "cart");
+
+    ledger.put(entry_awaiting_approval("act-1"));
+    assert_eq!(nth("/shop", 2).await["approvals"][0]["id"], "act-1");
+    ledger.move_entry_to("act-1", EntryState::Denied);
+    assert_eq!(nth("/shop", 3).await["resolution"]["state"], "denied");
+
+    page.lock().unwrap().is_over = true;
+    let ended = nth("/pay", 2).await;
+    assert_eq!(ended["status"], "resolved");
+    assert_eq!(ended["key"], paged["key"]);
+    assert_eq!(nth("/shop", 4).await["resolution"]["state"], "ended");
+
+    ledger.set_stop(true, 1);
+    assert_eq!(nth("/pay", 3).await["kind"], "stop");
+    assert_eq!(nth("/shop", 5).await["kind"], "stop");
+    task.abort();
+    for (path, foreign) in [
+        ("/shop", "pay-eu ledger table batch report"),
+        ("/pay", "shop cart batch"),
+    ] {
+        let all = format!("{:?}", mock.requests_to(path));
+        assert!(!foreign.split(' ').any(|word| all.contains(word)), "{all}");
+    }
+}
+
+#[tokio::test]
+async fn a_log_from_before_receivers_prevents_a_second_page() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let old = r#"{"entries":{"act-1":{"alarm":{"looks":false,"step":1},"noted":1}},"noted":1}"#;
+    std::fs::create_dir(folder.path().join("state")).unwrap();
+    std::fs::write(folder.path().join("state/told.json"), old).unwrap();
+    let ledger = ScriptedCoordinator::default();
+    ledger.put(entry_awaiting_approval("act-1"));
+    ledger.put(entry_awaiting_approval("act-2"));
+    let settings = settings_with_all_channels(folder.path(), &mock);
+    let run = RunningService::start(&settings, folder.path(), &ledger).await;
+    let sent = mock.wait_for_requests("/pagerduty", 1).await;
+    assert_eq!(sent[0].body["dedup_key"], "picket-act-2");
+    run.stop().await;
+}
+
+#[tokio::test]
+async fn a_test_leaves_no_alert_open() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let settings = settings_with_all_channels(folder.path(), &mock);
+    let opener = ChannelOpener::new(&settings, clocks()).unwrap();
+    let receiver = settings.all_receivers().remove(0);
+    opener
+        .send_test(&receiver, NotificationChannel::PagerDuty)
+        .await
+        .unwrap();
+    let sent = mock.requests_to("/pagerduty");
+    assert_eq!(sent[0].body["event_action"], "trigger");
+    assert_eq!(sent[1].body["event_action"], "resolve");
+    assert_eq!(sent[0].body["dedup_key"], sent[1].body["dedup_key"]);
+}
