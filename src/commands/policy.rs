@@ -10,7 +10,6 @@ use picket_adapters::clock::wall_clock;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::RemediationKind;
 use picket_core::config::Span;
-use picket_core::coordination::Command;
 use picket_core::fleet::is_joinable_name as is_dns_label;
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::ids::AgentKind;
@@ -476,6 +475,7 @@ pub async fn run(
                 agent: *agent,
                 cluster,
                 namespace,
+                selector: Default::default(),
                 when,
                 except: except.clone(),
                 why: why.clone(),
@@ -555,14 +555,10 @@ async fn submit_policy(
         ..seen
     };
     let version = policy.version;
-    super::submit_as_user(
-        wiring,
-        Command::SetPolicy {
-            policy: Box::new(policy),
-        },
-    )
-    .await
-    .context("the policy was not set (`picket policy show` prints the one in force)")?;
+    let in_force = super::user_client(wiring)?.policy().await?;
+    super::submit_as_user(wiring, policy.into_command(&in_force))
+        .await
+        .context("the policy was not set (`picket policy show` prints the one in force)")?;
     if json {
         super::print_json(&super::user_client(wiring)?.policy().await?)?;
     }
@@ -579,6 +575,7 @@ mod tests {
             agent: None,
             cluster: None,
             namespace: None,
+            selector: Default::default(),
             when: FreezeTime::Between {
                 from: Timestamp(0),
                 until: Timestamp(until),

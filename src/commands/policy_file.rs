@@ -3,20 +3,20 @@
 //! The file takes durations, dates and time zones. They become numbers here, because the policy is
 //! replicated state whose JSON must not change.
 
+mod entries;
 mod limits;
 mod schedule;
 
 use crate::setup::yaml_file::{self, Mistake, NamedSections, Parsed};
 use anyhow::Context as _;
+use entries::{WrittenCap, WrittenFreeze};
 use picket_adapters::clock::wall_clock;
-use picket_core::action::RemediationKind;
 use picket_core::freeze::{Freeze, FreezeTime};
-use picket_core::ids::{AgentKind, ClusterName};
-use picket_core::policy::{AgentSection, PhaseCap, Policy};
+use picket_core::ids::AgentKind;
+use picket_core::policy::{AgentSection, Policy};
 use picket_core::time::Timestamp;
 use picket_state_machine::Settings;
 use serde::Deserialize;
-use serde_saphyr::Spanned;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -30,7 +30,7 @@ struct WrittenPolicy {
     two_person_severities: Vec<u8>,
     #[serde(default)]
     revert_without_approval: bool,
-    caps: Vec<PhaseCap>,
+    caps: Vec<WrittenCap>,
     #[serde(default)]
     freezes: Vec<WrittenFreeze>,
     #[serde(default)]
@@ -39,17 +39,6 @@ struct WrittenPolicy {
     agents: NamedSections<limits::WrittenAgent>,
     /// `picket policy show` prints it, and `picket policy set` replaces it.
     file: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct WrittenFreeze {
-    agent: Option<AgentKind>,
-    cluster: Option<ClusterName>,
-    namespace: Option<String>,
-    when: Spanned<schedule::WrittenSchedule>,
-    #[serde(default)]
-    except: Vec<RemediationKind>,
-    why: String,
 }
 
 /// What there is to say about a file.
@@ -84,6 +73,9 @@ pub fn read(path: &Path) -> anyhow::Result<Policy> {
     let (policy, notes) = parse(&text, wall_clock()).with_context(|| name.to_string())?;
     for note in notes {
         eprintln!("{name}: note: {note}");
+    }
+    for warning in policy.warnings() {
+        eprintln!("{name}: warning: {}: {warning}", warning.key);
     }
     Ok(policy)
 }
@@ -134,7 +126,7 @@ fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> P
         approval_severities: written.approval_severities,
         two_person_severities: written.two_person_severities,
         revert_without_approval: written.revert_without_approval,
-        caps: written.caps,
+        caps: written.caps.into_iter().map(WrittenCap::into_cap).collect(),
         rules: written.rules,
         file: written.file,
         ..Policy::default()
@@ -157,6 +149,7 @@ fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> P
             ));
         }
         policy.freezes.push(Freeze {
+            selector: freeze.selector(),
             agent: freeze.agent,
             cluster: freeze.cluster,
             namespace: freeze.namespace,
@@ -214,13 +207,13 @@ mod tests {
     #[test]
     fn rejects_unknown_key() {
         for (pointer, key) in [
-            ("/caps/0", "caps.0.namespaces"),
-            ("", "namespaces"),
-            ("/limits", "limits.namespaces"),
+            ("/caps/0", "caps.0.namespcae"),
+            ("", "namespcae"),
+            ("/limits", "limits.namespcae"),
         ] {
             let mut value = sample_policy();
             value["caps"] = serde_json::json!([{ "at_most": "observe" }]);
-            value.pointer_mut(pointer).unwrap()["namespaces"] = "pay".into();
+            value.pointer_mut(pointer).unwrap()["namespcae"] = "pay".into();
             let error = read_from_text(&value.to_string()).unwrap_err().to_string();
             assert!(error.contains(&format!("{key}: unknown key")), "{error}");
         }
@@ -470,5 +463,55 @@ caps: []
             .unwrap_err()
             .to_string();
         assert!(message.contains("line 5"), "{message}");
+    }
+
+    #[test]
+    fn namespace_is_a_pattern_or_gets_a_warning() {
+        let case =
+            include_str!("../../tests/fixtures/cases/60-namespaces-by-a-pattern/policy.yaml");
+        let service = picket_core::ids::ServiceId::new("main", "shop", "recommendations");
+        for (value, matches, warnings) in [
+            ("sh*", true, 0),
+            ("*", true, 0),
+            ("Shop", true, 0),
+            ("prod-*", false, 0),
+            ("shop,payments", false, 2),
+            ("shop/recommendations", false, 2),
+        ] {
+            let text = case.replace("sh*", value);
+            let policy = read_from_text(&text).unwrap();
+            assert_eq!(policy.caps[0].selects(&service), matches, "{value}");
+            assert_eq!(policy.freezes[0].selects(&service), matches, "{value}");
+            assert_eq!(policy.warnings().len(), warnings, "{value}");
+            let listed = read_from_text(&text.replace("namespace:", "namespaces:"));
+            assert_eq!(listed.is_ok(), warnings == 0, "{value}");
+        }
+    }
+
+    #[test]
+    fn places_and_settings_take_selectors_that_set_accepts_again() {
+        let text = format!(
+            "{POLICY_YAML_PREFIX}agents:
+  sre:
+    places:
+      - {{ cluster: east, namespaces: [pay-*, shop], limits: {{ cooldown: 1h }} }}
+    settings:
+      - {{ name: detection_sensitivity, workloads: reports, value: 0.5 }}
+"
+        );
+        let policy = read_from_text(&text).unwrap();
+        let own = policy.of_agent(AgentKind::Sre);
+        assert_eq!(
+            own.places[0].selector.to_string(),
+            "namespaces pay-*, shop in cluster east"
+        );
+        assert_eq!(own.places[0].limits.cooldown_ms, Some(3_600_000));
+        assert_eq!(own.settings.0[0].selector.workloads, ["reports"]);
+        let shown = serde_json::to_string(&policy).unwrap();
+        assert_eq!(read_from_text(&shown).unwrap(), policy);
+        for key in ["workloads", "namespaces"] {
+            let error = read_from_text(&text.replace(key, "service")).unwrap_err();
+            assert!(error.to_string().contains("unknown key"), "{error}");
+        }
     }
 }

@@ -330,7 +330,9 @@ async fn print_request(client: &CoordinatorClient, asked: &AdminRequest) -> anyh
         on_one_line(&asked.summary()),
         asked.expires_at.to_rfc3339()
     );
-    if let Command::SetPolicy { policy } = &asked.command {
+    if let Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } =
+        &asked.command
+    {
         for change in policy.differences_from(&client.policy().await?) {
             let [before, after] = [change.before, change.after]
                 .map(|text| on_one_line(text.as_deref().unwrap_or("(none)")));

@@ -4,7 +4,7 @@ use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
-use picket_core::coordination::{Answer, Command};
+use picket_core::coordination::Answer;
 use picket_core::ids::AgentKind;
 use picket_core::phase::Phase;
 use picket_core::policy::{PhaseCap, Policy};
@@ -23,6 +23,7 @@ pub(super) fn autonomy_limit_for_all_agents(at_most: Phase) -> Option<PhaseCap> 
         kind: None,
         cluster: None,
         namespace: None,
+        selector: Default::default(),
         at_most,
     })
 }
@@ -97,12 +98,12 @@ async fn try_apply_autonomy_limit(
     let current = person.policy().await?;
     let caps = replace_autonomy_limit(current.caps.clone(), previous, wanted);
     if caps != current.caps {
-        let policy = Box::new(Policy {
+        let policy = Policy {
             version: current.version + 1,
             caps,
-            ..current
-        });
-        match person.submit_once(Command::SetPolicy { policy }).await? {
+            ..current.clone()
+        };
+        match person.submit_once(policy.into_command(&current)).await? {
             // A retry would only add more requests.
             Answer::AwaitingSecondAdmin { request } => {
                 tracing::warn!("current_phase applies after `picket role confirm {request}`");

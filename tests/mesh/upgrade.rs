@@ -268,6 +268,12 @@ fn assert_gives_stored_answers(mesh: &mut MeshProcesses, had_signed_writes: bool
     }
     let policy = mesh.wait_for_json(&["policy", "show"]);
     assert_contains(&policy, &json("policy-show.yaml"), "policy");
+    let file = folder
+        .join("answers/policy-show.yaml")
+        .display()
+        .to_string();
+    let checked = mesh.wait_for_json(&["policy", "check", &file, "--json"]);
+    assert_contains(&checked, &json("policy-show.yaml"), "policy file");
     mesh.wait_for_json(&["incident", "ls", "--json"]);
     mesh.start(&["dashboard"]);
     let incidents = mesh.wait_for_json(&["incident", "ls", "--since", "3650d", "--json"]);

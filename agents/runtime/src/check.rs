@@ -75,6 +75,16 @@ impl<'a> CheckInputs<'a> {
             self.settings.get(spec, cluster, namespace)
         })
     }
+
+    /// Returns the value of one of the agent's settings for a workload.
+    #[must_use]
+    pub fn setting_for(&self, spec: &SettingSpec, workload: &ProblemSubject) -> f64 {
+        self.cluster.map_or(spec.default, |cluster| {
+            let (kind, name) = (&workload.kind, &workload.name);
+            let service = ServiceId::of_workload(cluster.clone(), &workload.namespace, kind, name);
+            self.settings.get_for(spec, &service)
+        })
+    }
 }
 
 /// What a check says about one object. [`Check::evaluate`] turns it into a finding.

@@ -69,8 +69,7 @@ impl<'a> WorkloadUsage<'a> {
     /// Returns the value of one of the agent's settings for this workload.
     #[must_use]
     pub fn setting(&self, spec: &SettingSpec) -> f64 {
-        self.settings
-            .get(spec, &self.service.cluster, &self.service.namespace)
+        self.settings.get_for(spec, self.service)
     }
 
     #[must_use]

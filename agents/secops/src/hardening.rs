@@ -11,9 +11,9 @@ use serde_json::Value;
 
 pub const SPARE_PRIVILEGES: Symptom = Symptom::named("spare_privileges");
 
-/// Returns what the policy's level for the workload's namespace asks to change.
+/// Returns what the policy's level for the workload asks to change.
 pub fn changes_for(workload: &Object, inputs: &CheckInputs<'_>) -> Vec<HardeningChange> {
-    let level = inputs.setting(&HARDENING_LEVEL, &workload.namespace);
+    let level = inputs.setting_for(&HARDENING_LEVEL, &workload.subject());
     // The API server refuses these fields for Windows pods.
     if level < 1.0 || workload.has_ended() || workload.pod_spec()["os"]["name"] == "windows" {
         return Vec::new();
@@ -86,6 +86,7 @@ mod tests {
             name: HARDENING_LEVEL.name.into_owned(),
             cluster: None,
             namespace: Some("shop".into()),
+            selector: Default::default(),
             value: level,
         }]);
         let cluster = "east".into();

@@ -18,7 +18,6 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::membership::MemberRequest;
 use picket_core::mitigation::MITIGATION;
 use picket_core::permit::Permit;
-use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator, PortError, PortResult};
 use picket_core::retry::Backoff;
 use picket_core::secret::Secret;
@@ -330,20 +329,6 @@ impl CoordinatorClient {
             let _forgetting =
                 tokio::spawn(async move { client.submit(client.next_request_id(), forget).await });
         }
-    }
-
-    /// Fetches the current policy: action limits, approval requirements and limits on the agents'
-    /// autonomy phases.
-    ///
-    /// # Errors
-    /// `Unavailable` or `Timeout` if no node answers.
-    pub async fn policy(&self) -> PortResult<Policy> {
-        self.call(&ApiCall::Read {
-            path: "/v1/policy",
-            query: &[],
-            server_waits_ms: 0,
-        })
-        .await
     }
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, call: &ApiCall<'_>) -> PortResult<T> {

@@ -301,6 +301,7 @@ mod tests {
                 agent: None,
                 cluster: None,
                 namespace: None,
+                selector: Default::default(),
                 when,
                 except: Vec::new(),
                 why: "nights".into(),

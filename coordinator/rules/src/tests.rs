@@ -358,6 +358,7 @@ fn agent_side_check_uses_current_rules() {
         kind: None,
         cluster: None,
         namespace: Some("shop".into()),
+        selector: Default::default(),
         at_most: Phase::Assist,
     });
     let autonomous = PhaseState {

@@ -5,7 +5,7 @@ use super::openapi::{self, DocumentedRoute, OperationDoc};
 use super::submitted::{SubmitResult, handle_submit};
 use super::{
     CLIENT_BODY_MAX_BYTES, Caller, Node, access_routes, backup_route, member_routes, news_route,
-    reads,
+    policy_routes, reads,
 };
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderName, HeaderValue};
@@ -17,7 +17,6 @@ use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry, Request,
 use picket_core::ids::{EntryId, Principal};
 use picket_core::manifest::AgentManifest;
 use picket_core::permit::Permit;
-use picket_core::policy::{Policy, PolicyVersion};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::sync::Arc;
@@ -50,24 +49,6 @@ fn documented_routes() -> Vec<DocumentedRoute> {
             get(get_status),
             OperationDoc::get::<CoordinatorStatus>(
                 "Returns the coordinator's status. The read is linearizable.",
-            )
-            .with_error_statuses(&[401, 403, 429, 503]),
-        ),
-        route(
-            "/v1/policy",
-            get(get_policy),
-            OperationDoc::get::<Policy>(
-                "Returns the current policy: action limits, approval requirements and limits on \
-                 autonomy phases. The read is linearizable.",
-            )
-            .with_error_statuses(&[401, 403, 429, 503]),
-        ),
-        route(
-            "/v1/policy/versions",
-            get(list_policy_versions),
-            OperationDoc::get::<Vec<PolicyVersion>>(
-                "Returns the last versions of the policy, oldest first, each with its author and \
-                 comment. The read is linearizable.",
             )
             .with_error_statuses(&[401, 403, 429, 503]),
         ),
@@ -129,6 +110,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
 fn all_documented_routes() -> Vec<DocumentedRoute> {
     documented_routes()
         .into_iter()
+        .chain(policy_routes::documented_routes())
         .chain(member_routes::documented_routes())
         .chain(backup_route::documented_routes())
         .chain(access_routes::documented_routes())
@@ -184,40 +166,6 @@ async fn get_status(
     let mut status = node.machine.read(|state| state.status_for(&access));
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))
-}
-
-async fn get_policy(
-    State(node): State<Arc<Node>>,
-    Caller(principal): Caller,
-) -> Result<Json<Policy>, Problem> {
-    read_policy(&node, &principal, |state| state.policy()).await
-}
-
-async fn list_policy_versions(
-    State(node): State<Arc<Node>>,
-    Caller(principal): Caller,
-) -> Result<Json<Vec<PolicyVersion>>, Problem> {
-    read_policy(&node, &principal, |state| state.policy_versions()).await
-}
-
-async fn read_policy<T>(
-    node: &Arc<Node>,
-    principal: &Principal,
-    read: fn(&picket_state_machine::State) -> T,
-) -> Result<Json<T>, Problem> {
-    let _slot = node
-        .calls
-        .try_acquire()
-        .map_err(|_| Problem::too_many_calls("policy"))?;
-    let access = reads::begin_read(node, principal, "policy").await?;
-    if !access.sees_policy() {
-        let why = format!(
-            "{principal} needs a role for all clusters and namespaces, because the policy can name \
-             any workload"
-        );
-        return Err(Problem::forbidden("policy", why));
-    }
-    Ok(Json(node.machine.read(read)))
 }
 
 async fn list_agents(

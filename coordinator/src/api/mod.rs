@@ -12,6 +12,7 @@ mod news_route;
 mod node_calls;
 mod openapi;
 pub mod peer_calls;
+mod policy_routes;
 pub mod reads;
 mod rules;
 mod slots;

@@ -50,9 +50,11 @@ impl RuleCache {
                 CALL_NAME,
                 "only the leader may record the result of the rules; send `propose` instead",
             )),
-            Command::SetPolicy { policy } => check_rules_parse(machine, policy)
-                .and_then(|()| check_manifests(machine, policy))
-                .map(|()| encoded),
+            Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+                check_rules_parse(machine, policy)
+                    .and_then(|()| check_manifests(machine, policy))
+                    .map(|()| encoded)
+            }
             Command::RegisterAgent { manifest } => RuleSet::parse(&manifest.rules, 0)
                 .map(|_| encoded.clone())
                 .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),

@@ -3,12 +3,13 @@
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::taken;
+use crate::{restrictions, taken};
 use picket_core::access::{Access, AccessChange, Activity, CertificateUse, Target, UserNote};
 use picket_core::coordination::{Command, Resolution};
 use picket_core::fleet::FleetChange;
 use picket_core::ids::Principal;
 use picket_core::phase::HeldAutonomy;
+use picket_core::policy::Restriction;
 use picket_core::scope::FencingToken;
 
 /// Maximum number of commands that are kept. The store keeps the older ones.
@@ -41,6 +42,7 @@ pub(crate) fn describe(
     target: Option<&Target>,
 ) -> Option<Activity> {
     let none = String::new;
+    let restriction = restrictions::named_by(state, who, command);
     let (kind, subject, comment) = match command {
         Command::Approve { entry, .. } => ("approve", entry.to_string(), none()),
         Command::Deny { entry, why } => ("deny", entry.to_string(), why.clone()),
@@ -73,7 +75,15 @@ pub(crate) fn describe(
             invariant.as_str().to_owned(),
             detail.clone(),
         ),
-        Command::SetPolicy { policy } => {
+        Command::Restrict { rule } => {
+            let id = restriction.as_ref().map_or_else(none, |one| one.id.clone());
+            ("restrict", id, rule.to_string())
+        }
+        Command::EndRestriction { id } => {
+            let rule = restriction.as_ref().map(|one| one.rule.to_string());
+            ("end_restriction", id.clone(), rule.unwrap_or_default())
+        }
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
             let version = format!("version {}", policy.version);
             ("set_policy", version, policy.comment.clone())
         }
@@ -116,7 +126,11 @@ pub(crate) fn describe(
         by: who.to_string(),
         kind: kind.to_owned(),
         subject: cut(subject),
-        target: target.cloned().unwrap_or_default(),
+        target: restriction
+            .as_ref()
+            .map(Restriction::target)
+            .or_else(|| target.cloned())
+            .unwrap_or_default(),
         comment: cut(comment),
         result: String::new(),
     })

@@ -8,7 +8,8 @@ use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, confinement, containment, epochs, expiry,
     facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, policy, propose,
-    queue, registry, report, restore, roles, sharing, stop, undo, validation, withdraw,
+    queue, registry, report, restore, restrictions, roles, sharing, stop, undo, validation,
+    withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -122,6 +123,7 @@ fn may_end_a_wait(state: &State, command: &Command) -> bool {
                 | Command::PostChanges { .. }
                 | Command::Refresh { .. }
                 | Command::SetPolicy { .. }
+                | Command::SetPolicyWithSelectors { .. }
         )
 }
 
@@ -236,7 +238,15 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             state.dedupe.remove_acknowledged(who, requests);
             Reply::Done
         }
-        Command::SetPolicy { policy } => policy::set_policy(state, who, policy),
+        Command::Restrict { rule } => restrictions::add(state, who, rule),
+        Command::EndRestriction { id } => restrictions::end(state, who, id),
+        Command::SetPolicy { .. } if state.policy().has_selectors() => Reply::refused(
+            LimitRule::NotAllowed,
+            state.wording().save_would_drop_selectors(),
+        ),
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+            policy::set_policy(state, who, policy)
+        }
         Command::RestartEvidence { agent, why } => {
             phase::reset_accuracy_record(state, who, *agent, why)
         }

@@ -88,6 +88,9 @@ pub(crate) fn authorize(
         | Command::BackupTaken { .. }
         | Command::SetPhase { .. }
         | Command::SetPolicy { .. }
+        | Command::SetPolicyWithSelectors { .. }
+        | Command::Restrict { .. }
+        | Command::EndRestriction { .. }
         | Command::WaiveJournal { .. }
         | Command::RetireCluster { .. }
         | Command::ResetBreaker { .. }

@@ -66,5 +66,6 @@ pub(crate) fn prune_old_records(state: &mut State) {
     state.dedupe.prune(now, retention_ms);
     cooldown::prune(state);
     denials::prune(state);
+    crate::restrictions::prune(state);
     state.phases.prune(now, episode_ms);
 }

@@ -23,7 +23,14 @@ pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     );
     let looks =
         !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
-    let frozen = check_freezes(&state.settings.freezes, entry.agent(), action, now);
+    let of_teams = state.policy_record.restrictions.iter();
+    let freezes = state
+        .settings
+        .freezes
+        .iter()
+        .filter(|one| state.knows_selectors() || one.names_exactly(&action.service))
+        .chain(of_teams.filter_map(|one| one.freeze_on(entry.agent(), action, now)));
+    let frozen = check_freezes(freezes, entry.agent(), action, now);
     let mut broken = state.worded(frozen.filter(|_| looks));
     let cluster = entry.cluster();
     let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else {

@@ -79,14 +79,18 @@ impl RuleLevel {
     /// A proposal can be a mitigation, which needs approval and counts in a record of its own.
     /// Manifests list the permitted ones, and the built-in SRE agent has all.
     pub const MITIGATIONS: Self = Self(19);
+    /// Patterns in freezes and caps match. The policy can have selectors, and limits for places.
+    /// Teams add freezes and caps of their own.
+    pub const SELECTORS: Self = Self(20);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::MITIGATIONS;
+    pub const NEWEST: Self = Self::SELECTORS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_selectors(command) => Self::SELECTORS,
             _ if names_mitigation(command) => Self::MITIGATIONS,
             Command::ShareClusters { .. } => Self::EIGHTEENTH,
             _ if names_own_gate_or_restoring(command) => Self::SEVENTEENTH,
@@ -185,6 +189,17 @@ pub(crate) fn names_mitigation(command: &Command) -> bool {
     match command {
         Command::ProposeMitigation { .. } => true,
         Command::RegisterAgent { manifest } => !manifest.mitigations.is_empty(),
+        _ => false,
+    }
+}
+
+/// Returns true if a node without selectors could not parse the command, or would ignore a part.
+pub(crate) fn names_selectors(command: &Command) -> bool {
+    match command {
+        Command::SetPolicyWithSelectors { .. }
+        | Command::Restrict { .. }
+        | Command::EndRestriction { .. } => true,
+        Command::SetPolicy { policy } => policy.has_selectors(),
         _ => false,
     }
 }

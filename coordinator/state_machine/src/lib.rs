@@ -58,6 +58,7 @@ mod reply;
 mod report;
 mod restore;
 mod restore_gate;
+mod restrictions;
 mod roles;
 mod sample;
 mod second_admin;

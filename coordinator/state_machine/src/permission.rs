@@ -1,6 +1,7 @@
 //! Decides whether a user's role allows a command (docs/guides/roles.md).
 
 use crate::planted::{Fault, is_planted};
+use crate::restrictions;
 use crate::state::State;
 use picket_core::access::{AccessChange, Permission, Target};
 use picket_core::coordination::Command;
@@ -31,7 +32,7 @@ impl Need {
 }
 
 /// Returns what a user needs for the command. `None` if it needs no role, or no user may send it.
-pub(crate) fn needed_for(state: &State, command: &Command) -> Option<Need> {
+pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> Option<Need> {
     use Permission as P;
     let for_entry =
         |permission, id: &EntryId| Need::new(permission, state.entry(id).map(Target::entry));
@@ -60,7 +61,15 @@ pub(crate) fn needed_for(state: &State, command: &Command) -> Option<Need> {
         Command::SetPhase { .. }
         | Command::RestartEvidence { .. }
         | Command::ReportViolation { .. } => Need::for_mesh(P::Demote),
-        Command::SetPolicy { policy } => need_of_policy(state, policy),
+        // A restriction checks the scope itself, because no target can express a pattern.
+        Command::Restrict { .. } => Need::new(P::TightenPolicy, None),
+        Command::EndRestriction { id } => {
+            let permission = restrictions::permission_to_end(state, who, id);
+            Need::new(permission.unwrap_or(P::TightenPolicy), None)
+        }
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+            need_of_policy(state, policy)
+        }
         Command::AcquireLease { scopes, .. } | Command::QueueLease { scopes, .. } => {
             Need::new(P::Lease, scopes.iter().map(Target::from))
         }

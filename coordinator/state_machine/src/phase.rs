@@ -19,13 +19,22 @@ use picket_core::phase::{
 };
 
 /// Returns the autonomy phase that applies to this action: the agent's in its cluster, or a lower
-/// one if the policy limits the phase for such actions.
+/// one if the policy or a team limits the phase for such actions.
 pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
-    let caps = state
-        .settings
-        .caps
-        .iter()
-        .filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
+    let of_teams = state.policy_record.restrictions.iter();
+    of_teams
+        .filter_map(|one| one.cap_on(entry.agent(), entry.view.work.action()))
+        .fold(phase_under_policy(state, entry), Phase::min)
+}
+
+/// Returns the phase before the caps of teams. Cedar rules see this one, or a team could get around
+/// a rule that forbids an action only in Autonomous.
+pub(crate) fn phase_under_policy(state: &State, entry: &Entry) -> Phase {
+    let action = entry.view.work.action();
+    let caps = state.settings.caps.iter().filter(|cap| {
+        cap.covers(entry.agent(), action)
+            && (state.knows_selectors() || cap.names_exactly(&action.service))
+    });
     caps.map(|cap| cap.at_most)
         .fold(uncapped_phase(state, entry), Phase::min)
 }

@@ -1,6 +1,7 @@
 //! Changes the policy at an operator's request. Every change goes through the log and gets a
 //! version.
 
+use crate::entry::Entry;
 use crate::ledger;
 use crate::level::RuleLevel;
 use crate::phase;
@@ -131,17 +132,19 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
     }
     let before = std::mem::replace(&mut state.settings, settings);
     state.policy_version = policy.version;
-    let pending = state
-        .open
-        .iter()
-        .filter_map(|id| state.entries.get(id))
-        .filter(|e| e.is_before_claim() && !e.is_undo());
     let other_rules = |agent| before.rules.get(&agent) != policy.rules.get(&agent);
-    let barred = pending
-        .filter(|e| phase::effective_phase(state, e) == Phase::Observe || other_rules(e.agent()));
+    cancel_unclaimed(state, |state, e| {
+        phase::effective_phase(state, e) == Phase::Observe || other_rules(e.agent())
+    });
+    Reply::Done
+}
+
+/// Cancels the barred entries that no actuator has claimed. Undos are exempt.
+pub(crate) fn cancel_unclaimed(state: &mut State, is_barred: impl Fn(&State, &Entry) -> bool) {
+    let open = state.open.iter().filter_map(|id| state.entries.get(id));
+    let barred = open.filter(|e| e.is_before_claim() && !e.is_undo() && is_barred(state, e));
     let barred: Vec<EntryId> = barred.map(|e| e.id().clone()).collect();
     for id in barred {
         let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
     }
-    Reply::Done
 }

@@ -32,7 +32,7 @@ pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
         .get(entry.cluster())
         .and_then(|book| book.facts.as_ref());
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
-    let phase = phase::effective_phase(state, &entry);
+    let phase = phase::phase_under_policy(state, &entry);
     let own = phase::uncapped_phase(state, &entry);
     let is_recorded = own != phase && state.rule_level() >= RuleLevel::EIGHTH;
     RuleQuestion {

@@ -96,7 +96,10 @@ fn agents_concerned(sender: &Principal, command: &Command) -> Vec<AgentKind> {
     let mut agents = match command {
         Command::SetPhase { agent, .. } | Command::RestartEvidence { agent, .. } => vec![*agent],
         Command::Adjudicate { adjudication } => vec![adjudication.agent],
-        Command::SetPolicy { policy } => policy.agents().collect(),
+        Command::Restrict { rule } => rule.agent().into_iter().collect(),
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+            policy.agents().collect()
+        }
         Command::ChangeAccess { change } => match **change {
             AccessChange::GrantAssist { agent, .. } => agent.into_iter().collect(),
             _ => Vec::new(),

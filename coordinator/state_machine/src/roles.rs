@@ -84,7 +84,7 @@ pub(crate) fn dispatch_if_allowed(state: &mut State, attributed: &AttributedRequ
     if !is_user || state.rule_level() < RuleLevel::EIGHTH {
         return dispatch(state, attributed);
     }
-    let Some(need) = permission::needed_for(state, command) else {
+    let Some(need) = permission::needed_for(state, who, command) else {
         return dispatch(state, attributed);
     };
     // The command may remove what its description is made from.

@@ -22,7 +22,9 @@ const REQUESTS_MAX: usize = 32;
 pub(crate) fn is_required(state: &State, command: &Command, permission: Permission) -> bool {
     let required = state.access.second_admin;
     let is_required = match command {
-        Command::SetPolicy { .. } => {
+        Command::SetPolicy { .. }
+        | Command::SetPolicyWithSelectors { .. }
+        | Command::EndRestriction { .. } => {
             required.loosen_policy && permission == Permission::LoosenPolicy
         }
         Command::SetPhase { .. } | Command::ChangeFleet { .. } => {
@@ -106,7 +108,7 @@ pub(crate) fn confirm(state: &mut State, who: &Principal, id: &str, digest: &Dig
         };
     }
     let PendingRequest { view, sender } = state.access.requests.remove(at);
-    if let Some(need) = permission::needed_for(state, &view.command)
+    if let Some(need) = permission::needed_for(state, &sender, &view.command)
         && let Err(violation) = permission::check(state, &sender, &need)
     {
         return Reply::Refused {

@@ -2,7 +2,7 @@
 
 use crate::level::{
     RuleLevel, names_hold_or_containment, names_mitigation, names_model,
-    names_own_gate_or_restoring, names_revert, names_set_requests,
+    names_own_gate_or_restoring, names_revert, names_selectors, names_set_requests,
 };
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
@@ -90,6 +90,11 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.mitigations_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
+        _ if level < RuleLevel::SELECTORS && names_selectors(command) => {
+            let why = Wording::Current.selectors_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::EndRestriction { id } => check_id("the id", id),
         Command::ProposeMitigation { proposal } if proposal.cause != MITIGATION => Err(
             malformed_request(wording.mitigation_with_cause(proposal.cause)),
         ),
@@ -176,7 +181,9 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             }
             check_id("the episode", &adjudication.episode)
         }
-        Command::SetPolicy { policy } if policy.size_bytes() > POLICY_BYTES_MAX => {
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy }
+            if policy.size_bytes() > POLICY_BYTES_MAX =>
+        {
             Err(malformed_request(Wording::Current.policy_too_long()))
         }
         Command::ForgetAnswers { requests } if requests.len() > ANSWERS_TO_FORGET_MAX => {

@@ -88,6 +88,7 @@ impl State {
                 .collect(),
             breakers: self.open_breakers(),
             policy_version: self.policy_version,
+            restrictions_version: self.policy_record.restrictions_version,
             backup_revision: self.backup_revision,
             restore: restore_gate::restore_view(self),
             fleet: self.fleet_view(),

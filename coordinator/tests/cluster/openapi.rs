@@ -5,6 +5,7 @@ use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::api::client_routes::openapi_document;
 use picket_core::coordination::{Command, Decision, Request};
 use picket_core::ids::Principal;
+use picket_test_kit::eventually;
 use serde_json::{Value, json};
 
 /// Validates a value against the schema at the JSON pointer `pointer` in the OpenAPI document.
@@ -84,9 +85,9 @@ async fn responses_match_their_schemas() {
     let http = http_client(&group.pki_dir(), &Principal::Actuator("east".into()));
     let human = http_client(&group.pki_dir(), &Principal::Human("test".into()));
     let get = async |path: &str, query: &str, status: u16| {
-        // A cluster's roles may not read the policy's history.
-        let is_history = path == "/v1/policy/versions";
-        let answer = if is_history { &human } else { &http }
+        // A cluster's roles may not read the policy.
+        let is_policy = path.starts_with("/v1/policy") || path == "/v1/workloads";
+        let answer = if is_policy { &human } else { &http }
             .get(format!(
                 "{base}{}{query}",
                 path.replace("{entry}", permit.body.entry.as_str())
@@ -122,6 +123,26 @@ async fn responses_match_their_schemas() {
     get("/v1/permits/{entry}", "", 200).await;
     let versions = get("/v1/policy/versions", "", 200).await;
     assert_eq!(versions[0]["policy"]["version"], 0);
+    let admin = group.human_client(&[1]);
+    let in_force = admin.policy().await.unwrap();
+    let mut policy = in_force.clone();
+    policy.version += 1;
+    policy.caps = serde_json::from_str(r#"[{"workloads": "db", "at_most": "assist"}]"#).unwrap();
+    let save = policy.into_command(&in_force);
+    eventually("the group knows selectors", || async {
+        admin.submit_once(save.clone()).await.ok()
+    })
+    .await;
+    get("/v1/policy", "?selectors=true", 200).await;
+    get("/v1/policy/view", "", 200).await;
+    get("/v1/workloads", "", 200).await;
+    // A client of an earlier release would take the cap for one on all workloads.
+    get("/v1/policy", "", 400).await;
+    get("/v1/policy/versions", "", 400).await;
+    let agent = group.client(&"agent:sre".parse().unwrap(), &[1]);
+    let older = agent.read_json("policy", &[]).await.unwrap();
+    assert!(!String::from_utf8_lossy(&older).contains("at_most"));
+    assert_eq!(agent.policy().await.unwrap().caps.len(), 1);
     assert_eq!(get("/v1/agents", "", 200).await[0]["name"], "sre");
     let submit = async |body: Value, status: u16| {
         let answer = http

@@ -153,6 +153,7 @@ fn commands_and_who_may(mesh: &Mesh, in_force: &Policy) -> Vec<(Command, &'stati
             kind: None,
             cluster: None,
             namespace: None,
+            selector: Default::default(),
             at_most: Phase::Assist,
         });
     });
@@ -193,6 +194,10 @@ fn commands_and_who_may(mesh: &Mesh, in_force: &Policy) -> Vec<(Command, &'stati
         (
             json!({"command": "lift_hold", "service": "east/shop/none"}),
             "operator admin shop service",
+        ),
+        (
+            json!({"command": "restrict", "rule": {"cap": {"clusters": "east", "namespaces": "sh*", "at_most": "assist"}}}),
+            "operator admin shop finops service",
         ),
         (
             json!({"command": "resume", "stop_epoch": 99}),

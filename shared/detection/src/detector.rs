@@ -241,9 +241,7 @@ impl Detector {
         let nearby = self.work_nearby(now);
         let mut found = Vec::new();
         for (id, state) in self.services.iter_mut() {
-            let sensitivity =
-                self.sensitivity
-                    .get(&DETECTION_SENSITIVITY, &id.cluster, &id.namespace);
+            let sensitivity = self.sensitivity.get_for(&DETECTION_SENSITIVITY, id);
             let settings = DetectionSettings {
                 threshold_sigma: self.settings.threshold_sigma / sensitivity,
                 ..self.settings.clone()

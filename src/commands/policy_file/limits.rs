@@ -2,10 +2,11 @@
 //! `5m`, and `cooldown_ms` also takes a number.
 
 use super::Remarks;
+use super::entries::{WrittenPlace, WrittenSetting};
 use picket_core::action::RemediationKind;
 use picket_core::config::{Config, Span};
 use picket_core::limits::{BlastRadius, LimitRules};
-use picket_core::policy::{AgentLimits, AgentPromotion, AgentSection, SettingValue, SettingValues};
+use picket_core::policy::{AgentLimits, AgentPromotion, AgentSection, PlaceLimits, SettingValues};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -33,13 +34,14 @@ pub(super) struct WrittenLimits {
 #[serde(default)]
 pub(super) struct WrittenAgent {
     limits: WrittenAgentLimits,
-    settings: Vec<SettingValue>,
+    places: Vec<WrittenPlace>,
+    settings: Vec<WrittenSetting>,
     promotion: AgentPromotion,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct WrittenAgentLimits {
+pub(super) struct WrittenAgentLimits {
     min_confidence: Option<f64>,
     min_confidence_irreversible: Option<f64>,
     cooldown: Option<Span>,
@@ -106,18 +108,35 @@ impl WrittenLimits {
 
 impl WrittenAgent {
     pub(super) fn into_section(self, agent: &str, remarks: &mut Remarks) -> AgentSection {
-        let (own, path) = (self.limits, format!("agents.{agent}.limits.cooldown"));
+        let mut places = Vec::new();
+        for (index, place) in self.places.into_iter().enumerate() {
+            let mut selector = place.selector();
+            selector.clusters.extend(place.cluster.map(|name| name.0));
+            selector.namespaces.extend(place.namespace);
+            let path = format!("agents.{agent}.places.{index}");
+            let limits = place.limits.into_limits(&path, remarks);
+            places.push(PlaceLimits { selector, limits });
+        }
+        let settings = self.settings.into_iter().map(WrittenSetting::into_value);
         AgentSection {
-            limits: AgentLimits {
-                min_confidence: own.min_confidence,
-                min_confidence_irreversible: own.min_confidence_irreversible,
-                cooldown_ms: duration(&path, own.cooldown, own.cooldown_ms, remarks),
-                max_actions_per_hour: own.max_actions_per_hour,
-                approval_severities: own.approval_severities,
-                remedies: own.remedies,
-            },
-            settings: SettingValues(self.settings),
+            limits: self.limits.into_limits(&format!("agents.{agent}"), remarks),
+            places,
+            settings: SettingValues(settings.collect()),
             promotion: self.promotion,
+        }
+    }
+}
+
+impl WrittenAgentLimits {
+    fn into_limits(self, section: &str, remarks: &mut Remarks) -> AgentLimits {
+        let path = format!("{section}.limits.cooldown");
+        AgentLimits {
+            min_confidence: self.min_confidence,
+            min_confidence_irreversible: self.min_confidence_irreversible,
+            cooldown_ms: duration(&path, self.cooldown, self.cooldown_ms, remarks),
+            max_actions_per_hour: self.max_actions_per_hour,
+            approval_severities: self.approval_severities,
+            remedies: self.remedies,
         }
     }
 }

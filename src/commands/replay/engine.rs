@@ -211,9 +211,13 @@ impl Replay {
             replay.without_policy = Some(Installation::new(config, &replay.cluster)?);
             let mut applies = false;
             for one in &policy.settings_of(AgentKind::Sre).0 {
-                if (one.cluster.as_ref()).is_none_or(|name| *name == replay.cluster) {
+                let place = one.place();
+                if place.reaches_cluster(&replay.cluster) {
                     applies = true;
-                    let named = one.namespace.clone().map(|name| (name, "the policy"));
+                    let named = place
+                        .namespaces
+                        .into_iter()
+                        .map(|name| (name, "the policy"));
                     replay.named.extend(named);
                 }
             }
@@ -308,7 +312,11 @@ impl Replay {
         self.run_until(self.due).await?;
         self.take_census();
         for (name, source) in &self.named {
-            if !self.workloads.keys().any(|one| one.namespace == *name) {
+            if !self
+                .workloads
+                .keys()
+                .any(|one| picket_core::pattern::matches(name, &one.namespace))
+            {
                 let what = format!("The replay saw no workload in the namespace {name}.");
                 let fix = format!("Check that name in {source}.");
                 self.notes

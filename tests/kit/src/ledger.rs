@@ -58,6 +58,7 @@ impl Ledger {
             actuator_epochs: BTreeMap::new(),
             breakers: BTreeMap::new(),
             policy_version: 0,
+            restrictions_version: None,
             backup_revision: 0,
             restore: None,
             fleet: Default::default(),

@@ -22,7 +22,7 @@ use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
 use picket_core::usage_history::WorkloadHistory;
 use picket_inventory::fields::{array_at, str_at};
-use picket_inventory::{ClusterObjects, Kind, Object};
+use picket_inventory::{ClusterObjects, Kind, Object, ProblemSubject};
 use std::collections::BTreeMap;
 
 /// The kinds that [`advise`] reads.
@@ -43,12 +43,12 @@ const LASTING_KINDS: [Kind; 5] = [
 pub(crate) const ADVISER: Adviser = Adviser {
     kinds: KINDS,
     run: |inputs| {
-        let settings = |spec: &SettingSpec, namespace: &str| inputs.setting(spec, namespace);
+        let settings = |spec: &SettingSpec, of: &ProblemSubject| inputs.setting_for(spec, of);
         advise(inputs.objects, inputs.history, settings, inputs.now)
     },
 };
 
-/// The settings in one namespace.
+/// The settings for one workload.
 #[derive(Copy, Clone, Debug)]
 struct Formula {
     cpu_percentile: f64,
@@ -74,12 +74,12 @@ struct Subject<'a> {
 }
 
 /// Returns the advice for every workload, whatever owns its pods, or why there is none.
-/// `settings` returns the value of a setting in a namespace.
+/// `settings` returns the value of a setting for a workload.
 #[must_use]
 pub fn advise(
     objects: &ClusterObjects,
     histories: &BTreeMap<ServiceId, WorkloadHistory>,
-    settings: impl Fn(&SettingSpec, &str) -> f64,
+    settings: impl Fn(&SettingSpec, &ProblemSubject) -> f64,
     now: Timestamp,
 ) -> Vec<WorkloadAdvice> {
     let (mut history_of, mut guessed) = (BTreeMap::new(), BTreeMap::new());
@@ -115,6 +115,11 @@ pub fn advise(
         let by_name = [key.2, stem]
             .into_iter()
             .find_map(|name| guessed.get(&(key.0, name)));
+        let named = ProblemSubject {
+            namespace: key.0.to_owned(),
+            kind: key.1.to_owned(),
+            name: key.2.to_owned(),
+        };
         let subject = Subject {
             key,
             workload,
@@ -127,9 +132,9 @@ pub fn advise(
                 .or(by_name.filter(|_| is_guessed))
                 .copied(),
             formula: Formula {
-                cpu_percentile: settings(&CPU_PERCENTILE, &workload.namespace),
-                memory_margin_percent: settings(&MEMORY_MARGIN_PERCENT, &workload.namespace),
-                days_min: settings(&HISTORY_DAYS_MIN, &workload.namespace),
+                cpu_percentile: settings(&CPU_PERCENTILE, &named),
+                memory_margin_percent: settings(&MEMORY_MARGIN_PERCENT, &named),
+                days_min: settings(&HISTORY_DAYS_MIN, &named),
             },
             now,
         };

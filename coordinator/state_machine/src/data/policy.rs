@@ -1,9 +1,9 @@
-//! What the coordinator stores for the policy besides its values: earlier versions, and the starts
-//! of the agents' own cooldowns. Both are empty below rule level 8.
+//! What the coordinator stores for the policy besides its values: earlier versions, the starts of
+//! the agents' own cooldowns, and the teams' restrictions. All are empty below rule level 8.
 
 use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::policy::PolicyVersion;
+use picket_core::policy::{PolicyVersion, Restriction};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -23,11 +23,20 @@ pub(crate) struct PolicyRecord {
     /// Only for agents with a cooldown of their own, and only while it lasts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub resolved: BTreeMap<AgentKind, Resolutions>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restrictions: Vec<Restriction>,
+    /// Counts the changes of `restrictions`. `None` before the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restrictions_version: Option<u64>,
 }
 
 impl PolicyRecord {
     pub(crate) fn is_empty(&self) -> bool {
-        self.versions.is_empty() && self.resolved.is_empty()
+        self.versions.is_empty() && self.resolved.is_empty() && self.restrictions_version.is_none()
+    }
+
+    pub(crate) fn count_change(&mut self) {
+        *self.restrictions_version.get_or_insert(0) += 1;
     }
 
     /// Adds a version, and drops the oldest ones that no longer fit.

@@ -18,11 +18,11 @@ const MINUTE_MS: i64 = 60_000;
 
 /// Returns the command that makes `policy` the next version.
 fn save_command(w: &World, policy: Policy) -> Command {
-    let policy = Box::new(Policy {
+    let policy = Policy {
         version: w.state.policy().version + 1,
         ..policy
-    });
-    Command::SetPolicy { policy }
+    };
+    policy.into_command(&w.state.policy())
 }
 
 pub(super) fn save(w: &mut World, policy: Policy) -> Reply {
@@ -43,7 +43,7 @@ pub(super) fn world_with_second_agent(phase: Phase) -> World {
     w
 }
 
-fn run_and_wait(w: &mut World, proposal: Proposal, minutes: i64) {
+pub(super) fn run_and_wait(w: &mut World, proposal: Proposal, minutes: i64) {
     let id = w.propose_and_apply(proposal);
     assert_eq!(w.grade(&id, recovered_outcome()), Reply::Done);
     w.advance_ms(minutes * MINUTE_MS);

@@ -81,6 +81,7 @@ fn grant_covers_neither_another_cluster_nor_what_a_cap_forbids() {
         kind: None,
         cluster: None,
         namespace: Some("shop".into()),
+        selector: Default::default(),
         at_most: Phase::Observe,
     });
     assert_eq!(w.send(&human(), Command::SetPolicy { policy }), Reply::Done);

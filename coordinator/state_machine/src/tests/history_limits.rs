@@ -70,6 +70,7 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
         agent: None,
         cluster: None,
         namespace: None,
+        selector: Default::default(),
         when,
         except,
         why: "release".into(),

@@ -35,6 +35,7 @@ fn autonomy_cap_for_namespace(namespace: &str, at_most: Phase) -> PhaseCap {
         kind: None,
         cluster: None,
         namespace: Some(namespace.into()),
+        selector: Default::default(),
         at_most,
     }
 }

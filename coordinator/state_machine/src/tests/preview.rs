@@ -83,6 +83,7 @@ fn any_agent_policy() -> impl Strategy<Value = AgentPolicy> {
             agent: None,
             cluster: None,
             namespace: None,
+            selector: Default::default(),
             when: FreezeTime::Between {
                 from: Timestamp(minute * MINUTE_MS),
                 until: Timestamp((minute + 45) * MINUTE_MS),
@@ -123,6 +124,7 @@ fn any_policy(capped: &'static str) -> impl Strategy<Value = Policy> {
             kind: None,
             cluster: None,
             namespace: Some(capped.into()),
+            selector: Default::default(),
             at_most,
         });
         let policy = Policy {
@@ -263,6 +265,7 @@ fn preview_looks_past_an_observe_cap_and_names_what_it_cannot_replay() {
             kind: None,
             cluster: None,
             namespace: None,
+            selector: Default::default(),
             at_most: Phase::Observe,
         }],
         ..Policy::default()

@@ -41,6 +41,7 @@ fn set_cap(w: &World, agent: AgentKind) -> Command {
         kind: None,
         cluster: None,
         namespace: None,
+        selector: Default::default(),
         at_most: Phase::Observe,
     });
     Command::SetPolicy { policy }

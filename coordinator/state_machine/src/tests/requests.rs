@@ -27,6 +27,7 @@ fn cap(w: &World, kind: RemediationKind) -> Command {
         kind: Some(kind),
         cluster: None,
         namespace: None,
+        selector: Default::default(),
         at_most: Phase::Assist,
     };
     let policy = Box::new(Policy {

@@ -301,6 +301,42 @@ fn send_commands_of_a_small_team(world: &mut World) {
     world.propose(restart_proposal(service("shop", 6)));
 }
 
+/// Saves limits for a place, and lets a team cap and freeze its namespace and end both.
+fn send_commands_with_selectors(world: &mut World) {
+    use serde_json::{from_value, json};
+    let (in_force, team) = (world.state.policy(), Principal::Human("pay".into()));
+    let own = json!({ "places": [{ "workloads": "s7", "limits": { "min_confidence": 0.99 } }] });
+    let mut policy = in_force
+        .clone()
+        .with_agent(AgentKind::Sre, from_value(own).unwrap());
+    policy.version += 1;
+    world.send(&human(), policy.into_command(&in_force));
+    let scope = json!({ "namespaces": ["pay"] });
+    let binding = json!({ "subject": "human:pay", "role": "operator", "scope": scope });
+    let binding = from_value(binding).unwrap();
+    world.send(
+        &human(),
+        picket_core::access::AccessChange::GrantRole { binding }.into(),
+    );
+    let when = json!({ "kind": "between", "from": 0, "until": world.now.plus_ms(60_000) });
+    for (n, rule) in [
+        (8, json!({ "cap": { "at_most": "observe" } })),
+        (
+            7,
+            json!({ "freeze": { "namespace": "*p*", "when": when, "why": "sale" } }),
+        ),
+    ] {
+        let rule = from_value(rule).unwrap();
+        world.send(&team, Command::Restrict { rule });
+        world.propose(restart_proposal(service("pay", n)));
+        world.propose(restart_proposal(service("shop", n)));
+    }
+    let view = world.state.policy_view(&world.state.access_of(&team));
+    for one in view.restrictions {
+        world.send(&team, Command::EndRestriction { id: one.id });
+    }
+}
+
 /// Runs one random sequence of commands, and returns the world with its command log.
 fn play_random_run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
@@ -354,6 +390,7 @@ fn play_random_run(seed: u8) -> World {
     }
     send_commands_of_a_joined_cluster(&mut watched.w);
     send_commands_of_a_small_team(&mut watched.w);
+    send_commands_with_selectors(&mut watched.w);
     watched.w
 }
 

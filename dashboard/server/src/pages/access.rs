@@ -44,9 +44,10 @@ pub fn admin_requests(view: &View) -> Vec<AdminRequest> {
             expires_at_ms: Some(request.expires_at.0),
             sentence: request.summary(),
             diff: match (&request.command, &view.polled.policy) {
-                (Command::SetPolicy { policy }, Some(in_force)) => {
-                    describe_differences(in_force, policy, None)
-                }
+                (
+                    Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy },
+                    Some(in_force),
+                ) => describe_differences(in_force, policy, None),
                 _ => Vec::new(),
             },
             can: allowed([

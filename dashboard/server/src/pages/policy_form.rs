@@ -86,6 +86,7 @@ fn read_cap(cap: &api::Cap) -> Result<PhaseCap, String> {
             .transpose()?,
         cluster: named(&cap.cluster).map(ClusterName),
         namespace: named(&cap.namespace),
+        selector: Default::default(),
         at_most: parse_phase(&cap.at_most)
             .ok_or("the phase must be observe, assist or autonomous")?,
     })
@@ -103,6 +104,7 @@ fn read_freeze(freeze: &api::Freeze) -> Result<Freeze, String> {
         agent: None,
         cluster: named(&freeze.cluster).map(ClusterName),
         namespace: named(&freeze.namespace),
+        selector: Default::default(),
         when: when.read().map_err(|problem| problem.to_string())?,
         except: freeze
             .except
@@ -124,6 +126,7 @@ fn read_setting(set: &api::SettingValue) -> Result<SettingValue, String> {
         name: set.name.clone(),
         cluster: named(&set.cluster).map(ClusterName),
         namespace: named(&set.namespace),
+        selector: Default::default(),
         value: value.ok_or_else(|| format!("{:.64} must be a number", set.name))?,
     })
 }
@@ -169,6 +172,7 @@ pub fn from_form(form: &PolicyForm) -> (AgentPolicy, Vec<Problem>) {
             approval_severities: limits.approval_severities.iter().copied().collect(),
             remedies: remedies.map(|kinds| kinds.into_iter().collect()),
         },
+        places: Vec::new(),
         promotion: AgentPromotion {
             accuracy_threshold: limits.accuracy_threshold,
             episodes_min: limits.episodes_min,

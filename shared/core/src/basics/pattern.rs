@@ -1,8 +1,12 @@
 //! Patterns for names.
 
 /// Returns true if the whole text matches the pattern. `*` matches any text, and case is ignored.
+/// The state machine calls this, so changing an answer needs a new rule level.
 #[must_use]
 pub fn matches(pattern: &str, text: &str) -> bool {
+    if !pattern.contains('*') {
+        return pattern.eq_ignore_ascii_case(text);
+    }
     let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
     let mut parts = pattern.split('*');
     let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else {

@@ -8,6 +8,7 @@ use crate::action::{Action, RemediationKind};
 use crate::config::Span;
 use crate::ids::{AgentKind, ClusterName};
 use crate::limits::{LimitRule, Violation, Wording};
+use crate::selector::Selector;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,9 @@ pub struct Freeze {
     /// `None` matches all namespaces.
     #[serde(default)]
     pub namespace: Option<String>,
+    /// Lists of places. `cluster` and `namespace` each count as one more value.
+    #[serde(flatten)]
+    pub selector: Selector,
     pub when: FreezeTime,
     /// Kinds of actions that remain allowed, such as a quarantine.
     #[serde(default)]
@@ -209,14 +213,7 @@ impl Freeze {
     #[must_use]
     pub fn covers(&self, agent: AgentKind, action: &Action, now: Timestamp) -> bool {
         self.agent.is_none_or(|a| a == agent)
-            && self
-                .cluster
-                .as_ref()
-                .is_none_or(|c| *c == action.service.cluster)
-            && self
-                .namespace
-                .as_ref()
-                .is_none_or(|n| *n == action.service.namespace)
+            && self.selects(&action.service)
             && !self.except.contains(&action.kind())
             && !self.except.contains(&action.kind().ruled_as())
             && self.when.is_active(now)
@@ -231,8 +228,7 @@ impl Freeze {
     /// Returns true if the freeze is certain to forbid all that `earlier` forbids from `now` on.
     pub(crate) fn includes(&self, earlier: &Self, now: Timestamp) -> bool {
         (self.agent.is_none() || self.agent == earlier.agent)
-            && (self.cluster.is_none() || self.cluster == earlier.cluster)
-            && (self.namespace.is_none() || self.namespace == earlier.namespace)
+            && self.place().includes(&earlier.place())
             && self.except.iter().all(|kind| earlier.except.contains(kind))
             && self.when.includes(&earlier.when, now)
     }
@@ -240,14 +236,14 @@ impl Freeze {
 
 /// Returns the violation for the first freeze that forbids the action.
 #[must_use]
-pub fn check_freezes(
-    freezes: &[Freeze],
+pub fn check_freezes<'a>(
+    freezes: impl IntoIterator<Item = &'a Freeze>,
     agent: AgentKind,
     action: &Action,
     now: Timestamp,
 ) -> Option<Violation> {
     let freeze = freezes
-        .iter()
+        .into_iter()
         .find(|freeze| freeze.covers(agent, action, now))?;
     Some(Violation::new(
         LimitRule::ChangeFreeze,
@@ -270,6 +266,7 @@ mod tests {
             agent: None,
             cluster: None,
             namespace: None,
+            selector: Default::default(),
             when,
             except: vec![],
             why: "release night".into(),

@@ -3,31 +3,40 @@
 
 mod agent;
 mod compare;
+mod in_force;
+mod places;
 mod preview;
 mod problems;
 mod promotion;
+mod restriction;
 mod settings;
 mod versions;
+mod view;
 
 pub use agent::{AgentLimits, AgentPolicy, AgentSection, OwnActions};
 pub use compare::Difference;
+pub use in_force::{Origin, ServicePolicy, ValueInForce};
+pub use places::PlaceLimits;
 pub use preview::{
     ChangedDecision, PREVIEW_DAYS_MAX, PREVIEW_DECISIONS_MAX, PastDecision, Preview, Verdict,
     preview,
 };
 pub use problems::{POLICY_BYTES_MAX, PolicyProblem, TextPosition};
 pub use promotion::AgentPromotion;
+pub use restriction::{Restriction, RestrictionRule};
 pub use settings::{
     CPU_PERCENTILE, DETECTION_SENSITIVITY, HARDENING_LEVEL, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
     MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec, SettingValue, SettingValues,
 };
 pub use versions::{COMMENT_BYTES_MAX, PolicyVersion, SaveError};
+pub use view::PolicyView;
 
 use crate::action::{Action, RemediationKind};
 use crate::freeze::{Freeze, FreezeTime};
 use crate::ids::{AgentKind, ClusterName};
 use crate::limits::LimitRules;
 use crate::phase::Phase;
+use crate::selector::Selector;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -117,14 +126,13 @@ impl Policy {
     }
 
     /// Returns the highest autonomy phase that the policy allows the agent. Ignores limits that
-    /// apply only to one kind of action, cluster or namespace.
+    /// apply only to one kind of action, or in some places.
     #[must_use]
     pub fn highest_phase(&self, agent: AgentKind) -> Phase {
         let is_for_all = |cap: &&PhaseCap| {
             cap.agent.is_none_or(|a| a == agent)
                 && cap.kind.is_none()
-                && cap.cluster.is_none()
-                && cap.namespace.is_none()
+                && cap.place().is_everything()
         };
         self.caps
             .iter()
@@ -149,6 +157,9 @@ pub struct PhaseCap {
     /// `None` matches all namespaces.
     #[serde(default)]
     pub namespace: Option<String>,
+    /// Lists of places. `cluster` and `namespace` each count as one more value.
+    #[serde(flatten)]
+    pub selector: Selector,
     /// The highest autonomy phase in which matching actions are handled.
     pub at_most: Phase,
 }
@@ -161,14 +172,7 @@ impl PhaseCap {
             && self
                 .kind
                 .is_none_or(|k| k == action.kind() || k == action.kind().ruled_as())
-            && self
-                .cluster
-                .as_ref()
-                .is_none_or(|c| *c == action.service.cluster)
-            && self
-                .namespace
-                .as_ref()
-                .is_none_or(|n| *n == action.service.namespace)
+            && self.selects(&action.service)
     }
 }
 
@@ -189,6 +193,7 @@ mod tests {
             kind: None,
             cluster: None,
             namespace: None,
+            selector: Default::default(),
             at_most: Phase::Assist,
         };
         assert!(all.covers(AgentKind::Sre, &restart));
@@ -227,6 +232,7 @@ mod tests {
             kind: None,
             cluster: None,
             namespace: namespace.map(str::to_owned),
+            selector: Default::default(),
             at_most,
         };
         let policy = Policy {

@@ -1,11 +1,19 @@
 //! Selects workloads by cluster, namespace and name, for the policy and for the routes of pages.
 
+mod matched;
+mod placed;
+
+pub use matched::Matched;
+
 use crate::ids::{ClusterName, ServiceId};
 use crate::pattern;
 use schemars::JsonSchema;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
+
+/// Replaces a name outside the scope of the reader's roles.
+pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Selects the workloads that match a value of each list. An empty list matches all. In a value,
 /// `*` matches any text, and case is ignored.
@@ -59,17 +67,29 @@ fn is_listed(values: &[String], name: &str) -> bool {
     values.is_empty() || values.iter().any(|value| pattern::matches(value, name))
 }
 
+fn names_workload(value: &str, service: &ServiceId) -> bool {
+    match value.split_once('/') {
+        Some((kind, name)) => {
+            pattern::matches(kind, service.kind().unwrap_or("Deployment"))
+                && pattern::matches(name, service.workload_name())
+        }
+        None => pattern::matches(value, service.workload_name()),
+    }
+}
+
 impl Selector {
     /// The state machine calls this, so changing it needs a new rule level.
     #[must_use]
     pub fn matches(&self, service: &ServiceId) -> bool {
-        let is_named = |value: &String| {
-            let (kind, name) = value.split_once('/').unwrap_or(("*", value.as_str()));
-            pattern::matches(kind, service.kind().unwrap_or("Deployment"))
-                && pattern::matches(name, service.workload_name())
-        };
-        self.reaches(&service.cluster, &service.namespace)
-            && (self.workloads.is_empty() || self.workloads.iter().any(is_named))
+        self.reaches(&service.cluster, &service.namespace) && self.has_workload(service)
+    }
+
+    fn has_workload(&self, service: &ServiceId) -> bool {
+        self.workloads.is_empty()
+            || self
+                .workloads
+                .iter()
+                .any(|value| names_workload(value, service))
     }
 
     /// Returns true if it can match a workload of this namespace.
@@ -93,11 +113,19 @@ impl Selector {
     /// Returns a sentence for each value that can match no name.
     #[must_use]
     pub fn problems(&self) -> Vec<String> {
+        let all = self.mistakes().into_iter();
+        all.map(|(noun, value, how)| format!("`{value}` can match no {noun}: {how}"))
+            .collect()
+    }
+
+    /// Returns the noun, the value and the advice of each problem. The state machine refuses these
+    /// values in a restriction, so finding others needs a new rule level.
+    pub(crate) fn mistakes(&self) -> Vec<(&'static str, &str, &'static str)> {
         let mut found = Vec::new();
         for (noun, values) in self.lists() {
             for value in values {
                 let advice = advice_for(value, noun == "workload");
-                found.extend(advice.map(|how| format!("`{value}` can match no {noun}: {how}")));
+                found.extend(advice.map(|how| (noun, value.as_str(), how)));
             }
         }
         found
@@ -120,7 +148,10 @@ fn advice_for(value: &str, may_have_kind: bool) -> Option<&'static str> {
         Some("write a name, or leave the key out to mean all")
     } else if value.contains(|c: char| c.is_whitespace() || ",;".contains(c)) {
         Some("a name has no spaces or commas, so write several names as a list")
-    } else if value.contains(|c: char| "?[]{}|^$\\+!~=%'\"".contains(c)) {
+    } else if value.contains(|c: char| "?[]{}|^$\\+!~=%'\"".contains(c))
+        || value.starts_with(".*")
+        || value.contains("-.*")
+    {
         Some("the only special character is `*`, which matches any text")
     } else if parts.len() > 1 + usize::from(may_have_kind) || parts.contains(&"") {
         Some("write each part under its own key: `clusters`, `namespaces` or `workloads`")

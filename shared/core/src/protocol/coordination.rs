@@ -23,7 +23,7 @@ use crate::membership::MemberChange;
 use crate::outcome::{Adjudication, Outcome, Report};
 use crate::permit::Permit;
 use crate::phase::{GateReading, HeldAutonomy, JudgementDue, Phase, PhaseState};
-use crate::policy::Policy;
+use crate::policy::{Policy, RestrictionRule};
 use crate::preview::PreviewUpdate;
 use crate::proposal::Proposal;
 use crate::restore::{JournaledAct, RestoreView};
@@ -343,6 +343,13 @@ pub enum Command {
     },
     /// A replica of an agent asks which clusters it works on.
     ShareClusters { request: Box<ShareRequest> },
+    /// Human: `set_policy` if the new policy or the one in force has selectors. A release that
+    /// would drop them can neither send nor parse it. `Policy::into_command` chooses.
+    SetPolicyWithSelectors { policy: Box<Policy> },
+    /// Human: adds a freeze or cap, which applies only where the sender is an operator.
+    Restrict { rule: Box<RestrictionRule> },
+    /// Human: ends a freeze or cap that `restrict` added.
+    EndRestriction { id: String },
 }
 
 /// What the coordinator answers to a proposal.
@@ -567,6 +574,9 @@ pub struct CoordinatorStatus {
     /// Rises with every [`Command::SetPolicy`].
     #[serde(default)]
     pub policy_version: u64,
+    /// Rises whenever a team's freeze or cap is added or ends. `None` before the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restrictions_version: Option<u64>,
     /// The ledger is backed up as far as this revision ([`Command::BackupTaken`]).
     #[serde(default)]
     pub backup_revision: u64,

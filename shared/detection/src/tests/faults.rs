@@ -341,6 +341,7 @@ fn sensitivity_applies_only_in_its_namespace() {
                 name: "detection_sensitivity".into(),
                 cluster: None,
                 namespace: Some(namespace.into()),
+                selector: Default::default(),
                 value: 0.1,
             }]));
         bench.warm_up(14);

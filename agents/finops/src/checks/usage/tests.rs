@@ -249,6 +249,7 @@ fn policy_can_allow_more_headroom() {
             name: HEADROOM_FACTOR.name.to_string(),
             cluster: None,
             namespace: Some(service.namespace.clone()),
+            selector: Default::default(),
             value,
         }]);
         let mut usage =

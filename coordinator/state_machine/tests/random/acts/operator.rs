@@ -147,6 +147,7 @@ impl CheckedWorld {
                     agent: None,
                     cluster: None,
                     namespace: None,
+                    selector: Default::default(),
                     when,
                     except: vec![],
                     why: "quiet, please".into(),
@@ -184,6 +185,7 @@ impl CheckedWorld {
                     kind: None,
                     cluster: None,
                     namespace: Some("pay".into()),
+                    selector: Default::default(),
                     at_most: PHASES[*phase as usize],
                 };
                 let version = self.w.state.status().policy_version + 1;

@@ -371,6 +371,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 agent: None,
                 cluster: None,
                 namespace: None,
+                selector: Default::default(),
                 when,
                 except: vec![],
                 why: "quiet".into(),

@@ -199,11 +199,26 @@ impl AccessScope {
             && target.agent.is_none_or(|agent| self.has_agent(agent))
     }
 
+    /// Returns what lies in both scopes, if anything does.
+    pub(crate) fn overlap(&self, other: &Self) -> Option<Self> {
+        fn both<T: Clone + Ord>(one: &BTreeSet<T>, other: &BTreeSet<T>) -> Option<BTreeSet<T>> {
+            if one.is_empty() || other.is_empty() {
+                return Some(one | other);
+            }
+            (!one.is_disjoint(other)).then(|| one & other)
+        }
+        Some(Self {
+            clusters: both(&self.clusters, &other.clusters)?,
+            namespaces: both(&self.namespaces, &other.namespaces)?,
+            agents: both(&self.agents, &other.agents)?,
+        })
+    }
+
     pub(super) fn has_cluster(&self, cluster: &ClusterName) -> bool {
         fits(&self.clusters, Some(cluster))
     }
 
-    pub(super) fn has_agent(&self, agent: AgentKind) -> bool {
+    pub(crate) fn has_agent(&self, agent: AgentKind) -> bool {
         fits(&self.agents, Some(&agent))
     }
 }

@@ -105,9 +105,10 @@ impl AdminRequest {
             Command::SetPhase {
                 agent, phase, why, ..
             } => format!("promote {agent} to {phase}: {why}"),
-            Command::SetPolicy { policy } => {
+            Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
                 format!("loosen the policy with version {}", policy.version)
             }
+            Command::EndRestriction { id } => format!("end the freeze or cap {id}"),
             Command::ChangeAccess { change } => change.summary(),
             Command::ChangeFleet { change } => change.summary(),
             _ => "carry out a command".to_owned(),

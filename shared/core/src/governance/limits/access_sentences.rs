@@ -1,5 +1,5 @@
-//! Messages about roles, second admins and elections. Like those of [`super::sentences`], any
-//! release may reword them.
+//! Messages about roles, teams, second admins and elections. Like those of [`super::sentences`],
+//! any release may reword them.
 
 messages! {
     no_role(who) {
@@ -81,5 +81,26 @@ messages! {
     foreign_election(who) {
         current: "{who} may not take this lease: an agent, the notifier or the recorder can lease \
             its own election, with no other scope",
+    }
+    selectors_not_in_force() {
+        current: "`clusters`, `namespaces`, `workloads`, `places`, and the freezes and caps of \
+            teams, work once all coordinator nodes are upgraded",
+    }
+    save_would_drop_selectors() {
+        current: "the policy in force has selectors, which this client may have dropped: upgrade \
+            picket, or send `set_policy_with_selectors` from a program of your own",
+    }
+    value_matches_no_name(value) {
+        current: "`{value}` can match no name: write one name for each value, with `*` for any text",
+    }
+    cap_lowers_nothing() { current: "a cap at autonomous has no effect: use assist or observe" }
+    freeze_never_active() { current: "the freeze would never be active: check its start and end" }
+    restriction_outside_role(who) {
+        current: "the freeze or cap names a cluster, namespace or agent for which {who} is no \
+            operator: `picket role whoami` shows the scope",
+    }
+    too_many_restrictions(max) { current: "your team has {max} freezes and caps: end one first" }
+    not_own_restriction(who, id) {
+        current: "the team of {who} has no freeze or cap {id}: check the id, or ask an admin to end it",
     }
 }

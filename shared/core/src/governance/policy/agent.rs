@@ -1,6 +1,6 @@
 //! The part of the policy that concerns one agent.
 
-use super::{AgentPromotion, PhaseCap, Policy, SettingValues};
+use super::{AgentPromotion, PhaseCap, PlaceLimits, Policy, SettingValues};
 use crate::action::{RemediationKind, Reversibility};
 use crate::freeze::{Freeze, FreezeTime};
 use crate::ids::AgentKind;
@@ -73,9 +73,14 @@ impl AgentLimits {
         listed.is_none_or(|all| all.contains(&kind) || all.contains(&kind.ruled_as()))
     }
 
-    /// Returns the limits that the proposal violates, each with its key in the policy.
-    #[must_use]
-    pub fn check(&self, proposal: &Proposal, own: OwnActions, now: Timestamp) -> Vec<Violation> {
+    /// Returns the limits that the proposal violates, each with its key under `path`.
+    pub(super) fn check(
+        &self,
+        path: &str,
+        proposal: &Proposal,
+        own: OwnActions,
+        now: Timestamp,
+    ) -> Vec<Violation> {
         let (agent, service) = (proposal.agent, &proposal.action.service);
         let (kind, wording) = (proposal.action.kind(), Wording::Current);
         let remedy = (!self.allows(kind)).then(|| {
@@ -119,7 +124,7 @@ impl AgentLimits {
         .into_iter()
         .filter_map(|(key, found)| {
             let found = found?;
-            let why = wording.with_setting(found.message(), format!("agents.{agent}.limits.{key}"));
+            let why = wording.with_setting(found.message(), format!("agents.{agent}.{path}.{key}"));
             Some(Violation::new(found.rule, found.invariant, why))
         })
         .collect()
@@ -131,6 +136,9 @@ impl AgentLimits {
 pub struct AgentSection {
     #[serde(default, skip_serializing_if = "AgentLimits::is_empty")]
     pub limits: AgentLimits,
+    /// Tighter limits for some clusters, namespaces or workloads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub places: Vec<PlaceLimits>,
     /// Values for the settings that its manifest declares.
     #[serde(default, skip_serializing_if = "SettingValues::is_empty")]
     pub settings: SettingValues,
@@ -143,6 +151,8 @@ pub struct AgentSection {
 #[serde(default)]
 pub struct AgentPolicy {
     pub limits: AgentLimits,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub places: Vec<PlaceLimits>,
     pub settings: SettingValues,
     pub promotion: AgentPromotion,
     pub caps: Vec<PhaseCap>,
@@ -171,6 +181,7 @@ impl Policy {
     pub fn of_agent(&self, agent: AgentKind) -> AgentPolicy {
         let AgentSection {
             limits,
+            places,
             settings,
             promotion,
         } = self.agents.get(&agent).cloned().unwrap_or_default();
@@ -178,6 +189,7 @@ impl Policy {
         let freezes = self.freezes.iter().filter(|one| one.agent == Some(agent));
         AgentPolicy {
             limits,
+            places,
             settings,
             promotion,
             caps: caps.cloned().collect(),
@@ -207,6 +219,7 @@ impl Policy {
         self.rules.extend(own.rules.map(|rules| (agent, rules)));
         let section = AgentSection {
             limits: own.limits,
+            places: own.places,
             settings: own.settings,
             promotion: own.promotion,
         };

@@ -1,16 +1,18 @@
 //! Compares two policies: what differs, whose part it is, and whether more is allowed.
 
-use super::{AgentPolicy, PhaseCap, Policy};
+use super::{AgentLimits, AgentPolicy, PhaseCap, PlaceLimits, Policy};
 use crate::action::RemediationKind;
 use crate::config::Span;
 use crate::freeze::Freeze;
-use crate::ids::{AgentKind, ClusterName};
+use crate::ids::AgentKind;
 use crate::limits::{BlastRadius, LimitRules};
 use crate::phase::{GateRule, Phase};
+use crate::selector::Selector;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// A value that differs between two policies, as text for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,23 +109,30 @@ impl Policy {
 
     fn is_looser_for(&self, agent: AgentKind, before: &Self) -> bool {
         let (new, old) = (self.of_agent(agent), before.of_agent(agent));
-        let asks = |n: &u8| {
-            *n <= 2
-                || self.approval_severities.contains(n)
-                || new.limits.approval_severities.contains(n)
+        let loosens = |new: &AgentLimits, old: &AgentLimits| {
+            let asks = |n: &u8| {
+                *n <= 2
+                    || self.approval_severities.contains(n)
+                    || new.approval_severities.contains(n)
+            };
+            let is_new_remedy = |kind| new.allows(kind) && !old.allows(kind);
+            are_looser(&new.within(&self.limits), &old.within(&before.limits))
+                || !old.approval_severities.iter().all(asks)
+                || RemediationKind::ALL.into_iter().any(is_new_remedy)
         };
-        let is_new_remedy = |kind| new.limits.allows(kind) && !old.limits.allows(kind);
+        let keeps_place = |kept: &PlaceLimits| {
+            new.places.iter().any(|one| {
+                one.selector.includes(&kept.selector) && !loosens(&one.limits, &kept.limits)
+            })
+        };
         // Cedar's rules do not depend on each other, so appended rules that only forbid are stricter.
         let keeps_rules = old.rules.as_deref().is_none_or(|kept| {
             let appended = new.rules.as_deref().and_then(|all| all.strip_prefix(kept));
             appended.is_some_and(|text| !text.contains("permit"))
         });
         let (set, was_set) = (&new.settings.0, &old.settings.0);
-        are_looser(
-            &new.limits.within(&self.limits),
-            &old.limits.within(&before.limits),
-        ) || !old.limits.approval_severities.iter().all(asks)
-            || RemediationKind::ALL.into_iter().any(is_new_remedy)
+        loosens(&new.limits, &old.limits)
+            || !old.places.iter().all(keeps_place)
             || !keeps_rules
             || set.len() != was_set.len()
             || !was_set.iter().all(|value| set.contains(value))
@@ -148,25 +157,10 @@ impl Policy {
             add(None, "revert_without_approval".into(), "true".into());
         }
         for cap in &self.caps {
-            let kind = cap.kind.map_or("all actions", RemediationKind::as_str);
-            let place = place_text(cap.agent, cap.cluster.as_ref(), cap.namespace.as_deref());
-            add(
-                cap.agent,
-                "caps".into(),
-                format!("at most {} for {kind}{place}", cap.at_most),
-            );
+            add(cap.agent, "caps".into(), cap.to_string());
         }
         for one in &self.freezes {
-            let place = place_text(one.agent, one.cluster.as_ref(), one.namespace.as_deref());
-            let kinds: Vec<_> = one.except.iter().map(|kind| kind.as_str()).collect();
-            let except = if kinds.is_empty() { "" } else { ", except " };
-            let text = format!(
-                "{}{place}{except}{}: {}",
-                one.when,
-                kinds.join(", "),
-                one.why
-            );
-            add(one.agent, "freezes".into(), text);
+            add(one.agent, "freezes".into(), one.to_string());
         }
         for (agent, rules) in &self.rules {
             add(Some(*agent), format!("rules.{agent}"), rules.clone());
@@ -174,6 +168,12 @@ impl Policy {
         for (agent, section) in &self.agents {
             for (key, text) in fields_as_text(&section.limits) {
                 add(Some(*agent), format!("agents.{agent}.limits.{key}"), text);
+            }
+            for one in &section.places {
+                for (key, text) in fields_as_text(&one.limits) {
+                    let text = format!("{text} in {}", one.selector);
+                    add(Some(*agent), format!("agents.{agent}.limits.{key}"), text);
+                }
             }
             for (key, text) in fields_as_text(&section.promotion) {
                 add(
@@ -183,7 +183,7 @@ impl Policy {
                 );
             }
             for set in &section.settings.0 {
-                let place = place_text(None, set.cluster.as_ref(), set.namespace.as_deref());
+                let place = place_text(None, &set.place());
                 let key = format!("agents.{agent}.settings.{}", set.name);
                 add(Some(*agent), key, format!("{}{place}", set.value));
             }
@@ -195,7 +195,7 @@ impl Policy {
     }
 }
 
-fn fields_as_text(section: &impl Serialize) -> Vec<(String, String)> {
+pub(super) fn fields_as_text(section: &impl Serialize) -> Vec<(String, String)> {
     let Ok(Value::Object(fields)) = serde_json::to_value(section) else {
         return Vec::new();
     };
@@ -209,27 +209,38 @@ fn fields_as_text(section: &impl Serialize) -> Vec<(String, String)> {
     fields.into_iter().map(as_text).collect()
 }
 
-fn place_text(
-    agent: Option<AgentKind>,
-    cluster: Option<&ClusterName>,
-    namespace: Option<&str>,
-) -> String {
-    [
-        agent.map(|agent| format!(" of {agent}")),
-        namespace.map(|name| format!(" in namespace {name}")),
-        cluster.map(|name| format!(" in cluster {name}")),
-    ]
-    .into_iter()
-    .flatten()
-    .collect()
+fn place_text(agent: Option<AgentKind>, place: &Selector) -> String {
+    let of = agent.map_or_else(String::new, |agent| format!(" of {agent}"));
+    if place.is_everything() {
+        of
+    } else {
+        format!("{of} in {place}")
+    }
+}
+
+impl fmt::Display for PhaseCap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = self.kind.map_or("all actions", RemediationKind::as_str);
+        let place = place_text(self.agent, &self.place());
+        write!(f, "at most {} for {kind}{place}", self.at_most)
+    }
+}
+
+impl fmt::Display for Freeze {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let place = place_text(self.agent, &self.place());
+        let kinds: Vec<_> = self.except.iter().map(|kind| kind.as_str()).collect();
+        let except = if kinds.is_empty() { "" } else { ", except " };
+        let kinds = kinds.join(", ");
+        write!(f, "{}{place}{except}{kinds}: {}", self.when, self.why)
+    }
 }
 
 fn includes_cap(cap: &PhaseCap, earlier: &PhaseCap) -> bool {
     cap.at_most <= earlier.at_most
         && (cap.agent.is_none() || cap.agent == earlier.agent)
         && (cap.kind.is_none() || cap.kind == earlier.kind)
-        && (cap.cluster.is_none() || cap.cluster == earlier.cluster)
-        && (cap.namespace.is_none() || cap.namespace == earlier.namespace)
+        && cap.place().includes(&earlier.place())
 }
 
 fn are_looser(new: &LimitRules, old: &LimitRules) -> bool {
@@ -289,6 +300,11 @@ mod tests {
         let weekly = |day: &str, minutes: u16| {
             freeze(json!({ "kind": "weekly", "days": [day], "from_minute": 0, "minutes": minutes }))
         };
+        let capped = |names: Value| json!([{ "workloads": names, "at_most": "assist" }]);
+        let place = |names: Value, count: u32| {
+            let limits = json!({ "max_actions_per_hour": count });
+            json!({ "sre": { "places": [{ "namespaces": names, "limits": limits }] } })
+        };
         let all = "permit (principal, action, resource);";
         for (key, strict, loose) in [
             ("limits.max_fleet_restart_ratio", json!(0.1), json!(0.2)),
@@ -310,6 +326,11 @@ mod tests {
                 json!([{ "at_most": "assist" }]),
                 json!([{ "namespace": "pay", "at_most": "assist" }]),
             ),
+            ("caps", capped(json!([])), capped(json!(["a"]))),
+            ("caps", capped(json!(["a", "b*"])), capped(json!(["a"]))),
+            ("agents", place(json!("a"), 1), json!({})),
+            ("agents", place(json!("a"), 1), place(json!("a"), 2)),
+            ("agents", place(json!(["a", "b"]), 1), place(json!("a"), 1)),
             ("freezes", until(2), until(1)),
             ("freezes", weekly("sunday", 2880), weekly("monday", 60)),
             ("rules", json!({ "sre": all }), json!({})),

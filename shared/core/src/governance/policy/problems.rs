@@ -1,6 +1,6 @@
 //! Finds the values of a policy that are invalid or would have no effect.
 
-use super::{AgentPromotion, AgentSection, Policy, SETTINGS_MAX};
+use super::{AgentLimits, AgentPromotion, AgentSection, Policy, SETTINGS_MAX};
 use crate::config::Span;
 use crate::freeze::{FreezeTime, UtcInterval};
 use crate::ids::{AgentKind, ClusterName};
@@ -161,6 +161,12 @@ impl Policy {
                 found.push(PolicyProblem::about(format!("freezes.{index}.when"), why));
             }
         }
+        // The same mistakes in `cluster` and `namespace` are warnings, because stored policies have them.
+        for (key, lists, _) in self.places() {
+            for ((noun, ..), why) in lists.mistakes().into_iter().zip(lists.problems()) {
+                found.push(PolicyProblem::new(format!("{key}.{noun}s"), why));
+            }
+        }
         for (key, why) in self.refused_keys() {
             if found.iter().all(|problem| problem.key != key) {
                 found.push(PolicyProblem::about(key, why));
@@ -198,7 +204,7 @@ impl Policy {
     }
 }
 
-fn why_never_active(when: &FreezeTime) -> Option<&'static str> {
+pub(super) fn why_never_active(when: &FreezeTime) -> Option<&'static str> {
     match when {
         FreezeTime::Between { from, until } => {
             (until <= from).then_some("must end after it starts")
@@ -218,8 +224,8 @@ fn why_never_active(when: &FreezeTime) -> Option<&'static str> {
     }
 }
 
-fn check_section(section: &AgentSection, mesh: &LimitRules) -> Vec<(String, Message)> {
-    let (own, wording) = (&section.limits, Wording::Current);
+pub(super) fn check_limits(own: &AgentLimits, mesh: &LimitRules) -> Vec<(String, Message)> {
+    let wording = Wording::Current;
     let mut found = Vec::new();
     let mut report = |key: &str, why: Message| found.push((key.to_owned(), why));
     for (key, value, bound) in [
@@ -270,6 +276,17 @@ fn check_section(section: &AgentSection, mesh: &LimitRules) -> Vec<(String, Mess
             wording.policy_value_not_within(1, 4),
         );
     }
+    found
+}
+
+fn check_section(section: &AgentSection, mesh: &LimitRules) -> Vec<(String, Message)> {
+    let (mut found, wording) = (check_limits(&section.limits, mesh), Wording::Current);
+    let mut report = |key: &str, why: Message| found.push((key.to_owned(), why));
+    for (index, place) in section.places.iter().enumerate() {
+        for (key, why) in check_limits(&place.limits, mesh) {
+            report(&format!("places.{index}.{key}"), why);
+        }
+    }
     let (set, range) = (
         section.promotion.accuracy_threshold,
         AgentPromotion::THRESHOLDS,
@@ -292,9 +309,9 @@ fn check_section(section: &AgentSection, mesh: &LimitRules) -> Vec<(String, Mess
         return found;
     }
     for (index, set) in values.iter().enumerate() {
-        let place = (&set.name, &set.cluster, &set.namespace);
+        let place = set.place();
         let mut earlier = values[..index].iter();
-        if earlier.any(|other| (&other.name, &other.cluster, &other.namespace) == place) {
+        if earlier.any(|other| other.name == set.name && other.place() == place) {
             report(
                 &format!("settings.{index}"),
                 wording.policy_setting_repeated(),
@@ -310,13 +327,17 @@ fn check_against_manifest(
     manifest: &AgentManifest,
 ) -> Vec<PolicyProblem> {
     let mut found = Vec::new();
-    for kind in section.limits.remedies.iter().flatten() {
-        if !manifest.remedies().contains(kind) {
-            let why = format!("lists {kind}, which the manifest of {agent} does not allow");
-            found.push(PolicyProblem::about(
-                format!("agents.{agent}.limits.remedies"),
-                why,
-            ));
+    let places = section.places.iter().enumerate();
+    let places = places.map(|(index, one)| (format!("places.{index}.limits"), &one.limits));
+    for (path, limits) in std::iter::once(("limits".to_owned(), &section.limits)).chain(places) {
+        for kind in limits.remedies.iter().flatten() {
+            if !manifest.remedies().contains(kind) {
+                let why = format!("lists {kind}, which the manifest of {agent} does not allow");
+                found.push(PolicyProblem::about(
+                    format!("agents.{agent}.{path}.remedies"),
+                    why,
+                ));
+            }
         }
     }
     let specs = manifest.all_settings();

@@ -1,7 +1,8 @@
 //! Numbers that tune an agent. Its manifest declares them, the policy sets them, and the agent
 //! applies them. They lift no limit of the coordinator.
 
-use crate::ids::ClusterName;
+use crate::ids::{ClusterName, ServiceId};
+use crate::selector::Selector;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -113,7 +114,7 @@ impl SettingSpec {
     }
 }
 
-/// The value of a setting, everywhere or in one cluster or namespace.
+/// The value of a setting, everywhere or in some places.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SettingValue {
     pub name: String,
@@ -123,6 +124,9 @@ pub struct SettingValue {
     /// `None` matches all namespaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
+    /// Lists of places. `cluster` and `namespace` each count as one more value.
+    #[serde(flatten)]
+    pub selector: Selector,
     pub value: f64,
 }
 
@@ -144,18 +148,39 @@ impl SettingValues {
         self.0.is_empty()
     }
 
-    /// Returns the value for a namespace. One that names the namespace goes before one that names
-    /// only the cluster. A value outside the range of `spec` counts as the nearest one inside.
+    /// Returns the value for a namespace as a whole, without the entries for single workloads.
     #[must_use]
     pub fn get(&self, spec: &SettingSpec, cluster: &ClusterName, namespace: &str) -> f64 {
-        let matching = self.0.iter().filter(|set| {
-            set.name == spec.name
-                && set.cluster.as_ref().is_none_or(|c| c == cluster)
-                && set.namespace.as_deref().is_none_or(|n| n == namespace)
-        });
-        matching
-            .max_by_key(|set| (set.namespace.is_some(), set.cluster.is_some()))
+        // Only `*` matches a workload without a kind and a name.
+        self.get_for(
+            spec,
+            &ServiceId::of_workload(cluster.clone(), namespace, "", ""),
+        )
+    }
+
+    /// Returns the value for a workload. A value outside the range of `spec` counts as the nearest
+    /// one inside.
+    #[must_use]
+    pub fn get_for(&self, spec: &SettingSpec, service: &ServiceId) -> f64 {
+        self.entry_for(spec, service)
             .map_or(spec.default, |set| set.value.max(spec.min).min(spec.max))
+    }
+
+    /// Returns the entry that names the workload most closely. Among equals the lowest value
+    /// applies, because the order of a list does not count as a change of the policy.
+    pub(super) fn entry_for(
+        &self,
+        spec: &SettingSpec,
+        service: &ServiceId,
+    ) -> Option<&SettingValue> {
+        let closeness = |set: &SettingValue| set.place().closeness(service);
+        let all = self.0.iter();
+        all.filter(|set| set.name == spec.name && set.selects(service))
+            .max_by(|a, b| {
+                closeness(a)
+                    .cmp(&closeness(b))
+                    .then(b.value.total_cmp(&a.value))
+            })
     }
 }
 
@@ -169,6 +194,7 @@ mod tests {
             name: "detection_sensitivity".into(),
             cluster: cluster.map(Into::into),
             namespace: namespace.map(Into::into),
+            selector: Default::default(),
             value,
         };
         let values = SettingValues(vec![

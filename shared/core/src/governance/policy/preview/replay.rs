@@ -12,7 +12,7 @@ use crate::limits::{
 };
 use crate::mitigation::MITIGATION;
 use crate::phase::Phase;
-use crate::policy::{OwnActions, Policy};
+use crate::policy::Policy;
 use crate::proposal::Proposal;
 use crate::rules::{RuleAnswer, RuleQuestion};
 use crate::time::Timestamp;
@@ -63,7 +63,13 @@ impl<'a> Replay<'a> {
         let cooldowns = policy
             .agents
             .values()
-            .filter_map(|own| own.limits.cooldown_ms);
+            .flat_map(|own| {
+                own.places
+                    .iter()
+                    .map(|one| &one.limits)
+                    .chain([&own.limits])
+            })
+            .filter_map(|limits| limits.cooldown_ms);
         Self {
             policy,
             memory_ms: cooldowns.fold(policy.limits.cooldown_ms.max(HOUR_MS), i64::max),
@@ -191,11 +197,10 @@ impl<'a> Replay<'a> {
         .map(|violation| violation.with_setting_name(kind, wording))
         .collect();
         if let Some(section) = self.policy.agents.get(&agent) {
-            let own = OwnActions {
-                resolved_at: cooling_since(&alike, proposal, true, now),
-                started: recent().filter(|act| act.proposal.agent == agent).count(),
-            };
-            broken.extend(section.limits.check(proposal, own, now));
+            let own = recent().filter(|act| act.proposal.agent == agent);
+            let started: Vec<_> = own.map(|act| &act.proposal.action.service).collect();
+            let resolved_at = cooling_since(&alike, proposal, true, now);
+            broken.extend(section.check(proposal, resolved_at, &started, now));
         }
         let known = ServiceFacts {
             desired: asked.desired,
@@ -216,7 +221,7 @@ impl<'a> Replay<'a> {
     ) -> (Verdict, Vec<String>) {
         use LimitRule as L;
         let (severity, policy) = (asked.severity.number(), self.policy);
-        let own = policy.limits_of(past.proposal.agent).approval_severities;
+        let own = policy.agents.get(&past.proposal.agent);
         let stored = past.violations.iter();
         let revert = past.proposal.action.remediation.revert();
         let mut why: Vec<String> = stored
@@ -234,7 +239,7 @@ impl<'a> Replay<'a> {
         }
         if severity <= 2
             || policy.approval_severities.contains(&severity)
-            || own.contains(&severity)
+            || own.is_some_and(|own| own.needs_approval(&past.proposal.action.service, severity))
         {
             why.push(format!("severity {severity} needs approval"));
         }

@@ -1,0 +1,139 @@
+//! Patterns and lists in the policy, limits for places, and clients that know neither.
+
+use super::agent_limits::{run_and_wait, save};
+use super::workload_kinds::world_at_rule_level;
+use super::world::*;
+use crate::{Reply, RuleLevel};
+use picket_core::coordination::Command;
+use picket_core::ledger::EntryState as S;
+use picket_core::limits::LimitRule as L;
+use picket_core::policy::Policy;
+use serde_json::{Value, json};
+
+pub(super) fn policy_with(key: &str, value: Value) -> Policy {
+    let mut policy = serde_json::to_value(Policy::default()).unwrap();
+    policy[key] = value;
+    serde_json::from_value(policy).unwrap()
+}
+
+pub(super) fn freeze_in(mut place: Value) -> Value {
+    place["when"] = json!({ "kind": "between", "from": 0, "until": 86_400_000 });
+    place["why"] = json!("sale");
+    place
+}
+
+/// Proposes a restart in `shop` and one in `pay`.
+pub(super) fn decisions(w: &mut World) -> [S; 2] {
+    [("shop", 1), ("pay", 2)].map(|(namespace, n)| {
+        let (id, _) = w.propose(restart_proposal(service(namespace, n)));
+        w.entry_state(&id)
+    })
+}
+
+#[test]
+fn earlier_policies_decide_as_before_apart_from_patterns() {
+    for level in [RuleLevel::MITIGATIONS, RuleLevel::SELECTORS] {
+        for (place, applies) in [
+            (json!({ "namespace": "shop" }), true),
+            (json!({ "cluster": "east", "namespace": "shop" }), true),
+            (json!({ "cluster": "west", "namespace": "shop" }), false),
+            (json!({ "namespace": "sho" }), false),
+            (json!({ "namespace": "shop,pay" }), false),
+            (
+                json!({ "cluster": "*", "namespace": "sh*" }),
+                level == RuleLevel::SELECTORS,
+            ),
+        ] {
+            let mut cap = place.clone();
+            cap["at_most"] = json!("observe");
+            for (key, entry, barred) in [
+                ("caps", cap, S::Shadowed),
+                ("freezes", freeze_in(place), S::Denied),
+            ] {
+                let mut w = world_at_rule_level(level);
+                assert_eq!(save(&mut w, policy_with(key, json!([entry]))), Reply::Done);
+                let view = w.state.policy_view(&w.state.access_of(&human()));
+                let one = restart_proposal(service("shop", 1));
+                let obstacle = view.obstacle_to_approval(one.agent, &one.action, w.now);
+                assert_eq!(obstacle.is_some(), applies, "{level:?} {entry}");
+                let shop = if applies { barred } else { S::Permitted };
+                assert_eq!(decisions(&mut w), [shop, S::Permitted], "{level:?} {entry}");
+            }
+        }
+    }
+}
+
+#[test]
+fn earlier_policies_keep_their_json() {
+    for (key, text) in [
+        (
+            "caps",
+            r#"[{"agent":null,"kind":null,"cluster":null,"namespace":"sh*","at_most":"assist"}]"#,
+        ),
+        (
+            "freezes",
+            r#"[{"cluster":"a","namespace":null,"when":{"kind":"between","from":0,"until":1},"except":[],"why":"x"}]"#,
+        ),
+        (
+            "agents",
+            r#"{"sre":{"settings":[{"name":"a","namespace":"b","value":0.5}]}}"#,
+        ),
+    ] {
+        let policy = policy_with(key, serde_json::from_str(text).unwrap());
+        let stored = serde_json::to_string(&policy).unwrap();
+        assert!(stored.contains(text) && !policy.has_selectors(), "{stored}");
+    }
+}
+
+#[test]
+fn selectors_need_all_nodes_and_a_client_that_knows_them() {
+    let setting = json!({ "name": "any", "workloads": "s1", "value": 1 });
+    for (key, value) in [
+        ("caps", json!([{ "clusters": "east", "at_most": "assist" }])),
+        (
+            "freezes",
+            json!([freeze_in(json!({ "namespaces": "pay" }))]),
+        ),
+        ("agents", json!({ "sre": { "settings": [setting] } })),
+        ("agents", json!({ "sre": { "places": [{ "limits": {} }] } })),
+    ] {
+        let narrow = policy_with(key, value);
+        let mut w = world_at_rule_level(RuleLevel::MITIGATIONS);
+        assert_eq!(refusal_rules(save(&mut w, narrow.clone())), [L::NotAllowed]);
+        let policy = Box::new(narrow.clone());
+        let needed = RuleLevel::required_for(&human(), &Command::SetPolicy { policy });
+        assert_eq!(needed, RuleLevel::SELECTORS);
+
+        let mut w = World::new();
+        assert_eq!(save(&mut w, narrow), Reply::Done);
+        let mut policy = Box::new(w.state.policy().without_selectors());
+        assert!(!policy.has_selectors());
+        policy.version += 1;
+        let reply = w.send(&human(), Command::SetPolicy { policy });
+        assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+        assert_eq!(save(&mut w, Policy::default()), Reply::Done);
+    }
+}
+
+#[test]
+fn limits_of_a_place_apply_and_count_only_there() {
+    let world = |limits: Value| {
+        let mut w = World::new();
+        let own = json!({ "sre": { "places": [{ "namespaces": "sh*", "limits": limits }] } });
+        let reply = save(&mut w, policy_with("agents", own));
+        (w, reply)
+    };
+    for limits in [
+        json!({ "cooldown_ms": 3_600_000 }),
+        json!({ "max_actions_per_hour": 1 }),
+    ] {
+        let (mut w, _) = world(limits);
+        run_and_wait(&mut w, restart_proposal(service("pay", 2)), 10);
+        run_and_wait(&mut w, restart_proposal(service("shop", 1)), 10);
+        assert_eq!(decisions(&mut w), [S::Denied, S::Permitted]);
+    }
+    let (mut w, _) = world(json!({ "approval_severities": [3] }));
+    assert_eq!(decisions(&mut w), [S::AwaitingApproval, S::Permitted]);
+    let (_, looser) = world(json!({ "min_confidence": 0.5 }));
+    assert_eq!(refusal_rules(looser), [L::Malformed]);
+}
