@@ -2,19 +2,18 @@
 //! rules while the coordinator runs.
 
 use super::agent::check_registered;
-use super::policy_file::read;
-use super::{policy_history, rules};
+use super::policy_file::{PolicyFile, read};
+use super::policy_freezes::{self, CapOptions, FreezeOptions};
+use super::{policy_history, policy_matches, rules};
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::action::RemediationKind;
 use picket_core::config::Span;
-use picket_core::fleet::is_joinable_name as is_dns_label;
-use picket_core::freeze::{Freeze, FreezeTime};
+use picket_core::freeze::FreezeTime;
 use picket_core::ids::AgentKind;
 use picket_core::manifest::AgentManifest;
-use picket_core::policy::{Policy, PolicyProblem};
+use picket_core::policy::{Policy, PolicyProblem, PolicyView};
 use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
 use std::path::{Path, PathBuf};
@@ -24,15 +23,18 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PolicyCommand {
     /// Print the current policy in the format that `picket policy set` accepts.
+    ///
+    /// A team gets the part that concerns it, which `set` refuses.
     Show {
         /// Print JSON. This is also the default.
         #[arg(long)]
         json: bool,
     },
-    /// Validate a policy or rules file. The coordinator is contacted only if the policy names an
-    /// agent that is not built in.
+    /// Validate a policy or rules file, and show what its selectors match now.
+    ///
+    /// The validation needs the coordinator only if the policy names an agent that is not built in.
     Check {
-        /// Policy file in YAML or JSON, or a .cedar file with rules.
+        /// Policy file in YAML or JSON, Helm values with a policy, or a .cedar file with rules.
         file: PathBuf,
         /// Print the parsed policy, or the names of the rules, as JSON.
         #[arg(long)]
@@ -63,7 +65,7 @@ pub enum PolicyCommand {
     /// Show how a policy file differs from the policy in force, and which past decisions it would
     /// have changed.
     Preview {
-        /// Policy file in YAML or JSON.
+        /// Policy file in YAML or JSON, or Helm values with a policy.
         file: PathBuf,
         /// How far to look back; at most `90d`.
         #[arg(long, default_value = "14d", value_name = "TIME")]
@@ -108,25 +110,23 @@ pub enum PolicyCommand {
     },
     /// Block changes for a period, starting now. Undos are still allowed. For recurring freezes,
     /// use `picket policy set`.
-    Freeze {
-        /// Duration of the freeze, such as `90m`, `4h` or `2d`.
-        #[arg(long = "for", value_name = "TIME")]
-        lasts: Span,
-        /// Freeze only this agent.
+    ///
+    /// A team's freeze applies only in the scope of its role.
+    Freeze(FreezeOptions),
+    /// Limit the agents' autonomy in the scope of your role, until the cap is ended.
+    ///
+    /// The cap stands beside the policy, so a new policy leaves it in force.
+    Cap(CapOptions),
+    /// List the freezes and caps, with their ids and what they match now.
+    Ls {
+        /// Print JSON.
         #[arg(long)]
-        agent: Option<AgentKind>,
-        /// Freeze only this cluster.
-        #[arg(long, value_parser = parse_exact_name)]
-        cluster: Option<String>,
-        /// Freeze only this namespace.
-        #[arg(long, value_parser = parse_exact_name)]
-        namespace: Option<String>,
-        /// Kind of action to allow during the freeze, such as `quarantine`. Can be repeated.
-        #[arg(long, value_name = "KIND", value_parser = parse_action_kind)]
-        except: Vec<RemediationKind>,
-        /// Reason to show when the freeze blocks an action.
-        #[arg(long)]
-        why: String,
+        json: bool,
+    },
+    /// End one freeze or cap.
+    End {
+        /// Its id, as `picket policy ls` lists it.
+        id: String,
         /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
@@ -171,22 +171,16 @@ pub enum PolicyCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Remove all one-time freezes, including expired ones. Recurring freezes remain.
+    /// End your team's one-time freezes. With a role for the whole mesh, end all those of the policy.
+    ///
+    /// Recurring freezes, and those of other teams, remain.
     Thaw {
+        /// End only this freeze, as `picket policy end` does.
+        id: Option<String>,
         /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
     },
-}
-
-/// A freeze compares names exactly, so a pattern or a list would protect nothing.
-fn parse_exact_name(text: &str) -> anyhow::Result<String> {
-    anyhow::ensure!(
-        !text.contains(|c| "*?[]{}|,;^$!%\\".contains(c)) && !text.contains(".+"),
-        "a freeze takes one exact name, not a pattern or a list, so nothing was frozen. Run the \
-         command once for each name, or leave the option out to freeze them all"
-    );
-    Ok(text.to_owned())
 }
 
 fn parse_agent_and_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
@@ -194,14 +188,6 @@ fn parse_agent_and_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
         .split_once('=')
         .context("expected AGENT=FILE, such as sre=sre.cedar")?;
     Ok((name.parse()?, file.into()))
-}
-
-fn parse_action_kind(text: &str) -> Result<RemediationKind, String> {
-    let known = || RemediationKind::ALL.map(RemediationKind::as_str).join(", ");
-    RemediationKind::ALL
-        .into_iter()
-        .find(|kind| kind.as_str() == text)
-        .ok_or_else(|| format!("unknown kind of action; expected one of: {}", known()))
 }
 
 /// Runs the command.
@@ -219,9 +205,9 @@ pub async fn run(
         PolicyCommand::Explain { rules, .. } | PolicyCommand::Replay { rules, .. } => {
             rules.iter().map(|(agent, _)| *agent).collect()
         }
-        PolicyCommand::Freeze { agent, .. } | PolicyCommand::Restore { agent, .. } => {
-            Vec::from_iter(*agent)
-        }
+        PolicyCommand::Freeze(FreezeOptions { agent, .. })
+        | PolicyCommand::Cap(CapOptions { agent, .. })
+        | PolicyCommand::Restore { agent, .. } => Vec::from_iter(*agent),
         _ => Vec::new(),
     };
     check_registered(coordinator, named).await?;
@@ -244,9 +230,9 @@ pub async fn run(
             Ok(())
         }
         PolicyCommand::Show { .. } => {
-            let policy = coordinator()?.policy().await?;
+            let view = coordinator()?.policy_view().await?;
             let next_year = wall_clock().plus_ms(365 * 86_400_000);
-            for freeze in &policy.freezes {
+            for freeze in &view.policy.freezes {
                 if let Some(end) = freeze.when.exact_until().filter(|end| *end < next_year) {
                     eprintln!(
                         "note: from {} on, the freeze `{}` covers the hours of both summer and \
@@ -256,7 +242,13 @@ pub async fn run(
                     );
                 }
             }
-            super::print_json(&policy)
+            policy_matches::print(coordinator, &view.policy).await;
+            if !view.is_partial && !view.restrictions.is_empty() {
+                eprintln!(
+                    "note: more freezes or caps stand beside the policy; see `picket policy ls`"
+                );
+            }
+            print_view(&view)
         }
         PolicyCommand::Check { file, json } if rules::is_rules_file(file) => {
             rules::check_rules_file(file, *json)
@@ -333,7 +325,10 @@ pub async fn run(
             rules::replay_proposals(&wiring()?, since.ms(), rules, *json).await
         }
         PolicyCommand::Check { file, json } => {
-            let policy = read(file)?;
+            let PolicyFile {
+                policy,
+                is_helm_values,
+            } = read(file)?;
             check_registered(coordinator, policy.agents().collect()).await?;
             let problems = if policy.agents.keys().all(AgentKind::is_built_in) {
                 // A built-in agent can be registered with more remedies than it ships with.
@@ -348,15 +343,17 @@ pub async fn run(
                 policy.manifest_problems(&Policy::default(), &coordinator()?.agents().await?)
             };
             refuse_problems(&problems).with_context(|| file.display().to_string())?;
+            policy_matches::print(coordinator, &policy).await;
             if *json {
                 return super::print_json(&policy);
             }
-            println!(
-                "{}: a policy with {} caps, based on version {}",
-                file.display(),
-                policy.caps.len(),
-                policy.version
-            );
+            let origin = if is_helm_values {
+                "in Helm's values".to_owned()
+            } else {
+                format!("based on version {}", policy.version)
+            };
+            let caps = policy.caps.len();
+            println!("{}: a policy with {caps} caps, {origin}", file.display());
             Ok(())
         }
         PolicyCommand::Set {
@@ -366,7 +363,13 @@ pub async fn run(
             force,
             json,
         } => {
-            let mut policy = read_for_coordinator(coordinator, file).await?;
+            let written = read_for_coordinator(coordinator, file).await?;
+            anyhow::ensure!(
+                !written.is_helm_values,
+                "{}: these are Helm's values; apply them with `helm upgrade`",
+                file.display()
+            );
+            let mut policy = written.policy;
             let name = file
                 .file_name()
                 .unwrap_or(file.as_os_str())
@@ -396,7 +399,12 @@ pub async fn run(
             from_ledger,
             json,
         } => {
-            let draft = read_for_coordinator(coordinator, file).await?;
+            let written = read_for_coordinator(coordinator, file).await?;
+            let mut draft = written.policy;
+            if written.is_helm_values {
+                // The chart applies it with `set --force`.
+                draft = rebase(draft, &coordinator()?.policy().await?, wall_clock());
+            }
             policy_history::preview(&wiring()?, draft, *since, *from_ledger, *json).await
         }
         PolicyCommand::History { json } => {
@@ -431,6 +439,7 @@ pub async fn run(
                 now,
             ))
             .with_context(|| format!("version {earlier} cannot be restored"))?;
+            policy_matches::print(coordinator, &policy).await;
             let differences = policy.differences_from(in_force);
             let comment = comment
                 .clone()
@@ -445,64 +454,22 @@ pub async fn run(
             }
             Ok(())
         }
-        PolicyCommand::Freeze {
-            lasts,
-            agent,
-            cluster,
-            namespace,
-            except,
-            why,
-            json,
-        } => {
-            // The namespace of a service on AWS or Azure may have capitals and dots.
-            if let Some(name) = namespace.as_ref().filter(|name| !is_dns_label(name)) {
-                eprintln!(
-                    "warning: no Kubernetes namespace can have the name `{name}`, so this freeze \
-                     protects nothing in Kubernetes"
-                );
-            }
-            let wiring = wiring()?;
-            let person = super::user_client(&wiring)?;
-            let now = person.status().await?.now;
-            let mut policy = person.policy().await?;
-            let when = FreezeTime::Between {
-                from: now,
-                until: now.plus_ms(lasts.ms()),
-            };
-            let (cluster, namespace) = (cluster.as_deref().map(Into::into), namespace.clone());
-            policy.freezes.retain(|freeze| !freeze.has_ended(now));
-            policy.freezes.push(Freeze {
-                agent: *agent,
-                cluster,
-                namespace,
-                selector: Default::default(),
-                when,
-                except: except.clone(),
-                why: why.clone(),
-            });
-            let comment = format!("froze changes for {lasts}");
-            submit_policy(&wiring, policy, &comment, *json).await?;
-            if !json {
-                println!(
-                    "changes are frozen for {lasts}; `picket policy thaw` ends the freeze early"
-                );
-            }
-            Ok(())
+        PolicyCommand::Freeze(options) => policy_freezes::freeze(&wiring()?, options).await,
+        PolicyCommand::Cap(options) => policy_freezes::cap(&wiring()?, options).await,
+        PolicyCommand::Ls { json } => policy_freezes::list(&wiring()?, *json).await,
+        PolicyCommand::End { id, json } | PolicyCommand::Thaw { id: Some(id), json } => {
+            policy_freezes::end(&wiring()?, id, *json).await
         }
-        PolicyCommand::Thaw { json } => {
-            let wiring = wiring()?;
-            let mut policy = super::user_client(&wiring)?.policy().await?;
-            let before = policy.freezes.len();
-            policy
-                .freezes
-                .retain(|freeze| !matches!(freeze.when, FreezeTime::Between { .. }));
-            let ended = before - policy.freezes.len();
-            submit_policy(&wiring, policy, "ended the one-time freezes", *json).await?;
-            if !json {
-                println!("freezes ended: {ended}");
-            }
-            Ok(())
-        }
+        PolicyCommand::Thaw { id: None, json } => policy_freezes::thaw(&wiring()?, *json).await,
+    }
+}
+
+/// Prints the policy. A team's part has another form, because saving it would drop all the rest.
+pub(super) fn print_view(view: &PolicyView) -> anyhow::Result<()> {
+    if view.is_partial {
+        super::print_json(view)
+    } else {
+        super::print_json(&view.policy)
     }
 }
 
@@ -519,12 +486,13 @@ fn rebase(mut policy: Policy, in_force: &Policy, now: Timestamp) -> Policy {
     policy
 }
 
-/// Reads a policy file, and checks it against the manifests that the coordinator has.
+/// Reads a policy file, and checks it against the manifests and workloads that the coordinator has.
 async fn read_for_coordinator(
     coordinator: impl Fn() -> anyhow::Result<CoordinatorClient>,
     file: &Path,
-) -> anyhow::Result<Policy> {
-    let policy = read(file)?;
+) -> anyhow::Result<PolicyFile> {
+    let written = read(file)?;
+    let policy = &written.policy;
     check_registered(&coordinator, policy.agents().collect()).await?;
     if !policy.agents.is_empty() {
         let client = coordinator()?;
@@ -532,7 +500,8 @@ async fn read_for_coordinator(
         refuse_problems(&policy.manifest_problems(&in_force, &manifests))
             .with_context(|| file.display().to_string())?;
     }
-    Ok(policy)
+    policy_matches::print(coordinator, policy).await;
+    Ok(written)
 }
 
 fn refuse_problems(problems: &[PolicyProblem]) -> anyhow::Result<()> {
@@ -543,7 +512,7 @@ fn refuse_problems(problems: &[PolicyProblem]) -> anyhow::Result<()> {
 
 /// Submits a policy as the next version. The coordinator refuses it if the policy has changed since
 /// `seen` was read. Prints the new policy if `json` is set.
-async fn submit_policy(
+pub(super) async fn submit_policy(
     wiring: &Wiring,
     seen: Policy,
     comment: &str,
@@ -568,6 +537,7 @@ async fn submit_policy(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_core::freeze::Freeze;
 
     #[test]
     fn forced_policy_keeps_only_the_freezes_that_have_not_ended() {

@@ -4,6 +4,7 @@
 //! replicated state whose JSON must not change.
 
 mod entries;
+mod helm;
 mod limits;
 mod schedule;
 
@@ -23,6 +24,8 @@ use std::path::Path;
 /// A [`Policy`] as people write it.
 #[derive(Deserialize)]
 struct WrittenPolicy {
+    /// Only Helm's values may lack it.
+    #[serde(default)]
     version: u64,
     limits: limits::WrittenLimits,
     approval_severities: Vec<u8>,
@@ -62,26 +65,52 @@ impl Remarks {
     }
 }
 
+/// A policy, and the kind of file that it comes from.
+pub struct PolicyFile {
+    pub policy: Policy,
+    pub is_helm_values: bool,
+}
+
 /// Reads a policy, and prints notes on what the user may not have meant. Rejects unknown keys,
 /// empty cluster and namespace names, and values that can never take effect.
 ///
 /// # Errors
 /// Returns an error with the key, and with the line if it is known.
-pub fn read(path: &Path) -> anyhow::Result<Policy> {
+pub fn read(path: &Path) -> anyhow::Result<PolicyFile> {
     let name = path.display();
     let text = picket_files::read_text(path).with_context(|| format!("{name}: cannot be read"))?;
-    let (policy, notes) = parse(&text, wall_clock()).with_context(|| name.to_string())?;
+    let in_values = helm::find_policy(&text).with_context(|| name.to_string())?;
+    let is_helm_values = in_values.is_some();
+    let checked = match in_values {
+        Some(parsed) => check(parsed, wall_clock()),
+        None => parse(&text, wall_clock()),
+    };
+    let (policy, notes) = checked.with_context(|| name.to_string())?;
     for note in notes {
         eprintln!("{name}: note: {note}");
     }
     for warning in policy.warnings() {
         eprintln!("{name}: warning: {}: {warning}", warning.key);
     }
-    Ok(policy)
+    Ok(PolicyFile {
+        policy,
+        is_helm_values,
+    })
 }
 
 fn parse(text: &str, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
-    let parsed = yaml_file::parse::<WrittenPolicy>(text, |_| None);
+    let mut parsed = yaml_file::parse::<WrittenPolicy>(text, |_| None);
+    if parsed.value.is_some() && !parsed.lines.contains_key("version") {
+        parsed.mistakes.push(Mistake {
+            line: None,
+            key: String::new(),
+            why: "add the key `version`".to_owned(),
+        });
+    }
+    check(parsed, now)
+}
+
+fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
     let mut remarks = Remarks {
         lines: parsed.lines,
         mistakes: parsed.mistakes,
@@ -454,6 +483,28 @@ caps: []
                 message.starts_with("line 8: ") && message.contains(named),
                 "{message}"
             );
+        }
+    }
+
+    #[test]
+    fn helm_values_need_no_version_and_keep_their_lines() {
+        let bare = POLICY_YAML_PREFIX.replace("version: 1", "");
+        assert!(read_from_text(&bare).is_err());
+        let indented = bare.trim_end().replace('\n', "\n  ");
+        let values = format!("writes: {{ enabled: true }}\npolicy:{indented}\npageUrl: ''\n");
+        let read = |text: &str| check(helm::find_policy(text)?.unwrap(), NOW);
+        assert_eq!(read(&values).unwrap().0.limits.cooldown_ms, 300_000);
+        for (cap, named) in [
+            ("namespcae: a", "line 5: caps.0.namespcae: unknown key"),
+            ("namespace: ''", "line 5: `namespace` in `caps`"),
+        ] {
+            let text = values.replace("[]", &format!("[{{ {cap}, at_most: assist }}]"));
+            let message = read(&text).unwrap_err().to_string();
+            assert!(message.contains(named), "{message}");
+        }
+        for text in ["policy: {}", "pageUrl: ''"] {
+            let message = read(text).unwrap_err().to_string();
+            assert!(message.contains("no policy"), "{message}");
         }
     }
 

@@ -78,7 +78,10 @@ fn parse_speed(text: &str) -> Result<f64, &'static str> {
 
 /// Also checks the names and ranges of the settings, which are otherwise left to the coordinator.
 fn read_policy(path: &Path) -> anyhow::Result<Policy> {
-    let (policy, spec) = (super::policy_file::read(path)?, DETECTION_SENSITIVITY);
+    let (policy, spec) = (
+        super::policy_file::read(path)?.policy,
+        DETECTION_SENSITIVITY,
+    );
     for one in &policy.settings_of(AgentKind::Sre).0 {
         anyhow::ensure!(
             one.name == spec.name,

@@ -11,6 +11,7 @@ use picket_chatops::routing::routes::{Event, Routes};
 use picket_chatops::routing::settings::{Receiver, Route};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::selector::Matched;
 use picket_core::severity::Severity;
 use picket_core::topics;
 use serde::Serialize;
@@ -19,8 +20,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const BUS_TIMEOUT: Duration = Duration::from_secs(15);
-/// The table names this many of a route's workloads, and `--json` all.
-const EXAMPLES_MAX: usize = 2;
 
 #[derive(clap::Args)]
 pub struct RouteOptions {
@@ -66,7 +65,7 @@ struct ShownRoute<'a> {
     #[serde(flatten)]
     route: &'a Route,
     /// `None` if the workloads are not known.
-    matches: Option<Vec<&'a ServiceId>>,
+    matches: Option<Matched>,
 }
 
 #[derive(Serialize)]
@@ -93,12 +92,9 @@ pub async fn run(wiring: &Wiring, options: &RouteOptions) -> anyhow::Result<()> 
     let mut routes = Vec::new();
     for route in &settings.routes {
         let (selector, name) = (route.selector(), &route.receiver);
-        let matches = (workloads.as_ref())
-            .map(|all| Vec::from_iter(all.iter().filter(|one| selector.matches(one))));
-        if matches.as_ref().is_some_and(Vec::is_empty) {
-            warnings.push(format!(
-                "the route to {name} for {selector} matches no workload now"
-            ));
+        let matches = workloads.as_ref().map(|all| selector.matched(all));
+        for warning in matches.iter().flat_map(|found| &found.warnings) {
+            warnings.push(format!("the route to {name}: {warning}"));
         }
         for agent in route
             .agents
@@ -224,28 +220,21 @@ async fn show_channel<'a>(
     }
 }
 
-fn list<T: ToString>(values: &[T], empty: &str) -> String {
+fn list<T: ToString>(values: &[T]) -> String {
     match values {
-        [] => empty.to_owned(),
+        [] => "all".to_owned(),
         _ => Vec::from_iter(values.iter().map(T::to_string)).join(", "),
     }
 }
 
 fn print_routes(routes: &[ShownRoute<'_>]) {
     let rows = routes.iter().map(|ShownRoute { route, matches }| {
-        let matches = match matches.as_deref() {
-            None => "not known".to_owned(),
-            Some(all) if all.len() > EXAMPLES_MAX => {
-                let (first, rest) = all.split_at(EXAMPLES_MAX);
-                format!("{} and {} more", list(first, ""), rest.len())
-            }
-            Some(all) => list(all, "nothing"),
-        };
+        let matches = (matches.as_ref()).map_or_else(|| "not known".to_owned(), Matched::summary);
         [
             route.receiver.clone(),
             route.selector().to_string(),
-            list(&route.agents, "all"),
-            list(&route.severities, "all"),
+            list(&route.agents),
+            list(&route.severities),
             if route.continues { "yes" } else { "no" }.to_owned(),
             matches,
         ]

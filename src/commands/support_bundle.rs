@@ -57,9 +57,15 @@ async fn collect_bundle(wiring: &Wiring) -> Value {
     let coordinator = async {
         let client = user_client(wiring)?;
         let entries = client.entries(ENDED_ACTIONS_MAX).await?;
-        let (status, policy) = (client.status().await?, client.policy().await?);
+        let (status, view) = (client.status().await?, client.policy_view().await?);
         let actions = Vec::from_iter(entries.iter().map(action_summary));
-        Ok(json!({ "status": status, "policy": policy, "actions": actions }))
+        Ok(json!({
+            "status": status,
+            "policy": view.policy,
+            "is_policy_partial": view.is_partial,
+            "restrictions": view.restrictions,
+            "actions": actions,
+        }))
     };
     let incidents = async {
         Ok(json!(

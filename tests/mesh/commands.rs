@@ -274,26 +274,25 @@ fn lab_commands_have_help() {
 }
 
 #[test]
-fn freeze_refuses_patterns_and_lists() {
+fn freeze_refuses_values_that_can_match_no_name() {
     let freeze = |option, name| {
         let words = "--config /nonexistent policy freeze --for 4h --why release".split(' ');
         picket().args(words).args([option, name]).output().unwrap()
     };
-    for option in ["--namespace", "--cluster"] {
-        for name in ["pay-*", "*", "pay-?", "pay-[ab]", "shop,pay", "pay-.+"] {
+    for option in ["--namespace", "--cluster", "--workload"] {
+        for name in ["", "pay-?", "pay-[ab]", "shop;pay", "pay-.+", "a/b/c"] {
             let out = freeze(option, name);
             assert_eq!(out.status.code(), Some(2), "{option} {name}");
             assert!(stderr_text(&out).contains("nothing was frozen"), "{name}");
         }
     }
-    for (option, name, warns) in [
-        ("--namespace", "Shop", true),
-        ("--namespace", "pay-eu", false),
-        ("--cluster", "admin@gke_eu.1", false),
+    for (option, name) in [
+        ("--namespace", "Shop, pay-*"),
+        ("--workloads", "StatefulSet/db"),
+        ("--cluster", "admin@gke_eu.1"),
     ] {
         let said = stderr_text(&freeze(option, name));
         assert!(said.contains("/nonexistent"), "{said}");
-        assert_eq!(said.contains("protects nothing"), warns, "{said}");
     }
 }
 
@@ -422,6 +421,9 @@ fn closed_pipe_is_not_an_error() {
     assert_eq!(stderr_text(&out), "");
 }
 
+/// Without `--config`, the command would ask the hub at which the developer is signed in.
+const CHECK_OFFLINE: [&str; 4] = ["--config", "/nonexistent", "policy", "check"];
+
 fn run_on_test_case(args: &[&str], case: &str) -> Output {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/cases/{case}"));
     assert!(file.exists(), "{}", file.display());
@@ -431,7 +433,7 @@ fn run_on_test_case(args: &[&str], case: &str) -> Output {
 #[test]
 fn checks_freezes_as_people_write_them() {
     let out = run_on_test_case(
-        &["policy", "check"],
+        &CHECK_OFFLINE,
         "08-freeze-for-an-empty-namespace/policy.yaml",
     );
     assert_eq!(out.status.code(), Some(1));
@@ -440,7 +442,7 @@ fn checks_freezes_as_people_write_them() {
         "{}",
         stderr_text(&out)
     );
-    let out = run_on_test_case(&["policy", "check"], "09-freeze-in-local-time/policy.yaml");
+    let out = run_on_test_case(&CHECK_OFFLINE, "09-freeze-in-local-time/policy.yaml");
     assert!(out.status.success(), "{}", stderr_text(&out));
 }
 
@@ -456,7 +458,7 @@ fn reads_policies_and_rules_in_any_encoding() {
             "1 valid rules: may-act",
         ),
     ] {
-        let out = run_on_test_case(&["policy", "check"], case);
+        let out = run_on_test_case(&CHECK_OFFLINE, case);
         assert!(
             String::from_utf8_lossy(&out.stdout).contains(shown),
             "{case}: {}",

@@ -2,6 +2,7 @@
 
 mod healing;
 mod roles;
+mod teams;
 
 use crate::run::{free_port, picket};
 use picket_test_kit::eventually_blocking;

@@ -188,14 +188,16 @@ class Fleet:
         what = f"a request for approval in {namespace} (ledger.json, incidents.json)"
         return eventually(lambda: self.entries(release, namespace, "awaiting_approval"), REPAIR_TIMEOUT_S, what)[0]
 
-    def approve_until(self, release: Release, namespace: str, is_done: Callable[[Json], bool], what: str) -> None:
+    def approve_until(
+        self, release: Release, namespace: str, is_done: Callable[[Json], bool], what: str, user: str = ""
+    ) -> None:
         """Approves again if Picket asks again, as it does after a permit has expired."""
 
         def step() -> bool:
             entries = self.entries(release, namespace)
             for entry in entries:
                 if entry["state"] == "awaiting_approval":
-                    self.admin.picket("approve", entry["id"])
+                    self.admin.picket("approve", entry["id"], user=user)
                     self.say(f"approved {entry['id']} in {namespace}")
             return any(map(is_done, entries))
 

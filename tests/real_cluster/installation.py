@@ -15,6 +15,7 @@ import flows
 import manual
 import outside
 import soak
+import teams
 import verdict
 import workloads
 from fleet import SHORT_WAITS, WRITES, Fleet, is_applied
@@ -296,6 +297,7 @@ TESTS: dict[str, Callable[[Fleet], None]] = {
     "manual": manual.manual,
     "ipv6": clusters.ipv6,
     "upgrade": clusters.upgrade,
+    "teams": teams.teams,
     "flows": flows.flows,
     "soak": soak.soak,
 }

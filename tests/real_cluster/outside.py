@@ -2,6 +2,7 @@
 
 import contextlib
 import http.server
+import json
 import shutil
 import signal
 import ssl
@@ -76,6 +77,11 @@ class Receiver:
         }
         channels = {"slack": {"webhook": f"{self.url}/chat"}}
         return {"pageUrl": f"{self.url}/page", "notifier": {"channels": channels}, "pods": pods}
+
+    def messages(self, path: str) -> list[Json]:
+        # The last line may be incomplete.
+        lines = (line.partition(" ") for line in self.log.read_text().split("\n")[:-1])
+        return [json.loads(body) for to, _, body in lines if to == path]
 
     def missing(self, workloads: list[str]) -> list[str]:
         """Returns the channels and workloads for which no message has arrived."""

@@ -41,17 +41,19 @@ class Session:
             self.forwarder.kill()
             self.forwarder.wait()
 
-    def picket(self, *arguments: str, stdin: str = "") -> Any:
+    def picket(self, *arguments: str, stdin: str = "", user: str = "") -> Any:
+        """Runs a command as the admin, or as a user of `add_user`."""
         self.connect()
-        return json.loads(run(in_network(self.hub.node, self.binary, *arguments, "--json"), stdin))
+        login = [f"XDG_CONFIG_HOME={self.hub.node.folder}/home/{user}"] if user else []
+        return json.loads(run(in_network(self.hub.node, *login, self.binary, *arguments, "--json"), stdin))
 
     def get(self, path: str) -> Any:
         self.connect()
         return get_json(f"{URL}/api/{path}", token=self.token)
 
-    def choose_password(self, password: str) -> bool:
+    def choose_password(self, password: str, link: str = "") -> bool:
         file = "/var/lib/picket/sign_in/first-admin-link"
-        link = self.hub.kubectl("exec", f"statefulset/{NAME}-sign-in", "--", "cat", file)
+        link = link or self.hub.kubectl("exec", f"statefulset/{NAME}-sign-in", "--", "cat", file)
         form = {"code": link.strip().partition("#")[2], "password": password, "repeated": password}
         self.connect()
         connection = http.client.HTTPConnection("localhost", PORT, timeout=60)
@@ -71,6 +73,11 @@ class Session:
         self.token = json.loads((self.hub.node.folder / "home/.config/picket/login.json").read_text())["token"]
         if self.status()["demonstration"]:
             raise Failure("the hub has a demonstration CA")
+
+    def add_user(self, name: str) -> None:
+        password = secrets.token_hex(16)
+        self.choose_password(password, self.picket("user", "add", name)["link"])
+        self.picket("login", URL, "--user", name, stdin=password, user=name)
 
     def status(self) -> Json:
         return dict(eventually(lambda: self.get("cli/v1/status"), 60, "the coordinator's status"))

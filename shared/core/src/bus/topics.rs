@@ -43,7 +43,7 @@ topics! {
     /// A namespace's recent events, logs or changes: `picket_inventory::activity::Activity`.
     ACTIVITY: Unbound = "activity." InCluster, Observer => Agent Dashboard;
     EVIDENCE: PodEvidence = "evidence." InCluster, Observer => Recorder;
-    FACTS: PublishedFacts = "facts." Cluster, Observer => Agent;
+    FACTS: PublishedFacts = "facts." Cluster, Observer => Agent CommandLine;
     /// When the observer first scanned the cluster for problems.
     FIRST_SCAN: Timestamp = "first-look." Cluster, Observer => Observer;
     FRESHNESS: Freshness = "freshness." Cluster, Observer => Dashboard;
@@ -54,11 +54,11 @@ topics! {
     /// Its loss tells the observer that the bus has lost all its values.
     MARKER: Unbound = "marker." Cluster, Observer => Observer;
     /// A workload that no longer exists has no pods and no aliases.
-    NAMES: WorkloadNames = "names." InCluster, Observer => Agent CommandLine;
+    NAMES: WorkloadNames = "names." InCluster, Observer => Agent Notifier CommandLine;
     PAGE: ProblemPage = "page." InCluster, Observer => Agent Notifier;
     /// The time at which the poller of Prometheus resumes after a restart.
     PROMETHEUS: Unbound = "prometheus." Cluster, Observer => Observer;
-    SERVICE: PublishedService = "service." InCluster, Observer => Agent Dashboard;
+    SERVICE: PublishedService = "service." InCluster, Observer => Agent Dashboard CommandLine;
     USAGE: WorkloadHistory = "usage." InCluster, Observer => Agent;
     /// What was usual for a service: `picket_detection::PublishedWeek`.
     WEEK: Unbound = "week." InCluster, Observer => Agent Observer;

@@ -141,8 +141,10 @@ impl Selector {
     }
 }
 
-/// Services in a cloud have names that Kubernetes would refuse, so this looks for known mistakes.
-fn advice_for(value: &str, may_have_kind: bool) -> Option<&'static str> {
+/// Says what to write instead of a value that can match no name. Services in a cloud have names that
+/// Kubernetes would refuse, so this looks for known mistakes.
+#[must_use]
+pub fn advice_for(value: &str, may_have_kind: bool) -> Option<&'static str> {
     let parts: Vec<&str> = value.split('/').collect();
     if value.trim().is_empty() {
         Some("write a name, or leave the key out to mean all")
