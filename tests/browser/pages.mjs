@@ -6,17 +6,11 @@
 // PICKET_PICTURES: a folder for screenshots of every page at both widths and in both themes. Their names start with NAME.
 // PICKET_WORKLOADS: waits until the dashboard knows so many workloads and has an incident.
 // PICKET_COOKIE: the session's cookie as `name=value`, if sign-in is on.
-import { mkdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import { CheckFailed, packageFile, run, until } from "./browser.mjs";
+import { CheckFailed, run, until } from "./browser.mjs";
+import { inspect, isLoaded, show } from "./looks.mjs";
 
 const [base, name = "page"] = process.argv.slice(2);
-const folder = process.env.PICKET_PICTURES;
 const FIRST_LOAD_BYTES_MAX = 600_000;
-const DESKTOP = { width: 1440, height: 900 };
-const PHONE = { width: 390, height: 844 };
-/** The first two cover both widths and both themes. The others are checked only together with screenshots. */
-const LOOKS = [[DESKTOP, "light"], [PHONE, "dark"], [DESKTOP, "dark"], [PHONE, "light"]].slice(0, folder ? 4 : 2);
 
 /** Returns the name and path of each page, with one example of each kind of detail page that has data. */
 async function addresses(page) {
@@ -26,7 +20,7 @@ async function addresses(page) {
     const known = (await get("/api/clusters")).reduce((sum, cluster) => sum + cluster.workloads, 0);
     return workloads === 0 || (known >= workloads && (await get("/api/incidents")).items.length > 0);
   });
-  const lists = ["incidents", "approvals", "actions", "savings", "findings", "services", "ask", "agents", "clusters", "audit"];
+  const lists = ["incidents", "approvals", "actions", "savings", "findings", "services", "ask", "agents", "freezes", "clusters", "audit"];
   const pages = [["overview", "/"], ...lists.map((list) => [list, `/${list}`])];
   if ((await get("/api/me")).can.includes("access")) pages.push(["access", "/access"]);
 
@@ -49,56 +43,10 @@ async function addresses(page) {
   return pages;
 }
 
-const isLoaded = (page) => page.evaluate(() => Boolean(document.querySelector("[data-agent]") && !document.querySelector(".loading")));
-
-/** Goes to a page as the browser's history does, without loading the program again. */
-async function show(page, path) {
-  await page.evaluate(async (target) => {
-    history.pushState(null, "", target);
-    dispatchEvent(new PopStateEvent("popstate"));
-    await new Promise(requestAnimationFrame);
-  }, path);
-  await until(`${path} to load`, () => isLoaded(page));
-}
-
-/** Returns the parts of an approval that a person must scroll to. */
-function belowTheScreen() {
-  const parts = ["[aria-keyshortcuts=a]", ".problem", ".impact", ".cause"].map((part) => [part, document.querySelector(`main ${part}`)]);
-  if (!parts[0][1]) return [];
-  return parts.filter(([, element]) => element && element.getBoundingClientRect().bottom + scrollY > innerHeight).map(([part]) => part);
-}
-
-/** Returns what is wrong with the page in each look. */
-async function inspect(page, title) {
-  const problems = (await page.locator("main [role=alert]").allTextContents()).map((text) => `${title} shows an error: ${text}`);
-  // The page has no image of its own.
-  if (await page.locator("img").count()) problems.push(`${title} takes a text for markup`);
-  for (const [size, theme] of LOOKS) {
-    const look = `${title}-${size.width}-${theme}`;
-    await page.setViewportSize(size);
-    await page.emulateMedia({ colorScheme: theme });
-    const { width, height } = await page.evaluate(() => ({ width: document.documentElement.scrollWidth, height: document.documentElement.scrollHeight }));
-    if (width > size.width) problems.push(`${look} is ${width} px wide`);
-    if (title === "overview" && size === DESKTOP && height > size.height) problems.push(`${look} is ${height} px high`);
-    if (["overview", "incident"].includes(title)) {
-      problems.push(...(await page.evaluate(belowTheScreen)).map((part) => `${look} shows ${part} only after scrolling`));
-    }
-    const { violations } = await page.evaluate(() => axe.run({ resultTypes: ["violations"] }));
-    for (const found of violations) {
-      const text = `${look}: ${found.impact} ${found.id}: ${found.help}, at ${found.nodes[0].target} and ${found.nodes.length - 1} more`;
-      if (["serious", "critical"].includes(found.impact)) problems.push(text);
-      else console.log(text);
-    }
-    if (folder) await page.screenshot({ path: join(folder, `${name}-${look}.png`), fullPage: true });
-  }
-  return problems;
-}
-
 if (!base) {
   console.error("usage: node pages.mjs BASE_URL [NAME]");
   process.exit(2);
 }
-if (folder) mkdirSync(folder, { recursive: true });
 await run(async (page, context) => {
   const cookie = process.env.PICKET_COOKIE?.match(/^([^=]+)=(.*)$/);
   if (cookie) await context.addCookies([{ name: cookie[1], value: cookie[2], url: base }]);
@@ -111,7 +59,6 @@ await run(async (page, context) => {
   console.log(`the first load transferred ${bytes} bytes`);
   const problems = bytes > 0 && bytes < FIRST_LOAD_BYTES_MAX ? [] : [`the first load transferred ${bytes} bytes`];
 
-  await page.evaluate(readFileSync(packageFile("axe-core", "axe.min.js"), "utf8"));
   for (const [title, path] of await addresses(page)) {
     await show(page, path);
     // Only the tests' own dashboards are asked, because a question can cost money.
@@ -120,7 +67,7 @@ await run(async (page, context) => {
       await page.keyboard.press("Enter");
       await page.getByText("has no language model").waitFor();
     }
-    problems.push(...(await inspect(page, title)));
+    problems.push(...(await inspect(page, name, title)));
   }
   // The dialog is opened and never confirmed. A user who may not resume has no button during a STOP.
   await show(page, "/approvals");
@@ -128,7 +75,7 @@ await run(async (page, context) => {
   if (await opener.count()) {
     await opener.click();
     await page.locator("dialog[open]").waitFor();
-    problems.push(...(await inspect(page, "dialog")));
+    problems.push(...(await inspect(page, name, "dialog")));
   }
   if (hosts.size > 1) problems.push(`the pages asked these hosts: ${[...hosts]}`);
   if (problems.length > 0) throw new CheckFailed(`\n${problems.join("\n")}`);

@@ -24,6 +24,8 @@ pub struct IncidentDetail {
     pub judgement: Option<Judgement>,
     /// True if the caller may say whether the diagnosis is right.
     pub can_judge: bool,
+    /// True if the incident is another team's, and this is only the caller's part of it.
+    pub is_part: bool,
     /// The causes that a judgement can name instead.
     pub causes: Vec<Choice>,
     /// How often it happened before and what helped; empty if it never did.

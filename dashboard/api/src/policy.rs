@@ -21,6 +21,10 @@ pub struct PolicyPage {
     pub inherited: Vec<String>,
     /// Why the caller cannot save; empty if they can.
     pub read_only: String,
+    /// True if the form has only what concerns the caller's scope. It cannot be previewed.
+    pub is_partial: bool,
+    /// True if the agent has Cedar rules that the caller may not read.
+    pub has_hidden_rules: bool,
 }
 
 /// Everything that can be set for one agent.
@@ -33,6 +37,45 @@ pub struct PolicyForm {
     /// Cedar rules.
     pub rules: String,
     pub settings: Vec<SettingValue>,
+    pub places: Vec<PlaceLimits>,
+    /// Always true from the server. A client that drops it also drops `places` and `workload`.
+    pub knows_selectors: bool,
+}
+
+/// Names or patterns, separated by commas. An empty field matches all.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Place {
+    pub cluster: String,
+    pub namespace: String,
+    pub workload: String,
+}
+
+/// Tighter limits for some workloads. The requirements for a promotion cannot differ by place.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlaceLimits {
+    #[serde(flatten)]
+    pub place: Place,
+    pub limits: Limits,
+}
+
+/// What a place matches now, among the workloads that the caller sees.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Matches {
+    pub sentence: String,
+    pub warnings: Vec<String>,
+}
+
+/// The matches of each row of a form, in its order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FormMatches {
+    pub caps: Vec<Matches>,
+    pub freezes: Vec<Matches>,
+    pub settings: Vec<Matches>,
+    pub places: Vec<Matches>,
 }
 
 /// `None` keeps the mesh's limit.
@@ -55,23 +98,43 @@ pub struct Limits {
     pub episodes_min: Option<u32>,
 }
 
+impl Limits {
+    /// Returns the limits that apply where no place has its own.
+    #[must_use]
+    pub fn or(&self, mesh: &Self) -> Self {
+        Self {
+            min_confidence: self.min_confidence.or(mesh.min_confidence),
+            min_confidence_irreversible: self
+                .min_confidence_irreversible
+                .or(mesh.min_confidence_irreversible),
+            cooldown_ms: self.cooldown_ms.or(mesh.cooldown_ms),
+            max_actions_per_hour: self.max_actions_per_hour.or(mesh.max_actions_per_hour),
+            approval_severities: [&self.approval_severities[..], &mesh.approval_severities[..]]
+                .concat(),
+            remedies: self.remedies.as_ref().or(mesh.remedies.as_ref()).cloned(),
+            accuracy_threshold: self.accuracy_threshold.or(mesh.accuracy_threshold),
+            episodes_min: self.episodes_min.or(mesh.episodes_min),
+        }
+    }
+}
+
 /// An upper limit on the phase. An empty field matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Cap {
     pub remedy: String,
-    pub cluster: String,
-    pub namespace: String,
+    #[serde(flatten)]
+    pub place: Place,
     /// `observe`, `assist` or `autonomous`.
     pub at_most: String,
 }
 
-/// A period without changes. An empty `cluster` or `namespace` matches all.
+/// A period without changes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Freeze {
-    pub cluster: String,
-    pub namespace: String,
+    #[serde(flatten)]
+    pub place: Place,
     /// The days on which a weekly freeze starts, `monday` to `sunday`; empty for a single period.
     pub days: Vec<String>,
     /// `2027-03-31 18:00` for a single period, `18:00` for a weekly freeze.
@@ -102,11 +165,12 @@ pub struct SettingSpec {
 #[serde(default)]
 pub struct SettingValue {
     pub name: String,
-    /// Empty for all clusters.
-    pub cluster: String,
-    /// Empty for all namespaces.
-    pub namespace: String,
+    #[serde(flatten)]
+    pub place: Place,
     pub value: String,
+    /// Keeps the row on the page while its place is empty.
+    #[serde(skip)]
+    pub is_exception: bool,
 }
 
 /// The body of validate, preview and save.
@@ -136,12 +200,13 @@ pub struct Validation {
     /// What the differences allow and what they forbid, as sentences.
     pub allows: Vec<String>,
     pub forbids: Vec<String>,
+    pub matches: FormMatches,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {
-    /// `rules`, `caps`, `freezes`, `settings`, the name of a limit, or empty.
+    /// `rules`, `caps`, `freezes`, `settings`, `places`, the name of a limit, or empty.
     pub field: String,
     /// The line in the rules, from 1.
     pub line: Option<u32>,

@@ -146,6 +146,18 @@ pub const SAVE_POLICY: Route = post("/api/agents/{id}/policy/save", Role::Operat
 pub const POLICY_VERSIONS: Route = get("/api/agents/{id}/policy/versions");
 /// Takes `?from=VERSION&to=VERSION` and returns an array of [`crate::wire::Change`]s.
 pub const COMPARE_POLICY: Route = get("/api/agents/{id}/policy/compare");
+/// Takes `?service=CLUSTER/NAMESPACE/NAME` and returns a [`crate::restrictions::ServicePolicy`].
+pub const SERVICE_POLICY: Route = get("/api/service-policy");
+/// Takes `?cluster=NAME` and returns [`crate::restrictions::Restrictions`].
+pub const RESTRICTIONS: Route = get("/api/restrictions");
+/// Takes a [`crate::restrictions::RestrictionRequest`].
+pub const RESTRICT: Route = post("/api/restrict", Role::Operator);
+/// Takes the same, and returns the [`crate::restrictions::Restriction`] that it would add.
+pub const CHECK_RESTRICTION: Route = Route {
+    role: Role::Operator,
+    ..read_by_post("/api/restrict/check")
+};
+pub const END_RESTRICTION: Route = post("/api/restrictions/{id}/end", Role::Operator);
 /// Lists [`crate::audit::AuditRow`]s, newest first.
 pub const AUDIT: Route = get("/api/audit");
 /// Returns a [`crate::audit::Verification`].
@@ -215,6 +227,11 @@ pub const ROUTES: &[Route] = &[
     SAVE_POLICY,
     POLICY_VERSIONS,
     COMPARE_POLICY,
+    SERVICE_POLICY,
+    RESTRICTIONS,
+    RESTRICT,
+    CHECK_RESTRICTION,
+    END_RESTRICTION,
     AUDIT,
     VERIFY_AUDIT,
     AUDIT_CSV,

@@ -1,5 +1,6 @@
 //! Clusters and their services.
 
+use crate::restrictions::RestrictionCounts;
 use crate::wire::{ClusterFreshness, Part, Tone, Unattributed};
 use serde::{Deserialize, Serialize};
 
@@ -80,6 +81,8 @@ pub struct Cluster {
     pub version: String,
     /// Each agent's title and the phase that is in force here.
     pub modes: Vec<(String, String)>,
+    /// The freezes and caps that reach this cluster, or a part of it.
+    pub restrictions: RestrictionCounts,
     /// False if the cluster has no actuator; `None` if that is unknown.
     pub may_write: Option<bool>,
     pub monthly_saving_usd: f64,

@@ -2,6 +2,7 @@
 
 use crate::agents::Amounts;
 use crate::approvals::Story;
+use crate::restrictions::{Restriction, RestrictionCounts};
 use crate::routes::Role;
 use crate::wire::{Clock, Entry, Freshness, Headline, Incident, Lease, Safety};
 use serde::{Deserialize, Serialize};
@@ -51,6 +52,7 @@ pub struct Counts {
     /// Open findings without a saving.
     pub risks: u32,
     pub judgements_due: u32,
+    pub restrictions: RestrictionCounts,
 }
 
 /// Each number changes when the caller's data of that kind do. A page then loads them again. The
@@ -87,6 +89,8 @@ pub struct Overview {
     pub blind_spots: Vec<BlindSpot>,
     /// Empty unless a step is known to be left.
     pub checklist: Vec<SetupStep>,
+    /// The active freezes, and then the caps.
+    pub restrictions: Vec<Restriction>,
 }
 
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -506,6 +506,8 @@ pub struct Entry {
     pub pull_request: Option<String>,
     /// Who else must agree, as a sentence; empty if one approval is enough.
     pub who_else: String,
+    /// Why the action would be refused if someone approved it now; empty if no reason is known.
+    pub obstacle: String,
     /// Expected saving per month.
     pub saving_usd: Option<f64>,
     /// The commands that an operator can currently send for this entry: `approve`, `deny`,

@@ -19,6 +19,8 @@ pub enum Page {
     Ask,
     Agents,
     Agent(String, AgentTab),
+    /// Freezes and caps.
+    Freezes,
     Clusters,
     Audit,
     Access,
@@ -85,6 +87,7 @@ impl Page {
                 .into_iter()
                 .find(|known| known.segment() == tab)
                 .map_or(Self::NotFound, |tab| Self::Agent(name.to_owned(), tab)),
+            ["freezes"] => Self::Freezes,
             ["clusters"] => Self::Clusters,
             ["audit"] => Self::Audit,
             ["access"] => Self::Access,
@@ -152,6 +155,7 @@ impl Page {
             Self::Agents => "/agents".to_owned(),
             Self::Agent(name, AgentTab::Record) => format!("/agents/{}", encode(name)),
             Self::Agent(name, tab) => format!("/agents/{}/{}", encode(name), tab.segment()),
+            Self::Freezes => "/freezes".to_owned(),
             Self::Clusters => "/clusters".to_owned(),
             Self::Audit => "/audit".to_owned(),
             Self::Access => "/access".to_owned(),
@@ -250,6 +254,7 @@ mod tests {
             Page::Findings,
             Page::Services,
             Page::Agents,
+            Page::Freezes,
             Page::Clusters,
             Page::Ask,
             Page::Audit,

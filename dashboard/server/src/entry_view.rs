@@ -80,6 +80,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
             .map(|one| one.url.clone())
             .filter(|url| url.starts_with("https://")),
         who_else: String::new(),
+        obstacle: String::new(),
         saving_usd: entry.proposal.monthly_saving_usd,
         can: allowed_commands(entry, reversibility, undo),
     }

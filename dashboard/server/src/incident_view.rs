@@ -9,6 +9,7 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::{Containment, Outcome};
 use picket_core::words as plain;
+use picket_store::OwnPart;
 use std::collections::BTreeSet;
 
 /// Maximum number of anomalies shown per incident; the page shows how many more there are.
@@ -70,6 +71,40 @@ pub fn to_incident_view(
             .map(|found| diagnosis_view(found, &record.details())),
         needs_person_since_ms: needs_person_since.map(|at| at.0),
     }
+}
+
+/// Converts the caller's part of another team's incident.
+pub fn to_part_view(part: &OwnPart, entry: Option<&Entry>, outcome: Option<&Outcome>) -> Incident {
+    let mut shown = to_incident_view(&part.record, entry, outcome);
+    let name = &part.record.incident.service.name;
+    let fault = match part.cause.map(words::cause_label) {
+        Some(cause) => format!("Picket's diagnosis for {name}: {cause}. "),
+        None if part.has_fault => format!("The fault is probably in {name}. "),
+        None => String::new(),
+    };
+    let told = &mut shown.words;
+    if shown.anomalies.is_empty() || part.record.is_from_api() {
+        told.title = format!("{name} is part of an incident");
+    }
+    told.explanation =
+        format!("{fault}The incident reaches beyond your role, so you see only your part.");
+    told.notes = if shown.open {
+        part.notes.clone()
+    } else {
+        Vec::new()
+    };
+    let sentence = format!(
+        "{}. {} {}",
+        told.title,
+        told.explanation,
+        told.notes.join(" ")
+    );
+    sentence.trim_end().clone_into(&mut shown.sentence);
+    // A part never gets a diagnosis.
+    if shown.state.id == "detected" {
+        "shared".clone_into(&mut shown.state.words);
+    }
+    shown
 }
 
 /// Returns true if the ledger entry is unfinished and needs approval or investigation.

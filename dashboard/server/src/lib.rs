@@ -15,6 +15,7 @@ pub mod entry_view;
 mod failure;
 mod feed;
 mod guard;
+mod in_force;
 mod incident_view;
 mod inventory;
 mod lateness;

@@ -118,12 +118,19 @@ impl Poller {
         if let Ok(roles) = roles {
             polled.roles = Some(Arc::new(roles));
         }
-        let known = polled.policy.as_ref().map(|policy| policy.version);
-        let is_outdated = status
-            .as_ref()
-            .is_ok_and(|now| Some(now.policy_version) != known);
-        if is_outdated && let Ok(policy) = ask_coordinator(mesh.policy()).await {
-            polled.policy = Some(Arc::new(policy));
+        let mut fault = None;
+        if let Ok(status) = &status {
+            let versions = Some((status.policy_version, status.restrictions_version));
+            if versions != cursor.policy {
+                match ask_coordinator(mesh.policy_view()).await {
+                    Ok(view) => {
+                        // No version changes when the last node learns selectors.
+                        cursor.policy = versions.filter(|_| view.knows_selectors);
+                        polled.policy = Some(Arc::new(view));
+                    }
+                    Err(error) => fault = Some(error),
+                }
+            }
         }
         polled.coordinator = cursor.coordinator.record_poll(
             status.is_ok() && entries.is_ok(),
@@ -138,7 +145,6 @@ impl Poller {
             self.old_after,
         );
         polled.parts = (self.parts)();
-        let mut fault = None;
         match status {
             Ok(mut status) => {
                 // If `demonstration` is set, the page's footer says that no real actuator accepts
@@ -180,6 +186,8 @@ struct PollCursor {
     incidents: u64,
     freshness: u64,
     unattributed: u64,
+    /// The versions of the policy and of the teams' restrictions.
+    policy: Option<(u64, Option<u64>)>,
     coordinator: ResponseTracker,
     bus: ResponseTracker,
 }

@@ -6,7 +6,7 @@ use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry}
 use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::RequestId;
 use picket_core::manifest::AgentManifest;
-use picket_core::policy::{Policy, PolicyVersion};
+use picket_core::policy::{PolicyVersion, PolicyView};
 use picket_core::ports::{PortError, PortResult, TopicValue};
 use picket_core::secret::Secret;
 use picket_store::{StoreRequest, StoreResponse};
@@ -20,7 +20,7 @@ pub trait Mesh: Send + Sync {
     /// Returns the open entries, and up to `ended_max` of those that ended last.
     fn entries(&self, ended_max: usize) -> Call<'_, Vec<LedgerEntry>>;
     fn roles(&self) -> Call<'_, RolesView>;
-    fn policy(&self) -> Call<'_, Policy>;
+    fn policy_view(&self) -> Call<'_, PolicyView>;
     /// Returns the saved versions, oldest first.
     fn policy_versions(&self) -> Call<'_, Vec<PolicyVersion>>;
     fn agents(&self) -> Call<'_, Vec<AgentManifest>>;

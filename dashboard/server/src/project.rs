@@ -7,7 +7,7 @@ use crate::wire::{
     Agent, Clock, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount,
     Lease, Safety, Snapshot, Stop, Tone, Unattributed,
 };
-use crate::words;
+use crate::{in_force, words};
 use picket_core::access::{Permission, RolesView, Target};
 use picket_core::coordination::{BreakerView, CoordinatorStatus, LedgerEntry};
 use picket_core::ids::ClusterName;
@@ -16,7 +16,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::invariants::Invariant;
 use picket_core::parts::PartState;
 use picket_core::phase::{GateRule, HeldAutonomy};
-use picket_core::policy::Policy;
+use picket_core::policy::PolicyView;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::status::{Counts, Status, Versions};
 use std::cmp::Reverse;
@@ -37,7 +37,7 @@ pub struct PolledState {
     /// The ledger's entries.
     pub entries: Vec<LedgerEntry>,
     pub roles: Option<Arc<RolesView>>,
-    pub policy: Option<Arc<Policy>>,
+    pub policy: Option<Arc<PolicyView>>,
     pub incidents: BTreeMap<String, Arc<IncidentRecord>>,
     /// The time of the newest signal from each cluster.
     pub telemetry: BTreeMap<ClusterName, Timestamp>,
@@ -211,6 +211,8 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
         .flat_map(|all| &all.requests)
         .map(|one| &one.id)
         .collect();
+    let active = in_force::active(view, "");
+    let active_ids = Vec::from_iter(active.iter().map(|one| &one.id));
     let mut counts = Counts {
         incidents_open: open.len() as u32,
         incidents_needing_person: open
@@ -220,6 +222,7 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
         approvals: (entries.iter().filter(|one| awaits_approval(one)).count() + requests.len())
             as u32,
         judgements_due: safety.agents.iter().map(|agent| agent.judgements_due).sum(),
+        restrictions: in_force::count(&active),
         ..Counts::default()
     };
     let mut findings = Vec::new();
@@ -255,14 +258,32 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
         diagnosed.push((id, diagnosis.is_some(), grade));
     }
     let curves = (!open.is_empty()).then_some(view.now.0 / CURVE_INTERVAL_MS);
-    let entries = entries
-        .iter()
-        .map(|one| (&one.id, one.history.len(), &one.approved_by, one.paging));
+    let entries = entries.iter().map(|one| {
+        (
+            &one.id,
+            one.history.len(),
+            &one.approved_by,
+            one.paging,
+            &one.obstacle,
+        )
+    });
     let entries = version_of((entries.collect::<Vec<_>>(), requests));
-    let policy = view.status().map(|status| status.policy_version);
+    let policy = view.status().map(|status| {
+        (
+            status.policy_version,
+            status.restrictions_version,
+            &active_ids,
+        )
+    });
     let agents = serde_json::to_string(&safety.agents).unwrap_or_default();
     let versions = Versions {
-        incidents: version_of((incidents, curves, entries, view.blind_spots.len())),
+        incidents: version_of((
+            incidents,
+            curves,
+            entries,
+            view.blind_spots.len(),
+            &active_ids,
+        )),
         entries,
         findings: version_of(findings),
         agents: version_of((agents, diagnosed, policy)),

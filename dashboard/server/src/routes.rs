@@ -3,7 +3,7 @@
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
     access, agents, ask, audit, clusters, entries, findings, incidents, overview, policy,
-    post_mortem, savings, security,
+    post_mortem, restrictions, savings, security, service_policy,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -93,6 +93,11 @@ fn api_routes() -> Router {
         .serve(api::SAVE_POLICY, policy::save)
         .serve(api::POLICY_VERSIONS, policy::versions)
         .serve(api::COMPARE_POLICY, policy::compare)
+        .serve(api::SERVICE_POLICY, service_policy::show)
+        .serve(api::RESTRICTIONS, restrictions::list)
+        .serve(api::RESTRICT, restrictions::add)
+        .serve(api::CHECK_RESTRICTION, restrictions::check)
+        .serve(api::END_RESTRICTION, restrictions::end)
         .serve(api::AUDIT, audit::list)
         .serve(api::VERIFY_AUDIT, audit::verify)
         .serve(api::AUDIT_CSV, audit::export_csv)

@@ -4,7 +4,7 @@
 use crate::inventory::Inventory;
 use crate::project::PolledState;
 use crate::wire::{Entry, Incident};
-use crate::{diff, entry_view, incident_view};
+use crate::{diff, entry_view, in_force, incident_view};
 use picket_core::access::{Access, Permission, Target, is_same_person};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
@@ -16,13 +16,14 @@ use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Adjudication;
 use picket_core::parts::{Part, merged_blind_spots};
 use picket_core::time::Timestamp;
-use picket_store::{NameMask, restrict_incident, services_named_in};
+use picket_store::{NameMask, OwnPart, restrict_incident, services_named_in};
 use std::sync::Arc;
 
 pub struct View {
     pub access: Access,
     /// Only what the caller sees. Show its entries and incidents through [`Self::entry`] and
-    /// [`Self::incident`], because their texts can name other teams' workloads.
+    /// [`Self::incident`], because their texts can name other teams' workloads. Of another team's
+    /// incident, it has the caller's [`OwnPart`].
     pub polled: PolledState,
     /// Without the notices.
     pub blind_spots: Vec<BlindSpot>,
@@ -46,9 +47,20 @@ impl View {
     ) -> Self {
         let mut polled = PolledState::clone(&unfiltered);
         polled.entries.retain(|entry| access.sees_entry(entry));
-        polled
-            .incidents
-            .retain(|_, record| access.sees(&incident_target(record)));
+        polled.incidents.retain(|_, record| {
+            if access.sees(&incident_target(record)) {
+                return true;
+            }
+            let Some(part) = OwnPart::of(record, &access) else {
+                return false;
+            };
+            *record = Arc::new(part.record);
+            true
+        });
+        if !access.sees_policy() {
+            let whole = polled.policy.take().map(Arc::unwrap_or_clone);
+            polled.policy = whole.map(|policy| Arc::new(policy.shown_to(&access)));
+        }
         polled
             .telemetry
             .retain(|cluster, _| access.sees_cluster(cluster));
@@ -78,8 +90,10 @@ impl View {
             }
         }
         if let Some(status) = &mut polled.status {
-            let incidents = &polled.incidents;
-            access.filter_status(status, |_, id| incidents.contains_key(id.as_str()));
+            access.filter_status(status, |_, id| {
+                let whole = unfiltered.incidents.get(id.as_str());
+                whole.is_some_and(|whole| access.sees(&incident_target(whole)))
+            });
         }
         Self {
             access,
@@ -93,6 +107,16 @@ impl View {
 
     pub const fn status(&self) -> Option<&CoordinatorStatus> {
         self.polled.status.as_ref()
+    }
+
+    /// Returns an incident on the bus, whichever team it belongs to.
+    pub fn whole_incident(&self, id: &str) -> Option<&IncidentRecord> {
+        self.unfiltered.incidents.get(id).map(|record| &**record)
+    }
+
+    /// Returns true if the caller sees the first workload of this whole incident.
+    pub fn owns(&self, whole: &IncidentRecord) -> bool {
+        self.access.sees(&incident_target(whole))
     }
 
     pub fn live_entry(&self, id: &EntryId) -> Option<&LedgerEntry> {
@@ -174,11 +198,7 @@ impl View {
 
     /// Converts an entry that the caller sees.
     pub fn entry(&self, entry: &LedgerEntry) -> Entry {
-        let record = self
-            .unfiltered
-            .incidents
-            .get(entry.proposal.incident.as_str());
-        self.entry_of_incident(entry, record.map(|record| &**record))
+        self.entry_of_incident(entry, self.whole_incident(entry.proposal.incident.as_str()))
     }
 
     /// Like [`Self::entry`], for an entry whose incident may no longer be on the bus.
@@ -201,8 +221,12 @@ impl View {
         shown.title = picket_core::words::describe_entry(&entry, record);
         let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
         let has_approved = first.is_some_and(|first| is_same_person(first, &self.access.who));
+        if shown.can.iter().any(|command| command == "approve") {
+            shown.obstacle = in_force::obstacle_to_approval(self, &entry).unwrap_or_default();
+        }
+        let is_approvable = !has_approved && shown.obstacle.is_empty();
         shown.can.retain(|command| match command.as_str() {
-            "approve" => !has_approved && self.access.may(Permission::Approve, &target),
+            "approve" => is_approvable && self.access.may(Permission::Approve, &target),
             "deny" => self.access.may(Permission::Approve, &target),
             _ => self.access.may(Permission::Undo, &target),
         });
@@ -216,6 +240,12 @@ impl View {
         if record.is_none() {
             // Without the incident, it is unknown which workloads the sentence names.
             shown.sentence.clear();
+        }
+        if let Some(whole) = record.filter(|whole| !self.owns(whole)) {
+            // The agent's sentence is about the other team's workload.
+            let part = OwnPart::of(whole, &self.access);
+            let told = part.map(|part| incident_view::to_part_view(&part, None, None));
+            shown.sentence = told.unwrap_or_default().sentence;
         }
         let mask = self.mask(service, record);
         let reasons = shown.rules.iter_mut().map(|rule| &mut rule.reason);
@@ -235,7 +265,7 @@ impl View {
 
     fn who_else(&self, entry: &LedgerEntry) -> String {
         let severity = entry.severity.number();
-        let policy = self.polled.policy.as_deref();
+        let policy = self.polled.policy.as_deref().map(|view| &view.policy);
         let needs_two = |n: u8| policy.is_some_and(|all| all.two_person_severities.contains(&n));
         match &entry.first_approved_by {
             _ if entry.state != EntryState::AwaitingApproval => String::new(),
@@ -257,7 +287,13 @@ impl View {
         record: &IncidentRecord,
         stored: Option<&LedgerEntry>,
     ) -> Option<Incident> {
-        let restricted = restrict_incident(record, &self.access)?;
+        // The record may be a part from `polled`.
+        let whole = self
+            .whole_incident(record.incident.id.as_str())
+            .filter(|whole| {
+                whole.incident.opened_at == record.incident.opened_at && !self.owns(whole)
+            });
+        let record = whole.unwrap_or(record);
         let live = record.entry.as_ref().and_then(|id| self.live_entry(id));
         let entry = live.filter(|entry| entry.proposal.incident == record.incident.id);
         let entry = entry
@@ -265,7 +301,13 @@ impl View {
             .filter(|entry| self.access.sees_entry(entry));
         let shown_entry = entry.map(|entry| self.entry_of_incident(entry, Some(record)));
         let outcome = entry.and_then(|entry| entry.outcome.as_ref());
-        let mut shown = incident_view::to_incident_view(&restricted, shown_entry.as_ref(), outcome);
+        let mut shown = match restrict_incident(record, &self.access) {
+            Some(own) => incident_view::to_incident_view(&own, shown_entry.as_ref(), outcome),
+            None => {
+                let part = OwnPart::of(record, &self.access)?;
+                incident_view::to_part_view(&part, shown_entry.as_ref(), outcome)
+            }
+        };
         let service = entry.map_or(&record.incident.service, |one| &one.work.action().service);
         let mask = self.mask(service, Some(record));
         let words = &mut shown.words;

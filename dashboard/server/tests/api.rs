@@ -8,6 +8,7 @@ mod fake;
 mod new_installation;
 mod pages;
 mod roles;
+mod teams;
 
 use fake::{RunningDashboard, samples};
 use picket_core::coordination::Command;

@@ -71,6 +71,22 @@ async fn every_page_is_usable_with_a_large_fleet() {
         ("PICKET_WORKLOADS", &workloads),
     )
     .await;
+    // From here on, the policy comes from a file.
+    let in_force = running.mesh.rules.clone_state().policy();
+    let mut next = in_force.clone();
+    (next.version, next.file) = (in_force.version + 1, Some("values.yaml".to_owned()));
+    let root = picket_core::ids::Principal::Human("root".into());
+    running
+        .mesh
+        .submit_as(root, "policy", next.into_command(&in_force))
+        .await;
+    run_script(
+        "freezes.mjs",
+        &running,
+        OsStr::new("frozen"),
+        ("PICKET_WORKLOADS", &workloads),
+    )
+    .await;
     running.shut_down().await;
 }
 

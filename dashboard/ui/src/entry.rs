@@ -117,7 +117,10 @@ pub fn buttons(entry: &Entry) -> AnyView {
     if let Some(url) = &entry.pull_request {
         buttons.push(link("button", url, "Open the pull request"));
     }
-    if waits(entry) {
+    if !entry.obstacle.is_empty() {
+        let reason = format!("Cannot be approved now: {}", entry.obstacle);
+        buttons.insert(0, span("note mark asks obstacle", &reason));
+    } else if waits(entry) {
         let class = if entry.reversibility == "none" {
             "small mark asks"
         } else {

@@ -13,7 +13,7 @@ use leptos::task::spawn_local;
 use picket_dashboard_presentation::address::Page;
 
 /// The pages, each with its title and the key that opens it after `g`.
-pub const SECTIONS: [(Page, &str, &str); 12] = [
+pub const SECTIONS: [(Page, &str, &str); 13] = [
     (Page::Overview, "Overview", "o"),
     (Page::Incidents, "Incidents", "i"),
     (Page::Approvals, "Approvals", "p"),
@@ -23,6 +23,7 @@ pub const SECTIONS: [(Page, &str, &str); 12] = [
     (Page::Clusters, "Clusters", "c"),
     (Page::Services, "Services", "s"),
     (Page::Agents, "Agents and policy", "a"),
+    (Page::Freezes, "Freezes and caps", "z"),
     (Page::Actions, "Actions", "l"),
     (Page::Audit, "Audit", "u"),
     (Page::Access, "Access", "x"),

@@ -3,10 +3,10 @@
 
 use crate::app::{Connection, app};
 use crate::controls::{input, or_none, select};
-use crate::router;
 use crate::stop::stop_button;
 use crate::time::moment;
 use crate::widgets::{block, capitalized, link, live, nothing, span};
+use crate::{restriction, router};
 use leptos::prelude::*;
 use picket_dashboard_api::status::Status;
 use picket_dashboard_api::wire::{Agent, ClusterFreshness, Part, Safety};
@@ -25,6 +25,7 @@ pub fn strip() -> Vec<AnyView> {
                 "phases",
                 safety.agents.iter().map(phase_indicator).collect(),
             ),
+            restriction::tag(&status.counts.restrictions, ""),
             trouble(&status),
             violations(safety, app().connection.get()),
             stop_button(&safety.stop),

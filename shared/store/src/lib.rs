@@ -23,6 +23,7 @@ mod journal;
 mod location;
 mod measures;
 mod migrations;
+mod own_part;
 mod owner;
 mod paging;
 mod port;
@@ -61,6 +62,7 @@ pub use measures::{
     INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, SummaryInterval, ValueSummary,
 };
 pub use migrations::NEWEST_SCHEMA_VERSION;
+pub use own_part::OwnPart;
 pub use owner::{StoreService, StoreServiceStatus};
 pub use paging::{AuditEvent, ListedIncident, PageKey, PageQuery, RecordPage};
 pub use port::{DecisionQuery, IncidentQuery, Store, StoredDecision};

@@ -150,12 +150,14 @@ pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
 #[must_use]
 pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<IncidentRecord> {
     let target = Target::service(&record.incident.service).of_agent(record.incident.agent);
-    if !access.sees(&target) {
-        return None;
-    }
+    access.sees(&target).then(|| hide_others(record, access))
+}
+
+/// Keeps the incident's first workload, even if the caller may not see it.
+pub(crate) fn hide_others(record: &IncidentRecord, access: &Access) -> IncidentRecord {
     let mut shown = record.clone();
     if access.sees(&Target::mesh()) {
-        return Some(shown);
+        return shown;
     }
     let mask = NameMask::new(access, services_named_in(record));
     let incident = &mut shown.incident;
@@ -193,7 +195,7 @@ pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<Inc
             .measurements
             .retain(|id, _| evidence.iter().any(|one| one.id == *id));
     }
-    Some(shown)
+    shown
 }
 
 /// Removes the changes of other teams. A text that quotes one has its values, so it goes as a whole.

@@ -6,7 +6,7 @@ use crate::caller::{Caller, to_api_role};
 use crate::commands::submit;
 use crate::failure::{Failure, Reply};
 use crate::view::View;
-use crate::wire::{CommandRequest, CommandResult};
+use crate::wire::{Change, CommandRequest, CommandResult};
 use axum::Json;
 use axum::extract::Path;
 use picket_core::access::{
@@ -47,7 +47,15 @@ pub fn admin_requests(view: &View) -> Vec<AdminRequest> {
                 (
                     Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy },
                     Some(in_force),
-                ) => describe_differences(in_force, policy, None),
+                ) => describe_differences(&in_force.policy, policy, None),
+                (Command::EndRestriction { id }, Some(in_force)) => {
+                    let ended = in_force.restrictions.iter().filter(|one| one.id == *id);
+                    Vec::from_iter(ended.map(|one| Change {
+                        field: "freeze or cap".to_owned(),
+                        before: one.to_string(),
+                        after: String::new(),
+                    }))
+                }
                 _ => Vec::new(),
             },
             can: allowed([

@@ -117,7 +117,7 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<AgentDetail
         .into_iter()
         .find(|one| one.id == agent.as_str());
     let policy = view.polled.policy.as_deref();
-    let highest = policy.map_or(Phase::Autonomous, |policy| policy.highest_phase(agent));
+    let highest = policy.map_or(Phase::Autonomous, |all| all.policy.highest_phase(agent));
     let may = |permission| view.access.may(permission, &Target::mesh().of_agent(agent));
     Ok(Json(AgentDetail {
         agent: shown.unwrap_or_default(),

@@ -35,6 +35,9 @@ fn describe(event: &AuditEvent) -> String {
         "stop" => "Set STOP",
         "resume" => "Released STOP",
         "set_policy" => "Changed the policy",
+        "restrict" => "Added the freeze or cap",
+        // The dashboard names a request that it refuses after its route.
+        "end_restriction" | "end" => "Ended the freeze or cap",
         "set_phase" => "Changed the phase of",
         "claim_intent" => "Began",
         "applied" => "Applied",

@@ -7,7 +7,7 @@ use crate::commands::{reason_or, submit};
 use crate::failure::{Failure, Reply};
 use crate::view::View;
 use crate::wire::{ClusterFreshness, CommandRequest, CommandResult, Freshness, Tone};
-use crate::{outage, project, words};
+use crate::{in_force, outage, project, words};
 use axum::Json;
 use axum::extract::Path;
 use picket_core::access::{AccessChange, Permission, Target};
@@ -17,6 +17,7 @@ use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::parts::format_duration_ms;
 use picket_core::phase::Phase;
+use picket_core::policy::Restriction;
 use picket_core::telemetry_coverage::ServiceCoverage;
 use picket_core::topics::{PublishedService, graph_topic};
 use picket_dashboard_api::services::{Cluster, Connections, Coverage, Edge, Graph, Node};
@@ -291,7 +292,12 @@ fn describe_gap(age_ms: i64) -> Option<String> {
     })
 }
 
-fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
+fn describe(
+    view: &View,
+    name: &ClusterName,
+    freshness: &Freshness,
+    active: &[Restriction],
+) -> Cluster {
     let (workloads, target) = (workloads(view, name), Target::cluster(name));
     let degraded = workloads.iter().filter_map(|one| one.facts.as_ref());
     let parts = view.polled.parts.iter();
@@ -336,6 +342,7 @@ fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
         breaker: breaker
             .map(|breaker| breaker.why.clone())
             .unwrap_or_default(),
+        restrictions: in_force::count(active.iter().filter(|one| in_force::reaches(one, name))),
         assist_grant: grants.join(" "),
         can: allowed([
             ("grant-assist", observes && may(Permission::Promote)),
@@ -367,7 +374,10 @@ fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
         let phase = if is_read_only == Some(true) {
             Phase::Observe
         } else {
-            phase.state.phase_under_cap(name, cap)
+            let caps = active
+                .iter()
+                .filter_map(|one| in_force::cap_on_cluster(one, *agent, name));
+            caps.fold(phase.state.phase_under_cap(name, cap), Phase::min)
         };
         cluster
             .modes
@@ -417,10 +427,10 @@ fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
 pub async fn list(caller: Caller) -> Reply<Vec<Cluster>> {
     let view = caller.view();
     let freshness = project::build_freshness(&view.polled, &caller.server.settings);
-    let names = view.clusters().into_iter();
+    let (names, active) = (view.clusters().into_iter(), in_force::active(&view, ""));
     Ok(Json(
         names
-            .map(|name| describe(&view, name, &freshness))
+            .map(|name| describe(&view, name, &freshness, &active))
             .collect(),
     ))
 }

@@ -35,8 +35,8 @@ use picket_dashboard_api::incidents::{
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_dashboard_api::services::Graph;
 use picket_store::{
-    IncidentParts, ListedIncident, PageQuery, RecordPage, StoreClient as _, restrict_curves,
-    restrict_incident,
+    IncidentParts, ListedIncident, OwnPart, PageQuery, RecordPage, StoreClient as _,
+    restrict_curves, restrict_incident,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,18 +116,27 @@ pub fn to_incident(view: &View, listed: ListedIncident) -> Option<Incident> {
     view.incident(&listed.record, listed.decision.map(from_decision).as_ref())
 }
 
-/// Returns an incident that the caller sees, what else the store has about it, and why the store
+/// Returns an incident of the caller's team, what else the store has about it, and why the store
 /// did not answer.
 pub async fn find(
     caller: &Caller,
     view: &View,
     id: &str,
 ) -> Result<(IncidentRecord, IncidentParts, String), Failure> {
-    let live = view
-        .polled
-        .incidents
-        .get(id)
-        .map(|record| IncidentRecord::clone(record));
+    let found = Some(find_shared(caller, view, id).await?);
+    let own = found.filter(|(record, ..)| view.owns(record));
+    own.ok_or_else(|| Failure::not_found("incident"))
+}
+
+/// Like [`find`], but also returns the whole of an incident of which the caller may see only a part.
+async fn find_shared(
+    caller: &Caller,
+    view: &View,
+    id: &str,
+) -> Result<(IncidentRecord, IncidentParts, String), Failure> {
+    let is_shown =
+        |one: &IncidentRecord| view.owns(one) || OwnPart::of(one, &view.access).is_some();
+    let live = view.whole_incident(id).filter(|one| is_shown(one)).cloned();
     let opened_since = live.as_ref().map(|one| one.incident.opened_at);
     let stored = caller.incident_parts(id.into(), opened_since.unwrap_or_default());
     let (mut parts, notice) = match stored.await {
@@ -136,7 +145,7 @@ pub async fn find(
         Err(failure) => (IncidentParts::default(), failure.message),
     };
     let record = live.or(parts.record.take());
-    let record = record.filter(|record| caller.access.sees(&incident_target(record)));
+    let record = record.filter(is_shown);
     Ok((
         record.ok_or_else(|| Failure::not_found("incident"))?,
         parts,
@@ -185,7 +194,7 @@ async fn known_causes(caller: &Caller) -> BTreeSet<Cause> {
 
 pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<IncidentDetail> {
     let view = caller.view();
-    let (record, mut parts, notice) = find(&caller, &view, &id).await?;
+    let (record, mut parts, notice) = find_shared(&caller, &view, &id).await?;
     // The page must open while the coordinator is down, without waiting for it.
     let (mut entries, mut causes) = (Vec::new(), BTreeSet::from(Cause::ALL));
     let decisions = std::mem::take(&mut parts.decisions);
@@ -208,7 +217,7 @@ pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<IncidentDetai
 }
 
 pub async fn story(caller: &Caller, view: &View, id: &str) -> Option<Story> {
-    let (record, parts, notice) = find(caller, view, id).await.ok()?;
+    let (record, parts, notice) = find_shared(caller, view, id).await.ok()?;
     let detail = describe(view, &record, parts, &[], notice)?;
     Some(Story {
         incident: detail.incident,
@@ -223,7 +232,7 @@ pub async fn story(caller: &Caller, view: &View, id: &str) -> Option<Story> {
 fn describe(
     view: &View,
     record: &IncidentRecord,
-    parts: IncidentParts,
+    mut parts: IncidentParts,
     entries: &[LedgerEntry],
     mut notice: String,
 ) -> Option<IncidentDetail> {
@@ -240,7 +249,14 @@ fn describe(
     {
         seen_before = diagnosis.evidence.remove(index).text;
     }
-    let (shown, mut recorded) = (restrict_incident(record, &view.access)?, parts.curves);
+    let is_part = !view.owns(record);
+    let shown = if is_part {
+        parts = keep_own(view, parts);
+        OwnPart::of(record, &view.access)?.record
+    } else {
+        restrict_incident(record, &view.access)?
+    };
+    let mut recorded = parts.curves;
     restrict_curves(&mut recorded, record, &view.access);
     if notice.is_empty() && recorded.curves.is_empty() {
         notice = if record.is_from_api() {
@@ -249,7 +265,10 @@ fn describe(
             "No curves were recorded. They appear if the service sends metrics or spans.".to_owned()
         };
     }
-    let grade = view.grade_of(record).or(parts.grade.as_ref());
+    let grade = view
+        .grade_of(record)
+        .filter(|_| !is_part)
+        .or(parts.grade.as_ref());
     let may_judge = view.access.may(Permission::Judge, &incident_target(record));
     let is_judged_by_people = record.diagnosis.is_some() && !record.is_from_api();
     let mut curves = Vec::from_iter(recorded.curves.iter().map(|one| to_curve(one, &shown)));
@@ -281,6 +300,7 @@ fn describe(
             by: grade.by.clone(),
             at_ms: grade.at.0,
         }),
+        is_part,
         can_judge: is_judged_by_people && may_judge,
         investigation: shown.investigation.as_deref().map(describe_investigation),
         post_mortem_confirmed: parts.post_mortem.map(|one| (one.by, one.at.0)),
@@ -289,6 +309,22 @@ fn describe(
         seen_before,
         notice,
     })
+}
+
+/// Keeps the curves and changes of the caller's workloads. The rest belongs to the incident's team.
+fn keep_own(view: &View, whole: IncidentParts) -> IncidentParts {
+    let is_own = |service: &ServiceId| view.access.sees(&Target::service(service));
+    let mut curves = IncidentCurves {
+        curves: whole.curves.curves,
+        changes: whole.curves.changes,
+        ..IncidentCurves::default()
+    };
+    curves.curves.retain(|one| is_own(&one.service));
+    curves.changes.retain(|one| is_own(&one.service));
+    IncidentParts {
+        curves,
+        ..IncidentParts::default()
+    }
 }
 
 fn to_kept_pod(view: &View, evidence: PodEvidence) -> KeptPod {

@@ -4,6 +4,7 @@ use super::access::admin_requests;
 use super::{checklist, incidents, lists, savings};
 use crate::caller::{Caller, to_api_role};
 use crate::failure::Reply;
+use crate::in_force;
 use crate::project::{self, awaits_approval};
 use crate::view::{View, incident_target};
 use crate::wire::{Entry, Incident, Tone};
@@ -86,7 +87,7 @@ fn to_judge(view: &View, ended: &[&Entry]) -> Option<Incident> {
     let applied = ended
         .iter()
         .filter(|one| !one.report.is_empty() && one.parent.is_none());
-    let mut records = applied.filter_map(|one| view.polled.incidents.get(&one.incident));
+    let mut records = applied.filter_map(|one| view.whole_incident(&one.incident));
     let record = records.find(|record| {
         !record.is_from_api()
             && view.grade_of(record).is_none()
@@ -124,7 +125,17 @@ pub async fn show(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Overvi
     let open = open
         .filter(|one| is_in(&list.cluster, one.incident.service.cluster.as_str()))
         .take(LISTED_MAX);
+    let restrictions = in_force::active(&view, &list.cluster)
+        .into_iter()
+        .filter_map(|one| {
+            Some(in_force::describe(
+                &view,
+                view.polled.policy.as_deref()?,
+                &one,
+            ))
+        });
     Ok(Json(Overview {
+        restrictions: restrictions.collect(),
         status,
         blind_spots: blind_spots(&view, &list.cluster),
         checklist: checklist::steps(&view, &list.cluster, caller.server.receivers),

@@ -2,8 +2,11 @@
 
 use super::entries::DECISIONS;
 use super::lists::{self, LONG_TIME};
+use super::places::KnownWorkloads;
 use super::policy_effects::describe_effects;
-use super::policy_form::{describe_differences, from_form, name_of, to_form, to_problem};
+use super::policy_form::{
+    describe_differences, from_form, name_of, to_choice, to_form, to_problem,
+};
 use crate::caller::Caller;
 use crate::commands::submit;
 use crate::failure::{Failure, Reply};
@@ -13,17 +16,15 @@ use axum::Json;
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use picket_core::access::{Bindings, Permission, Target};
-use picket_core::action::RemediationKind;
-use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::manifest::AgentManifest;
 use picket_core::policy::{
-    self as rules, PREVIEW_DAYS_MAX, PREVIEW_DECISIONS_MAX, PastDecision, Policy, SaveError,
+    self as rules, PREVIEW_DAYS_MAX, PREVIEW_DECISIONS_MAX, PastDecision, Policy, PolicyView,
+    SaveError,
 };
-use picket_dashboard_api::incidents::Choice;
 use picket_dashboard_api::policy::{
-    Limits, PolicyForm, PolicyPage, PolicyRequest, PolicyVersion, Preview, PreviewChange, Problem,
-    SettingSpec, Validation,
+    FormMatches, Limits, PolicyForm, PolicyPage, PolicyRequest, PolicyVersion, Preview,
+    PreviewChange, Problem, SettingSpec, Validation,
 };
 use picket_store::{Decision, PageQuery};
 use serde::Deserialize;
@@ -38,17 +39,29 @@ fn readable_agent(caller: &Caller, name: &str) -> Result<AgentKind, Failure> {
         return Ok(agent);
     }
     Err(Failure::forbidden(
-        "Reading the policy needs a role for all clusters and namespaces.",
+        "Versions and previews of the policy need a role for all clusters and namespaces.",
     ))
 }
 
-async fn read_policy(caller: &Caller, name: &str) -> Result<(Policy, AgentManifest), Failure> {
-    let (agent, mesh) = (readable_agent(caller, name)?, &caller.server.mesh);
-    let (policy, manifests) = tokio::try_join!(mesh.policy(), mesh.agents())?;
+async fn read_policy(
+    caller: &Caller,
+    agent: AgentKind,
+) -> Result<(PolicyView, AgentManifest), Failure> {
+    let mesh = &caller.server.mesh;
+    let (policy, manifests) = tokio::try_join!(mesh.policy_view(), mesh.agents())?;
     let manifest = manifests
         .into_iter()
         .find(|manifest| manifest.name == agent);
     Ok((policy, manifest.ok_or_else(|| Failure::not_found("agent"))?))
+}
+
+/// A role for another agent must not widen what the caller reads about this one.
+pub fn shown_for(caller: &Caller, agent: AgentKind, whole: PolicyView) -> PolicyView {
+    let mut access = caller.access.clone();
+    access
+        .grants
+        .retain(|one| one.scope.agents.is_empty() || one.scope.agents.contains(&agent));
+    whole.shown_to(&access)
 }
 
 /// Returns the limits that apply to an agent without its own.
@@ -68,13 +81,14 @@ fn defaults(caller: &Caller, policy: &Policy, manifest: &AgentManifest) -> Limit
 }
 
 pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<PolicyPage> {
-    let (policy, manifest) = read_policy(&caller, &name).await?;
-    let agent = manifest.name;
-    let kinds = manifest.remedies();
-    let remedy = |kind: &RemediationKind| Choice {
-        id: kind.to_string(),
-        words: kind.as_str().replace('_', " "),
-    };
+    let agent = caller.agent(&name)?;
+    let (whole, manifest) = read_policy(&caller, agent).await?;
+    let PolicyView {
+        policy,
+        is_partial,
+        hidden_rules,
+        ..
+    } = shown_for(&caller, agent, whole);
     let setting = |spec: rules::SettingSpec| SettingSpec {
         name: spec.name.into_owned(),
         description: spec.description.into_owned(),
@@ -93,11 +107,20 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<PolicyPage>
         version: policy.version,
         form: to_form(policy.of_agent(agent)),
         mesh: defaults(&caller, &policy, &manifest),
-        remedies: kinds.iter().map(remedy).collect(),
+        remedies: manifest.remedies().into_iter().map(to_choice).collect(),
         settings: manifest.all_settings().into_iter().map(setting).collect(),
         inherited: shared.into_iter().filter_map(|one| one.after).collect(),
+        is_partial,
+        has_hidden_rules: hidden_rules.contains(&agent),
         read_only: match &policy.file {
-            Some(file) => format!("The policy comes from the file {file}. Change it there."),
+            _ if is_partial => {
+                "This is the part of the policy that concerns your role. Changing it \
+                                needs a role for all clusters and namespaces."
+                    .to_owned()
+            }
+            Some(file) => format!(
+                "The policy comes from the file {file}. You can preview a change here, and must make it there."
+            ),
             None => refusal.map(|failure| failure.message).unwrap_or_default(),
         },
     }))
@@ -111,6 +134,7 @@ struct Draft {
     problems: Vec<Problem>,
     loosens: bool,
     defaults: Limits,
+    matches: FormMatches,
 }
 
 /// Cedar takes a while, so it must not run on a thread that serves requests.
@@ -125,12 +149,20 @@ async fn run_blocking<T: Send + 'static>(
 
 impl Draft {
     async fn new(caller: &Caller, name: &str, form: &PolicyForm) -> Result<Self, Failure> {
-        let (in_force, manifest) = read_policy(caller, name).await?;
-        let (own, mut problems) = from_form(form);
-        let defaults = defaults(caller, &in_force, &manifest);
-        let (now, turn) = ((caller.server.clock)(), caller.take_turn().await?);
+        let agent = readable_agent(caller, name)?;
+        let (whole, manifest) = read_policy(caller, agent).await?;
+        let saved = whole.policy.of_agent(agent);
+        let (own, mut problems) = from_form(form, &saved);
+        if !form.knows_selectors && Policy::default().with_agent(agent, saved).has_selectors() {
+            let message = "This policy has selectors, which your form would drop. Reload the page. \
+                           A script must send back the whole form, with `knows_selectors`.";
+            return Err(Failure::new(StatusCode::CONFLICT, message));
+        }
+        let defaults = defaults(caller, &whole.policy, &manifest);
+        let (view, form, turn) = (caller.view(), form.clone(), caller.take_turn().await?);
         run_blocking(move || {
-            let (agent, _turn) = (manifest.name, turn);
+            let matches = KnownWorkloads::new(&view, &whole).in_form(&form);
+            let (in_force, now, _turn) = (whole.policy, view.now, turn);
             let mut policy = in_force.clone().with_agent(agent, own);
             let found = picket_rules::check_draft(&in_force, &mut policy, &[manifest], now);
             problems.extend(found.into_iter().map(to_problem));
@@ -141,6 +173,7 @@ impl Draft {
                 policy,
                 problems,
                 defaults,
+                matches,
             }
         })
         .await
@@ -166,7 +199,17 @@ pub async fn validate(
     let [old, new] =
         [&draft.in_force, &draft.policy].map(|policy| to_form(policy.of_agent(draft.agent)));
     let (allows, forbids) = describe_effects(&old, &new, &draft.defaults);
+    let (mut matches, warnings) = (draft.matches, draft.policy.warnings());
+    for (index, row) in matches.places.iter_mut().enumerate() {
+        let key = format!("agents.{}.places.{index}", draft.agent);
+        for one in warnings.iter().filter(|one| one.key == key) {
+            if !row.warnings.contains(&one.why) {
+                row.warnings.push(one.why.clone());
+            }
+        }
+    }
     Ok(Json(Validation {
+        matches,
         allows,
         forbids,
         diff: describe_differences(&draft.in_force, &draft.policy, Some(draft.agent)),
@@ -264,18 +307,18 @@ pub async fn save(
     let next = draft
         .in_force
         .next_version(draft.policy, act.version, &act.comment);
-    let policy = Box::new(next.map_err(|error| {
+    let next = next.map_err(|error| {
         let status = match error {
             SaveError::Comment => StatusCode::BAD_REQUEST,
             SaveError::ReadOnly(_) | SaveError::Outdated { .. } => StatusCode::CONFLICT,
         };
         Failure::new(status, format!("Not saved: {error}."))
-    })?);
+    })?;
     submit(
         &caller,
         "policy",
         &act.request_id,
-        Command::SetPolicy { policy },
+        next.into_command(&draft.in_force),
     )
     .await
 }

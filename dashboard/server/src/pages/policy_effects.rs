@@ -1,6 +1,7 @@
 //! Says what a change of an agent's policy allows and what it forbids.
 
-use picket_dashboard_api::policy::{Cap, Freeze, Limits, PolicyForm};
+use super::places::to_selector;
+use picket_dashboard_api::policy::{Cap, Freeze, Limits, Place, PolicyForm};
 
 /// A limit: the sentence with `{}` for its value, that value, and whether a higher one is stricter.
 type Number = (&'static str, fn(&Limits) -> Option<f64>, bool);
@@ -38,17 +39,11 @@ const NUMBERS: [Number; 6] = [
     ),
 ];
 
-/// Returns the sentences about what `new` allows, and those about what it forbids. A change whose
-/// direction is unknown counts among the first.
-pub fn describe_effects(
-    old: &PolicyForm,
-    new: &PolicyForm,
-    defaults: &Limits,
-) -> (Vec<String>, Vec<String>) {
+fn compare_limits(old: &Limits, new: &Limits, defaults: &Limits) -> (Vec<String>, Vec<String>) {
     let (mut allows, mut forbids) = (Vec::new(), Vec::new());
     for (sentence, get, is_minimum) in NUMBERS {
-        let [before, after] = [old, new]
-            .map(|form| (get(&form.limits).or(get(defaults)).unwrap_or(0.0) * 1e4).round() / 1e4);
+        let [before, after] =
+            [old, new].map(|own| (get(own).or(get(defaults)).unwrap_or(0.0) * 1e4).round() / 1e4);
         if before != after {
             let list = if (after > before) == is_minimum {
                 &mut forbids
@@ -61,9 +56,8 @@ pub fn describe_effects(
             ));
         }
     }
-    let [before, after] = [old, new].map(|form| {
-        form.limits
-            .remedies
+    let [before, after] = [old, new].map(|own| {
+        own.remedies
             .as_ref()
             .or(defaults.remedies.as_ref())
             .cloned()
@@ -72,11 +66,45 @@ pub fn describe_effects(
     allows.extend(added(&before, &after).map(|name| format!("Now allowed: {}", spaced(name))));
     forbids
         .extend(added(&after, &before).map(|name| format!("No longer allowed: {}", spaced(name))));
-    let [before, after] = [old, new].map(|form| &form.limits.approval_severities);
+    let [before, after] = [old, new].map(|own| &own.approval_severities);
     forbids.extend(added(before, after).map(|grade| format!("Severity {grade} needs approval")));
     allows.extend(
         added(after, before).map(|grade| format!("Severity {grade} no longer needs approval")),
     );
+    (allows, forbids)
+}
+
+/// Returns each place whose limits have changed, with the old and the new ones.
+fn changed_places<'a>(
+    old: &'a PolicyForm,
+    new: &'a PolicyForm,
+) -> Vec<(&'a Place, Limits, Limits)> {
+    let (mut gone, mut all) = (Vec::from_iter(added(&new.places, &old.places)), Vec::new());
+    for row in added(&old.places, &new.places) {
+        let earlier = gone.iter().position(|one| one.place == row.place);
+        let before = earlier.map(|index| gone.remove(index).limits.clone());
+        all.push((&row.place, before.unwrap_or_default(), row.limits.clone()));
+    }
+    for row in gone {
+        all.push((&row.place, row.limits.clone(), Limits::default()));
+    }
+    all
+}
+
+/// Returns the sentences about what `new` allows, and those about what it forbids. A change whose
+/// direction is unknown counts among the first.
+pub fn describe_effects(
+    old: &PolicyForm,
+    new: &PolicyForm,
+    defaults: &Limits,
+) -> (Vec<String>, Vec<String>) {
+    let (mut allows, mut forbids) = compare_limits(&old.limits, &new.limits, defaults);
+    let general = new.limits.or(defaults);
+    for (at, before, after) in changed_places(old, new) {
+        let (looser, stricter) = compare_limits(&before, &after, &general);
+        allows.extend(looser.into_iter().map(|text| text + &place(at)));
+        forbids.extend(stricter.into_iter().map(|text| text + &place(at)));
+    }
     forbids.extend(added(&old.caps, &new.caps).map(|cap| format!("At most {}", describe_cap(cap))));
     allows.extend(
         added(&new.caps, &old.caps)
@@ -94,19 +122,16 @@ pub fn describe_effects(
             "The {} is {}{}",
             spaced(&setting.name),
             setting.value,
-            place(&setting.cluster, &setting.namespace)
+            place(&setting.place)
         ));
     }
     for gone in &old.settings {
         let mut all = new.settings.iter();
-        if !all.any(|one| {
-            (&one.name, &one.cluster, &one.namespace)
-                == (&gone.name, &gone.cluster, &gone.namespace)
-        }) {
+        if !all.any(|one| (&one.name, &one.place) == (&gone.name, &gone.place)) {
             allows.push(format!(
                 "The {} is back at its default{}",
                 spaced(&gone.name),
-                place(&gone.cluster, &gone.namespace)
+                place(&gone.place)
             ));
         }
     }
@@ -128,12 +153,11 @@ fn spaced(name: &str) -> String {
     name.replace('_', " ")
 }
 
-fn place(cluster: &str, namespace: &str) -> String {
-    let parts = [("cluster", cluster), ("namespace", namespace)].into_iter();
-    parts
-        .filter(|(_, name)| !name.is_empty())
-        .map(|(kind, name)| format!(" in {kind} {name}"))
-        .collect()
+fn place(place: &Place) -> String {
+    match to_selector(place) {
+        all if all.is_everything() => String::new(),
+        some => format!(" in {some}"),
+    }
 }
 
 fn describe_cap(cap: &Cap) -> String {
@@ -142,11 +166,7 @@ fn describe_cap(cap: &Cap) -> String {
     } else {
         format!(" for {}", spaced(&cap.remedy))
     };
-    format!(
-        "{}{repair}{}",
-        cap.at_most,
-        place(&cap.cluster, &cap.namespace)
-    )
+    format!("{}{repair}{}", cap.at_most, place(&cap.place))
 }
 
 fn describe_freeze(freeze: &Freeze) -> String {
@@ -155,7 +175,7 @@ fn describe_freeze(freeze: &Freeze) -> String {
         "from {days}{} until {}{}",
         freeze.from,
         freeze.until,
-        place(&freeze.cluster, &freeze.namespace)
+        place(&freeze.place)
     )
 }
 

@@ -1,73 +1,95 @@
 //! Converts between an agent's part of the policy and the page's form.
 
 use super::agents::parse_phase;
+use super::places::{to_keys, to_place, to_selector};
 use crate::wire::Change;
 use picket_core::action::RemediationKind;
 use picket_core::freeze::{Freeze, Weekday};
-use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::ids::AgentKind;
 use picket_core::policy::{
-    AgentLimits, AgentPolicy, AgentPromotion, PhaseCap, Policy, PolicyProblem, SettingValue,
-    SettingValues,
+    AgentLimits, AgentPolicy, AgentPromotion, PhaseCap, PlaceLimits, Policy, PolicyProblem,
+    SettingValue, SettingValues,
 };
+use picket_dashboard_api::incidents::Choice;
 use picket_dashboard_api::policy::{self as api, PolicyForm, Problem};
 use picket_rules::WrittenFreezeTime;
-
-fn text(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
-}
 
 fn named(text: &str) -> Option<String> {
     Some(text.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-pub fn to_form(own: AgentPolicy) -> PolicyForm {
-    let cap = |cap: PhaseCap| api::Cap {
-        remedy: text(cap.kind),
-        cluster: text(cap.cluster),
-        namespace: text(cap.namespace),
+pub fn to_choice(kind: RemediationKind) -> Choice {
+    Choice {
+        id: kind.to_string(),
+        words: kind.as_str().replace('_', " "),
+    }
+}
+
+fn write_cap(cap: &PhaseCap) -> api::Cap {
+    api::Cap {
+        remedy: cap.kind.map(|kind| kind.to_string()).unwrap_or_default(),
+        place: to_place(&cap.place()),
         at_most: cap.at_most.to_string(),
-    };
-    let freeze = |freeze: Freeze| {
-        let when = WrittenFreezeTime::of(&freeze.when);
-        api::Freeze {
-            cluster: text(freeze.cluster),
-            namespace: text(freeze.namespace),
-            days: when
-                .days
-                .iter()
-                .map(|day| format!("{day:?}").to_lowercase())
-                .collect(),
-            from: when.from,
-            until: when.until,
-            time_zone: when.timezone,
-            except: freeze.except.iter().map(ToString::to_string).collect(),
-            why: freeze.why,
-        }
-    };
-    let setting = |set: SettingValue| api::SettingValue {
-        name: set.name,
-        cluster: text(set.cluster),
-        namespace: text(set.namespace),
+    }
+}
+
+fn write_freeze(freeze: &Freeze) -> api::Freeze {
+    let when = WrittenFreezeTime::of(&freeze.when);
+    api::Freeze {
+        place: to_place(&freeze.place()),
+        days: when
+            .days
+            .iter()
+            .map(|day| format!("{day:?}").to_lowercase())
+            .collect(),
+        from: when.from,
+        until: when.until,
+        time_zone: when.timezone,
+        except: freeze.except.iter().map(ToString::to_string).collect(),
+        why: freeze.why.clone(),
+    }
+}
+
+fn write_setting(set: &SettingValue) -> api::SettingValue {
+    api::SettingValue {
+        name: set.name.clone(),
+        place: to_place(&set.place()),
         value: set.value.to_string(),
+        is_exception: false,
+    }
+}
+
+fn write_limits(limits: AgentLimits) -> api::Limits {
+    api::Limits {
+        min_confidence: limits.min_confidence,
+        min_confidence_irreversible: limits.min_confidence_irreversible,
+        cooldown_ms: limits.cooldown_ms,
+        max_actions_per_hour: limits.max_actions_per_hour,
+        approval_severities: limits.approval_severities.into_iter().collect(),
+        remedies: limits
+            .remedies
+            .map(|all| all.iter().map(ToString::to_string).collect()),
+        ..api::Limits::default()
+    }
+}
+
+pub fn to_form(own: AgentPolicy) -> PolicyForm {
+    let place = |one: PlaceLimits| api::PlaceLimits {
+        place: to_place(&one.selector),
+        limits: write_limits(one.limits),
     };
-    let limits = own.limits;
     PolicyForm {
         limits: api::Limits {
-            min_confidence: limits.min_confidence,
-            min_confidence_irreversible: limits.min_confidence_irreversible,
-            cooldown_ms: limits.cooldown_ms,
-            max_actions_per_hour: limits.max_actions_per_hour,
             accuracy_threshold: own.promotion.accuracy_threshold,
             episodes_min: own.promotion.episodes_min,
-            approval_severities: limits.approval_severities.into_iter().collect(),
-            remedies: limits
-                .remedies
-                .map(|all| all.iter().map(ToString::to_string).collect()),
+            ..write_limits(own.limits)
         },
-        caps: own.caps.into_iter().map(cap).collect(),
-        freezes: own.freezes.into_iter().map(freeze).collect(),
+        caps: own.caps.iter().map(write_cap).collect(),
+        freezes: own.freezes.iter().map(write_freeze).collect(),
         rules: own.rules.unwrap_or_default(),
-        settings: own.settings.0.into_iter().map(setting).collect(),
+        settings: own.settings.0.iter().map(write_setting).collect(),
+        places: own.places.into_iter().map(place).collect(),
+        knows_selectors: true,
     }
 }
 
@@ -78,21 +100,22 @@ fn read_remedy(name: &str) -> Result<RemediationKind, String> {
     found.ok_or_else(|| format!("`{name:.64}` is no repair"))
 }
 
-fn read_cap(cap: &api::Cap) -> Result<PhaseCap, String> {
+pub fn read_cap(cap: &api::Cap) -> Result<PhaseCap, String> {
+    let (cluster, namespace, selector) = to_keys(&cap.place);
     Ok(PhaseCap {
         agent: None,
         kind: named(&cap.remedy)
             .map(|name| read_remedy(&name))
             .transpose()?,
-        cluster: named(&cap.cluster).map(ClusterName),
-        namespace: named(&cap.namespace),
-        selector: Default::default(),
+        cluster,
+        namespace,
+        selector,
         at_most: parse_phase(&cap.at_most)
             .ok_or("the phase must be observe, assist or autonomous")?,
     })
 }
 
-fn read_freeze(freeze: &api::Freeze) -> Result<Freeze, String> {
+pub fn read_freeze(freeze: &api::Freeze) -> Result<Freeze, String> {
     let day = |name: &String| Weekday::named(name).ok_or_else(|| format!("`{name:.64}` is no day"));
     let when = WrittenFreezeTime {
         days: freeze.days.iter().map(day).collect::<Result<_, _>>()?,
@@ -100,11 +123,12 @@ fn read_freeze(freeze: &api::Freeze) -> Result<Freeze, String> {
         until: freeze.until.clone(),
         timezone: freeze.time_zone.clone(),
     };
+    let (cluster, namespace, selector) = to_keys(&freeze.place);
     Ok(Freeze {
         agent: None,
-        cluster: named(&freeze.cluster).map(ClusterName),
-        namespace: named(&freeze.namespace),
-        selector: Default::default(),
+        cluster,
+        namespace,
+        selector,
         when: when.read().map_err(|problem| problem.to_string())?,
         except: freeze
             .except
@@ -122,13 +146,50 @@ fn read_setting(set: &api::SettingValue) -> Result<SettingValue, String> {
         .parse::<f64>()
         .ok()
         .filter(|value| value.is_finite());
+    let (cluster, namespace, selector) = to_keys(&set.place);
     Ok(SettingValue {
         name: set.name.clone(),
-        cluster: named(&set.cluster).map(ClusterName),
-        namespace: named(&set.namespace),
-        selector: Default::default(),
+        cluster,
+        namespace,
+        selector,
         value: value.ok_or_else(|| format!("{:.64} must be a number", set.name))?,
     })
+}
+
+fn read_limits(limits: &api::Limits) -> Result<AgentLimits, String> {
+    let remedies = match &limits.remedies {
+        Some(names) => Some(
+            names
+                .iter()
+                .map(|name| read_remedy(name))
+                .collect::<Result<_, _>>()?,
+        ),
+        None => None,
+    };
+    Ok(AgentLimits {
+        min_confidence: limits.min_confidence,
+        min_confidence_irreversible: limits.min_confidence_irreversible,
+        cooldown_ms: limits.cooldown_ms,
+        max_actions_per_hour: limits.max_actions_per_hour,
+        approval_severities: limits.approval_severities.iter().copied().collect(),
+        remedies,
+    })
+}
+
+fn read_place(row: &api::PlaceLimits) -> Result<PlaceLimits, String> {
+    if row.limits.accuracy_threshold.is_some() || row.limits.episodes_min.is_some() {
+        return Err("the requirements for a promotion cannot differ by place".to_owned());
+    }
+    Ok(PlaceLimits {
+        selector: to_selector(&row.place),
+        limits: read_limits(&row.limits)?,
+    })
+}
+
+/// Returns the saved entry for a row that nobody has edited. A place has several spellings, and
+/// another one would count as a change.
+fn unchanged<T: PartialEq, U: Clone>(row: &T, saved: &[U], write: fn(&U) -> T) -> Option<U> {
+    saved.iter().find(|one| write(one) == *row).cloned()
 }
 
 /// Reads the rows of a list, and adds a problem for each that is wrong.
@@ -153,26 +214,26 @@ fn read_rows<T, U>(
 }
 
 /// Returns what can be read of the form, and what is wrong with the rest.
-pub fn from_form(form: &PolicyForm) -> (AgentPolicy, Vec<Problem>) {
+pub fn from_form(form: &PolicyForm, saved: &AgentPolicy) -> (AgentPolicy, Vec<Problem>) {
     let (limits, mut problems) = (&form.limits, Vec::new());
-    let remedies = limits.remedies.as_deref().map(|names| {
-        read_rows(
-            "remedies",
-            names,
-            |name: &String| read_remedy(name),
-            &mut problems,
-        )
-    });
+    let cap =
+        |row: &api::Cap| unchanged(row, &saved.caps, write_cap).map_or_else(|| read_cap(row), Ok);
+    let freeze = |row: &api::Freeze| {
+        unchanged(row, &saved.freezes, write_freeze).map_or_else(|| read_freeze(row), Ok)
+    };
+    let setting = |row: &api::SettingValue| {
+        unchanged(row, &saved.settings.0, write_setting).map_or_else(|| read_setting(row), Ok)
+    };
     let own = AgentPolicy {
-        limits: AgentLimits {
-            min_confidence: limits.min_confidence,
-            min_confidence_irreversible: limits.min_confidence_irreversible,
-            cooldown_ms: limits.cooldown_ms,
-            max_actions_per_hour: limits.max_actions_per_hour,
-            approval_severities: limits.approval_severities.iter().copied().collect(),
-            remedies: remedies.map(|kinds| kinds.into_iter().collect()),
-        },
-        places: Vec::new(),
+        limits: read_limits(limits).unwrap_or_else(|message| {
+            problems.push(Problem {
+                field: "remedies".to_owned(),
+                line: None,
+                message,
+            });
+            AgentLimits::default()
+        }),
+        places: read_rows("places", &form.places, read_place, &mut problems),
         promotion: AgentPromotion {
             accuracy_threshold: limits.accuracy_threshold,
             episodes_min: limits.episodes_min,
@@ -180,11 +241,11 @@ pub fn from_form(form: &PolicyForm) -> (AgentPolicy, Vec<Problem>) {
         settings: SettingValues(read_rows(
             "settings",
             &form.settings,
-            read_setting,
+            setting,
             &mut problems,
         )),
-        caps: read_rows("caps", &form.caps, read_cap, &mut problems),
-        freezes: read_rows("freezes", &form.freezes, read_freeze, &mut problems),
+        caps: read_rows("caps", &form.caps, cap, &mut problems),
+        freezes: read_rows("freezes", &form.freezes, freeze, &mut problems),
         // An empty text of rules would forbid everything.
         rules: Some(form.rules.clone()).filter(|rules| !rules.trim().is_empty()),
     };
@@ -197,7 +258,7 @@ fn field_of(key: &str) -> (&str, Option<&str>) {
     match parts[..] {
         ["agents", _, "limits" | "promotion", limit, ..] | ["limits", limit, ..] => (limit, None),
         ["agents", _, "settings", name, ..] => ("settings", Some(name)),
-        ["agents", _, field] | [field, ..] => (field, None),
+        ["agents", _, field, ..] | [field, ..] => (field, None),
         [] => ("", None),
     }
 }
@@ -240,3 +301,7 @@ pub fn describe_differences(old: &Policy, new: &Policy, agent: Option<AgentKind>
     }
     changes
 }
+
+#[cfg(test)]
+#[path = "policy_form_tests.rs"]
+mod tests;

@@ -14,7 +14,7 @@ use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::manifest::AgentManifest;
 use picket_core::parts::PartState;
-use picket_core::policy::{Policy, PolicyVersion};
+use picket_core::policy::{PolicyVersion, PolicyView};
 use picket_core::ports::{Bus as _, Coordinator as _, PortError, TopicValue};
 use picket_core::secret::Secret;
 use picket_dashboard_server::{Call, Mesh};
@@ -99,7 +99,13 @@ impl FakeMesh {
 
 impl Mesh for FakeMesh {
     fn status(&self) -> Call<'_, CoordinatorStatus> {
-        Box::pin(self.ledger.status())
+        let rules = self.rules.clone_state().status();
+        Box::pin(async move {
+            let mut status = self.ledger.status().await?;
+            status.policy_version = rules.policy_version;
+            status.restrictions_version = rules.restrictions_version;
+            Ok(status)
+        })
     }
 
     fn entries(&self, ended_max: usize) -> Call<'_, Vec<LedgerEntry>> {
@@ -110,8 +116,10 @@ impl Mesh for FakeMesh {
         Box::pin(ready(Ok(self.rules.clone_state().roles())))
     }
 
-    fn policy(&self) -> Call<'_, Policy> {
-        Box::pin(ready(Ok(self.rules.clone_state().policy())))
+    fn policy_view(&self) -> Call<'_, PolicyView> {
+        let state = self.rules.clone_state();
+        let view = state.policy_view(&state.access_of(&Principal::Dashboard));
+        Box::pin(ready(Ok(view)))
     }
 
     fn policy_versions(&self) -> Call<'_, Vec<PolicyVersion>> {

@@ -46,7 +46,7 @@ pub async fn post_as(
     )
 }
 
-fn parse<T: DeserializeOwned>((status, text): (u16, String)) -> T {
+pub fn parse<T: DeserializeOwned>((status, text): (u16, String)) -> T {
     assert_eq!(status, 200, "{text}");
     serde_json::from_str(&text).unwrap()
 }

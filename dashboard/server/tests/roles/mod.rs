@@ -66,6 +66,7 @@ pub async fn add_teams(running: RunningDashboard) -> RunningDashboard {
         binding("user:second", Role::Admin, &[]),
         binding("user:reader", Role::Admin, &[]),
         binding("user:shopper", Role::Admin, &["shop"]),
+        binding("user:clerk", Role::Operator, &["shop"]),
         binding("user:outsider", Role::Admin, &["elsewhere"]),
     ]);
     for binding in all {
@@ -93,10 +94,28 @@ fn path_of(route: &Route, team: u32) -> String {
     route.of(&id)
 }
 
+/// Has the operator add a cap that `name` can then try to end, and returns its id.
+async fn add_cap(running: &RunningDashboard, name: &str) -> String {
+    let rule = json!({ "cap": { "namespace": "shop", "workloads": name, "at_most": "assist" } });
+    let rule = serde_json::from_value(rule).unwrap();
+    let (id, command) = (format!("cap-for-{name}"), Command::Restrict { rule });
+    assert_eq!(
+        running.mesh.submit_as(user("operator"), &id, command).await,
+        Answer::Done
+    );
+    let state = running.mesh.rules.clone_state();
+    let mut view = state.policy_view(&state.access_of(&Principal::Dashboard));
+    view.restrictions.pop().unwrap().id
+}
+
 /// Sends a request that is valid for the route. Of a stream, it returns the first event.
 async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) -> (u16, String) {
     let version = running.mesh.rules.clone_state().policy().version;
-    let path = format!("{}?from={version}&to={version}", path_of(route, team));
+    let path = match *route == routes::END_RESTRICTION {
+        true => route.of(&add_cap(running, name).await),
+        false => path_of(route, team),
+    };
+    let path = format!("{path}?from={version}&to={version}&service=east/shop/cart");
     if [routes::EVENTS, routes::LIVE].contains(route) {
         let (request, cookie) = (format!("GET {path}"), format!("cookie: session={name}\r\n"));
         let mut reader = BufReader::new(connect_and_send(running, &request, &cookie, "").await);
@@ -111,12 +130,14 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
         return get_as(running, name, &path).await;
     }
     let entry = running.coordinator.entry(&format!("act-{team}"));
+    let cap = json!({ "namespace": "shop", "at_most": "assist" });
     let switches = json!({ "loosen_policy": false, "grant_role": false, "raise_phase": false });
     let body = json!({
         "request_id": format!("request-of-{name}"), "digest": entry.digest, "why": "a test",
         "resolution": "settled", "correct": true, "phase": "observe",
         "until_ms": fake::now().0 + 60_000, "version": version, "comment": "a test",
         "form": { "limits": { "cooldown_ms": 3_600_000 } }, "required": switches,
+        "cap": cap,
         "ids": [format!("f-{team}")], "question": "cart", "text": "a test", "binding": { "subject": "user:new", "role": "viewer" },
     });
     post_as(running, name, &path, &body).await

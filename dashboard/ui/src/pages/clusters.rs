@@ -4,6 +4,7 @@ use crate::app::{allows, app};
 use crate::controls::button;
 use crate::dialog::{Field, Question, with_reason};
 use crate::remote::{Refresh, remote};
+use crate::restriction;
 use crate::strip::{lateness, standing};
 use crate::table::{Row, by_number, by_text, sortable, table, text_cell};
 use crate::time::moment;
@@ -122,6 +123,7 @@ fn cluster_row(of: &Cluster) -> Row {
         .iter()
         .map(|(agent, phase)| format!("{agent} {}", crate::widgets::capitalized(phase)))
         .collect();
+    let modes = modes.join(" · ");
     let services = Page::Services.with("cluster", &of.name).href();
     let cells = vec![
         by_text(&of.name, name_link(of)),
@@ -142,7 +144,16 @@ fn cluster_row(of: &Cluster) -> Row {
                 &of.version
             },
         ),
-        text_cell("", &modes.join(" · ")),
+        by_text(
+            &modes,
+            block(
+                "line",
+                vec![
+                    span("", &modes),
+                    restriction::tag(&of.restrictions, &of.name),
+                ],
+            ),
+        ),
         text_cell(
             "",
             match of.may_write {
@@ -172,7 +183,13 @@ pub fn summary() -> AnyView {
             };
             vec![
                 name_link(of),
-                state(of),
+                match of.restrictions.freezes {
+                    0 => state(of),
+                    _ => block(
+                        "line",
+                        vec![state(of), restriction::tag(&of.restrictions, &of.name)],
+                    ),
+                },
                 figure(Page::Services, of.workloads.to_string()),
                 match of.is_saving_measured {
                     true => figure(Page::Savings, money(of.monthly_saving_usd, "USD")),

@@ -36,6 +36,7 @@ pub fn show(page: Page) -> AnyView {
         Page::Services => services::page(),
         Page::Agents => agents::page(),
         Page::Agent(name, tab) => agent::page(name, tab),
+        Page::Freezes => policy::freezes::page(),
         Page::Clusters => clusters::page(),
         Page::Audit => audit::page(),
         Page::Access => access::page(),

@@ -5,8 +5,9 @@ use super::{agents, checklist, clusters, incidents};
 use crate::app::{Connection, app};
 use crate::entry::{approval_card, waits};
 use crate::remote::{Refresh, remote, remote_rows};
+use crate::restriction::hours;
 use crate::stop::restoration;
-use crate::widgets::{block, details, link, live, mark_class, nothing, panel, prose, title};
+use crate::widgets::{block, details, link, live, mark_class, nothing, panel, prose, span, title};
 use leptos::prelude::*;
 use picket_dashboard_api::list::ListQuery;
 use picket_dashboard_api::routes::{self, Route};
@@ -65,6 +66,7 @@ pub fn page() -> Vec<AnyView> {
                 .with(|status| restoration(&status.safety.stop, false))
         }),
         top,
+        live(move || current.with(in_force)),
         live(move || current.with(checklist::steps)),
         live(|| {
             app()
@@ -162,6 +164,28 @@ fn blind_spots(spots: &[BlindSpot]) -> AnyView {
         notes.push(details("More blind spots", rest));
     }
     block("tight", notes)
+}
+
+/// Names the first freeze or cap in force. A waiting repair needs the room, and says itself if one
+/// of them blocks it.
+fn in_force(overview: &Overview) -> AnyView {
+    let all = &overview.restrictions;
+    let Some(first) = all.first().filter(|_| overview.needs_you.is_empty()) else {
+        return nothing();
+    };
+    let (class, text) = match first.is_freeze {
+        true => (
+            "line note asks",
+            format!("{} {}: {}", first.title, hours(first), first.why),
+        ),
+        false => ("line note", first.title.clone()),
+    };
+    let more = match all.len() {
+        1 => "Freezes and caps".to_owned(),
+        number => format!("All {number} freezes and caps"),
+    };
+    let more = link("end small", &app().within(Page::Freezes).href(), &more);
+    block(class, vec![span("", &text), more])
 }
 
 /// Each figure leads to the records that it was counted from.

@@ -14,6 +14,9 @@ use picket_dashboard_api::routes;
 pub type Opened = RwSignal<String>;
 
 pub fn summary(detail: &IncidentDetail, opened: Opened) -> AnyView {
+    if detail.is_part {
+        return nothing();
+    }
     let state = match &detail.post_mortem_confirmed {
         Some((by, at_ms)) => format!("{by} confirmed it at {}.", moment(*at_ms)),
         None => "A draft from this page. Questions find it once someone confirms it.".to_owned(),

@@ -1,5 +1,6 @@
 //! The dependency graph of a cluster, with a table of the same services.
 
+use super::policy;
 use crate::app::app;
 use crate::filters::search_box;
 use crate::graph::{calls, picture, service_href, urgency};
@@ -54,11 +55,25 @@ pub fn page() -> Vec<AnyView> {
                 "No cluster has reported yet. Its services appear here once its observer runs.",
             );
         }
-        remote(
-            move || routes::SERVICES.of(&cluster),
-            Refresh::Periodically,
-            results,
-        )
+        // The policy loads by itself, so it stands between the parts that each answer redraws.
+        let current = RwSignal::new(None::<Graph>);
+        let in_force = policy::service::in_force(&cluster);
+        let render = move |mut graph: Graph| {
+            let chosen = mark_chosen(&mut graph);
+            let view = chosen.map_or_else(nothing, |index| service(&graph, index));
+            current.set(Some(graph));
+            view
+        };
+        let parts = vec![
+            remote(
+                move || routes::SERVICES.of(&cluster),
+                Refresh::Periodically,
+                render,
+            ),
+            in_force,
+            live(move || current.get().map_or_else(nothing, results)),
+        ];
+        block("stack", parts)
     });
     vec![
         title("", "Services"),
@@ -70,7 +85,18 @@ pub fn page() -> Vec<AnyView> {
     ]
 }
 
-fn results(mut graph: Graph) -> AnyView {
+/// Marks the blast radius of the service that the address names, and returns its index.
+fn mark_chosen(graph: &mut Graph) -> Option<usize> {
+    let chosen = app().parameter("service");
+    let chosen = graph.nodes.iter().position(|node| node.id == chosen)?;
+    let reached = blast_radius(graph.nodes.len(), &calls(graph), chosen);
+    for (index, node) in graph.nodes.iter_mut().enumerate() {
+        node.hops = reached[index].then_some(u32::from(index != chosen));
+    }
+    Some(chosen)
+}
+
+fn results(graph: Graph) -> AnyView {
     if graph.nodes.is_empty() {
         return paragraph(
             "empty",
@@ -81,14 +107,6 @@ fn results(mut graph: Graph) -> AnyView {
         app().parameter("q").to_lowercase(),
         app().parameter("namespace"),
     );
-    let chosen = app().parameter("service");
-    let chosen = graph.nodes.iter().position(|node| node.id == chosen);
-    if let Some(chosen) = chosen {
-        let reached = blast_radius(graph.nodes.len(), &calls(&graph), chosen);
-        for (index, node) in graph.nodes.iter_mut().enumerate() {
-            node.hops = reached[index].then_some(u32::from(index != chosen));
-        }
-    }
     let is_match = |node: &Node| {
         let name = format!("{}/{}", node.namespace, node.name).to_lowercase();
         search.split_whitespace().all(|word| name.contains(word))
@@ -125,11 +143,7 @@ fn results(mut graph: Graph) -> AnyView {
         picture(&shown, &open),
         paragraph("small quiet", legend),
     ];
-    let parts = vec![
-        chosen.map_or_else(nothing, |index| service(&graph, index)),
-        service_table(listed),
-        panel("Dependencies", drawing),
-    ];
+    let parts = vec![service_table(listed), panel("Dependencies", drawing)];
     block("stack", parts)
 }
 

@@ -95,7 +95,11 @@ fn is_selected(event: &AuditEvent, query: &PageQuery) -> bool {
 /// STOP concerns everyone, so everyone sees who set and released it.
 fn of_user(activity: Activity, access: &Access) -> Option<AuditEvent> {
     let is_stop = matches!(activity.kind.as_str(), "stop" | "resume") && access.role().is_some();
-    (is_stop || access.sees(&activity.target)).then(|| AuditEvent {
+    // No target expresses a freeze of several namespaces, which its author must still find.
+    let is_own_restriction = matches!(activity.kind.as_str(), "restrict" | "end_restriction")
+        && activity.result != "refused"
+        && activity.by == access.who;
+    (is_stop || is_own_restriction || access.sees(&activity.target)).then(|| AuditEvent {
         at: activity.at,
         actor: activity.by,
         kind: activity.kind,

@@ -92,22 +92,47 @@ impl NumberField {
 pub struct Draft {
     pub form: PolicyForm,
     /// The numbers as they were typed. `0.` is no number yet, and must stay in its field.
-    pub typed: [String; 6],
+    /// The first row is for the general limits, and one follows for each place.
+    pub typed: Vec<[String; 6]>,
 }
 
 impl Draft {
     pub fn new(form: &PolicyForm) -> Self {
+        let places = form.places.iter().map(|one| &one.limits);
+        let rows = std::iter::once(&form.limits).chain(places);
         Self {
             form: form.clone(),
-            typed: NUMBERS.each_ref().map(|number| number.text(&form.limits)),
+            typed: rows
+                .map(|limits| NUMBERS.each_ref().map(|number| number.text(limits)))
+                .collect(),
         }
     }
 
+    /// Returns the limits for a row of `typed`.
+    pub fn limits(&self, row: usize) -> &Limits {
+        match row {
+            0 => &self.form.limits,
+            _ => &self.form.places[row - 1].limits,
+        }
+    }
+
+    pub fn limits_mut(&mut self, row: usize) -> &mut Limits {
+        match row {
+            0 => &mut self.form.limits,
+            _ => &mut self.form.places[row - 1].limits,
+        }
+    }
+
+    pub fn has_mistake(&self, defaults: &Limits) -> bool {
+        (0..self.typed.len())
+            .any(|row| (0..NUMBERS.len()).any(|index| self.mistake(row, index, defaults).is_some()))
+    }
+
     /// Says what is wrong with the number at `index`, in the unit of its field.
-    pub fn mistake(&self, index: usize, defaults: &Limits) -> Option<String> {
-        let (number, typed) = (&NUMBERS[index], self.typed[index].trim());
+    pub fn mistake(&self, row: usize, index: usize, defaults: &Limits) -> Option<String> {
+        let (number, typed) = (&NUMBERS[index], self.typed[row][index].trim());
         let (low, high) = (number.range)(number.value(defaults)?);
-        let value = number.value(&self.form.limits);
+        let value = number.value(self.limits(row));
         if typed.is_empty() || value.is_some_and(|value| (low..=high).contains(&value)) {
             None
         } else if high.is_infinite() {

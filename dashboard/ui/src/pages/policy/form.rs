@@ -1,20 +1,18 @@
 //! The fields of an agent's policy.
 
 use super::draft::{Draft, NUMBERS, PROMOTION_FROM};
-use crate::app::app;
-use crate::controls::{
-    Options, button, checkbox, editor, fieldset, input, options, options_of, or_none, select,
-};
-use crate::widgets::{
-    alert, block, bullets, capitalized, nothing, paragraph, problem, prose, span,
-};
+use super::limits::LimitFields;
+use super::target::{Slot, Target, add_button};
+use crate::controls::{button, editor, fieldset, input, options, options_of, or_none, select};
+use crate::widgets::{alert, block, bullets, capitalized, nothing, paragraph, problem, prose};
 use leptos::prelude::*;
+use picket_dashboard_api::examples;
+use picket_dashboard_api::incidents::Choice;
 use picket_dashboard_api::policy::{
-    Cap, Freeze, PolicyForm, PolicyPage, Problem, SettingSpec, SettingValue,
+    Cap, Freeze, Matches, Place, PolicyForm, PolicyPage, Problem, SettingSpec, SettingValue,
+    Validation,
 };
 
-const RULE_EXAMPLE: &str = "// For example: no action on a tier-1 service after 6:00.\n\
-    forbid (principal, action, resource)\nwhen { resource.tier == 1 && context.hour >= 6 };";
 const WEEKDAYS: [(&str, &str); 7] = [
     ("monday", "Mon"),
     ("tuesday", "Tue"),
@@ -25,99 +23,10 @@ const WEEKDAYS: [(&str, &str); 7] = [
     ("sunday", "Sun"),
 ];
 
-/// Finds a field of the cap, freeze or setting with an index.
-type Place<T> = fn(&mut PolicyForm, usize) -> Option<&mut T>;
-
-/// The cap, freeze or setting that some fields belong to.
-#[derive(Copy, Clone)]
-struct Target {
-    draft: RwSignal<Draft>,
-    index: usize,
-}
-
-impl Target {
-    fn setter(self, place: Place<String>) -> impl Fn(String) + 'static {
-        move |text| {
-            self.draft.update(|draft| {
-                if let Some(field) = place(&mut draft.form, self.index) {
-                    *field = text;
-                }
-            });
-        }
-    }
-
-    fn text(self, label: &str, hint: &str, value: &str, place: Place<String>) -> AnyView {
-        input("text", label, hint, value, self.setter(place))
-    }
-
-    /// Offers the browser's picker, unless the value has a form that the picker would drop.
-    fn picker(self, kind: &'static str, label: &str, value: &str, place: Place<String>) -> AnyView {
-        let shape = if kind == "time" {
-            "00:00"
-        } else {
-            "0000-00-00 00:00"
-        };
-        if !value.is_empty() && value.replace(|c: char| c.is_ascii_digit(), "0") != shape {
-            return self.text(label, "", value, place);
-        }
-        let set = self.setter(place);
-        input(kind, label, "", &value.replace(' ', "T"), move |text| {
-            set(text.replace('T', " "))
-        })
-    }
-
-    fn checkboxes(
-        self,
-        label: &str,
-        offered: Options,
-        chosen: &[String],
-        place: Place<Vec<String>>,
-    ) -> AnyView {
-        let mut parts = vec![span("small quiet", label)];
-        for (id, text) in offered {
-            parts.push(checkbox(&text, chosen.contains(&id), move |is_checked| {
-                self.draft.update(|draft| {
-                    if let Some(chosen) = place(&mut draft.form, self.index) {
-                        toggle(chosen, id.clone(), is_checked);
-                    }
-                });
-            }));
-        }
-        block("line", parts)
-    }
-
-    /// Shows fields with a button that removes them.
-    fn entry(
-        self,
-        mut fields: Vec<AnyView>,
-        more: Vec<AnyView>,
-        remove: fn(&mut PolicyForm, usize),
-    ) -> AnyView {
-        fields.push(button("", "Remove", move || {
-            self.draft
-                .update(|draft| remove(&mut draft.form, self.index));
-        }));
-        block("entry", vec![block("fields", fields), block("stack", more)])
-    }
-}
-
-fn toggle<T: PartialEq>(chosen: &mut Vec<T>, value: T, is_checked: bool) {
-    chosen.retain(|other| *other != value);
-    chosen.extend(is_checked.then_some(value));
-}
-
-fn add_button(
-    label: &str,
-    draft: RwSignal<Draft>,
-    add: impl Fn(&mut PolicyForm) + 'static,
-) -> AnyView {
-    let add = move || draft.update(|draft| add(&mut draft.form));
-    block("answers", vec![button("", label, add)])
-}
-
-pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, problems: &[Problem]) -> AnyView {
-    let (draft, is_read_only) = (signal.get(), !page.read_only.is_empty());
-    let form = &draft.form;
+pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, checked: &Validation) -> AnyView {
+    // Whoever sees the whole policy may try a change, even if they cannot save it.
+    let (draft, is_read_only) = (signal.get(), page.is_partial);
+    let (form, problems, matches) = (&draft.form, &checked.problems, &checked.matches);
     let target = |index: usize| Target {
         draft: signal,
         index,
@@ -127,14 +36,11 @@ pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, problems: &[Problem]) 
         "quiet",
         "A cap limits the phase in one place or for one kind of repair.",
     )];
-    caps.extend(
-        form.caps
-            .iter()
-            .enumerate()
-            .map(|(index, cap)| cap_fields(page, cap, target(index))),
-    );
-    caps.push(add_button("Add a cap", signal, |form| {
-        form.caps.push(Cap {
+    caps.extend(form.caps.iter().enumerate().map(|(index, cap)| {
+        cap_fields(&page.remedies, cap, target(index), matches.caps.get(index))
+    }));
+    caps.push(add_button("Add a cap", signal, |draft| {
+        draft.form.caps.push(Cap {
             at_most: "assist".to_owned(),
             ..Cap::default()
         });
@@ -144,54 +50,63 @@ pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, problems: &[Problem]) 
         "quiet",
         "During a freeze, the agent changes nothing.",
     )];
-    freezes.extend(
-        form.freezes
-            .iter()
-            .enumerate()
-            .map(|(index, freeze)| freeze_fields(page, freeze, target(index))),
-    );
-    freezes.push(add_button("Add a freeze", signal, |form| {
-        form.freezes.push(Freeze::default())
+    freezes.extend(form.freezes.iter().enumerate().map(|(index, freeze)| {
+        freeze_fields(
+            &page.remedies,
+            freeze,
+            target(index),
+            matches.freezes.get(index),
+        )
+    }));
+    freezes.push(add_button("Add a freeze", signal, |draft| {
+        draft.form.freezes.push(Freeze::default())
     }));
 
     caps.push(problem(&messages(problems, "caps")));
     freezes.push(problem(&messages(problems, "freezes")));
-    let mut settings = setting_fields(page, form, signal);
+    let mut settings = setting_fields(page, form, signal, &matches.settings);
     settings.push(problem(&messages(problems, "settings")));
-    let numbers = |range: std::ops::Range<usize>| {
-        block(
-            "pairs",
-            range
-                .map(|index| number_field(page, &draft, signal, index, problems))
-                .collect(),
-        )
+    let limits = LimitFields {
+        page,
+        draft: &draft,
+        signal,
+        checked,
     };
     let promotion = vec![
         paragraph(
             "quiet",
             "A small team can lower these to earn autonomy sooner. Autonomy that is earned with less than the default covers only actions that can be undone.",
         ),
-        numbers(PROMOTION_FROM..NUMBERS.len()),
+        limits.numbers(0, PROMOTION_FROM..NUMBERS.len()),
     ];
-    let limits = limit_fields(page, &draft, signal, numbers(0..PROMOTION_FROM));
 
     let set_rules = target(0).setter(|form, _| Some(&mut form.rules));
-    let rules = vec![
-        editor(
+    let rules = match (page.is_partial, page.has_hidden_rules) {
+        (false, _) => editor(
             "Cedar rules, checked while you type",
-            RULE_EXAMPLE,
+            examples::RULES,
             &form.rules,
             Box::new(set_rules),
         ),
-        problem(&messages(problems, "rules")),
-    ];
+        (true, true) => paragraph(
+            "",
+            "Cedar rules may forbid more. They are hidden, because they can name any workload.",
+        ),
+        (true, false) => paragraph("quiet", "This agent has no Cedar rules."),
+    };
+    let rules = vec![rules, problem(&messages(problems, "rules"))];
     let inherited = if page.inherited.is_empty() {
         nothing()
     } else {
         fieldset("For all agents", false, vec![bullets(&page.inherited)])
     };
     let sections = vec![
-        fieldset("Limits", is_read_only, limits),
+        fieldset("Limits", is_read_only, limits.general()),
+        fieldset(
+            "Tighter limits in some places",
+            is_read_only,
+            limits.by_place(),
+        ),
         fieldset("Earning autonomy", is_read_only, promotion),
         if page.settings.is_empty() && form.settings.is_empty() {
             nothing()
@@ -218,95 +133,8 @@ pub fn messages(problems: &[Problem], field: &str) -> String {
     lines.collect::<Vec<String>>().join("\n")
 }
 
-fn number_field(
-    page: &PolicyPage,
-    draft: &Draft,
-    signal: RwSignal<Draft>,
-    index: usize,
-    problems: &[Problem],
-) -> AnyView {
-    let number = &NUMBERS[index];
-    let hint = format!("default {}", number.text(&page.mesh));
-    let field = input(
-        "text",
-        number.label,
-        &hint,
-        &draft.typed[index],
-        move |text| {
-            let value = text.trim().parse::<f64>().ok();
-            let value = value.filter(|value| (0.0..1e9).contains(value));
-            signal.update(|draft| {
-                (number.set)(&mut draft.form.limits, value);
-                draft.typed[index] = text;
-            });
-        },
-    );
-    let mistake = draft
-        .mistake(index, &page.mesh)
-        .unwrap_or_else(|| messages(problems, number.key));
-    block("tight", vec![field, alert("small bad", &mistake)])
-}
-
-fn limit_fields(
-    page: &PolicyPage,
-    draft: &Draft,
-    signal: RwSignal<Draft>,
-    numbers: AnyView,
-) -> Vec<AnyView> {
-    let limits = &draft.form.limits;
-    let mut severities = vec![span("small quiet", "Needs approval at severity")];
-    for grade in 1..=4_u8 {
-        severities.push(if page.mesh.approval_severities.contains(&grade) {
-            span("check quiet", &format!("Sev {grade} (always)"))
-        } else {
-            let is_chosen = limits.approval_severities.contains(&grade);
-            checkbox(&format!("Sev {grade}"), is_chosen, move |is_checked| {
-                signal.update(|draft| {
-                    toggle(
-                        &mut draft.form.limits.approval_severities,
-                        grade,
-                        is_checked,
-                    )
-                });
-            })
-        });
-    }
-
-    let all: Vec<String> = page
-        .remedies
-        .iter()
-        .map(|remedy| remedy.id.clone())
-        .collect();
-    let allowed = limits.remedies.as_ref().unwrap_or(&all);
-    let mut remedies = vec![span("small quiet", "Allowed repairs")];
-    for remedy in &page.remedies {
-        let (id, all) = (remedy.id.clone(), all.clone());
-        remedies.push(checkbox(
-            &remedy.words,
-            allowed.contains(&id),
-            move |is_checked| {
-                signal.update(|draft| {
-                    let remedies = &mut draft.form.limits.remedies;
-                    let mut chosen = remedies.take().unwrap_or_else(|| all.clone());
-                    toggle(&mut chosen, id.clone(), is_checked);
-                    *remedies = (!all.iter().all(|id| chosen.contains(id))).then_some(chosen);
-                });
-            },
-        ));
-    }
-    vec![
-        paragraph(
-            "quiet",
-            "A limit can only be stricter than its default. An empty field keeps the default.",
-        ),
-        numbers,
-        block("line", severities),
-        block("line", remedies),
-    ]
-}
-
 fn applies_everywhere(setting: &SettingValue) -> bool {
-    setting.cluster.is_empty() && setting.namespace.is_empty()
+    !setting.is_exception && setting.place == Place::default()
 }
 
 /// Shows a field with the value, and what is wrong with it.
@@ -364,16 +192,11 @@ fn general_setting(spec: &SettingSpec, form: &PolicyForm, signal: RwSignal<Draft
         });
     };
     let add = button("plain small", "Add an exception", move || {
-        let cluster = app()
-            .clusters
-            .get_untracked()
-            .into_iter()
-            .next()
-            .unwrap_or_default()
-            .0;
         let setting = SettingValue {
-            cluster,
-            namespace: "default".to_owned(),
+            place: Place {
+                namespace: "default".to_owned(),
+                ..Place::default()
+            },
             ..exception.clone()
         };
         signal.update(|draft| draft.form.settings.push(setting));
@@ -393,7 +216,12 @@ fn general_setting(spec: &SettingSpec, form: &PolicyForm, signal: RwSignal<Draft
     block("tight", parts)
 }
 
-fn setting_fields(page: &PolicyPage, form: &PolicyForm, signal: RwSignal<Draft>) -> Vec<AnyView> {
+fn setting_fields(
+    page: &PolicyPage,
+    form: &PolicyForm,
+    signal: RwSignal<Draft>,
+    matches: &[Matches],
+) -> Vec<AnyView> {
     let general = page
         .settings
         .iter()
@@ -409,34 +237,30 @@ fn setting_fields(page: &PolicyPage, form: &PolicyForm, signal: RwSignal<Draft>)
             index,
         };
         let set_value = target.setter(|form, i| Some(&mut form.settings.get_mut(i)?.value));
-        let set_cluster = target.setter(|form, i| Some(&mut form.settings.get_mut(i)?.cluster));
-        let fields = vec![
-            setting_control(&setting.name, spec, &setting.value, Box::new(set_value)),
-            select(
-                "In cluster",
-                or_none("all", app().clusters.get()),
-                &setting.cluster,
-                set_cluster,
-            ),
-            target.text("In namespace", "all", &setting.namespace, |form, i| {
-                Some(&mut form.settings.get_mut(i)?.namespace)
-            }),
-        ];
-        parts.push(target.entry(fields, Vec::new(), |form, i| _ = form.settings.remove(i)));
+        let value = setting_control(&setting.name, spec, &setting.value, Box::new(set_value));
+        let place = target.place(&setting.place, matches.get(index), |form, i| {
+            let setting = form.settings.get_mut(i)?;
+            setting.is_exception = true;
+            Some(&mut setting.place)
+        });
+        let fields = vec![block("pairs", vec![value]), place];
+        parts.push(target.entry(fields, |draft, i| _ = draft.form.settings.remove(i)));
     }
     parts
 }
 
-fn cap_fields(page: &PolicyPage, cap: &Cap, target: Target) -> AnyView {
+pub fn cap_fields(
+    remedies: &[Choice],
+    cap: &Cap,
+    target: Target,
+    matches: Option<&Matches>,
+) -> AnyView {
     let phases = options(&[
         ("observe", "Observe"),
         ("assist", "Assist"),
         ("autonomous", "Autonomous"),
     ]);
-    let (clusters, remedies) = (
-        or_none("all", app().clusters.get()),
-        or_none("all", options_of(&page.remedies)),
-    );
+    let remedies = or_none("all", options_of(remedies));
     let fields = vec![
         select(
             "At most",
@@ -445,61 +269,57 @@ fn cap_fields(page: &PolicyPage, cap: &Cap, target: Target) -> AnyView {
             target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.at_most)),
         ),
         select(
-            "Cluster",
-            clusters,
-            &cap.cluster,
-            target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.cluster)),
-        ),
-        target.text("Namespace", "all", &cap.namespace, |form, i| {
-            Some(&mut form.caps.get_mut(i)?.namespace)
-        }),
-        select(
             "Repair",
             remedies,
             &cap.remedy,
             target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.remedy)),
         ),
     ];
-    target.entry(fields, Vec::new(), |form, i| _ = form.caps.remove(i))
+    let place = target.place(&cap.place, matches, |form, i| {
+        Some(&mut form.caps.get_mut(i)?.place)
+    });
+    target.entry(vec![block("fields", fields), place], |draft, i| {
+        _ = draft.form.caps.remove(i)
+    })
 }
 
-fn freeze_fields(page: &PolicyPage, freeze: &Freeze, target: Target) -> AnyView {
-    let from: Place<String> = |form, i| Some(&mut form.freezes.get_mut(i)?.from);
-    let until: Place<String> = |form, i| Some(&mut form.freezes.get_mut(i)?.until);
-    let (kind, end) = match freeze.days.is_empty() {
-        true => (
-            "datetime-local",
-            target.picker("datetime-local", "Until", &freeze.until, until),
-        ),
-        false => (
-            "time",
-            target.text("Until", "8h, or monday 06:00", &freeze.until, until),
-        ),
+pub fn freeze_fields(
+    remedies: &[Choice],
+    freeze: &Freeze,
+    target: Target,
+    matches: Option<&Matches>,
+) -> AnyView {
+    let from: Slot<String> = |form, i| Some(&mut form.freezes.get_mut(i)?.from);
+    let until: Slot<String> = |form, i| Some(&mut form.freezes.get_mut(i)?.until);
+    let kind = if freeze.days.is_empty() {
+        "datetime-local"
+    } else {
+        "time"
     };
-    let clusters = or_none("all", app().clusters.get());
+    let end = if freeze.days.is_empty() && !freeze.from.is_empty() {
+        target.picker(kind, "Until", &freeze.until, until)
+    } else {
+        let hint = examples::freeze_ends(freeze.days.len()).join(", or ");
+        target.text("Until", &hint, &freeze.until, until)
+    };
     let fields = vec![
         target.picker(kind, "From", &freeze.from, from),
         end,
         target.text(
             "Time zone",
-            "UTC, or Europe/Berlin",
+            &examples::TIME_ZONES.join(", or "),
             &freeze.time_zone,
             |form, i| Some(&mut form.freezes.get_mut(i)?.time_zone),
         ),
-        select(
-            "Cluster",
-            clusters,
-            &freeze.cluster,
-            target.setter(|form, i| Some(&mut form.freezes.get_mut(i)?.cluster)),
-        ),
-        target.text("Namespace", "all", &freeze.namespace, |form, i| {
-            Some(&mut form.freezes.get_mut(i)?.namespace)
-        }),
         target.text("Reason", "", &freeze.why, |form, i| {
             Some(&mut form.freezes.get_mut(i)?.why)
         }),
     ];
-    let more = vec![
+    let parts = vec![
+        block("fields", fields),
+        target.place(&freeze.place, matches, |form, i| {
+            Some(&mut form.freezes.get_mut(i)?.place)
+        }),
         target.checkboxes(
             "Starts every week on",
             options(&WEEKDAYS),
@@ -508,10 +328,10 @@ fn freeze_fields(page: &PolicyPage, freeze: &Freeze, target: Target) -> AnyView 
         ),
         target.checkboxes(
             "Still allowed",
-            options_of(&page.remedies),
+            options_of(remedies),
             &freeze.except,
             |form, i| Some(&mut form.freezes.get_mut(i)?.except),
         ),
     ];
-    target.entry(fields, more, |form, i| _ = form.freezes.remove(i))
+    target.entry(parts, |draft, i| _ = draft.form.freezes.remove(i))
 }

@@ -2,6 +2,10 @@
 
 mod draft;
 mod form;
+pub mod freezes;
+mod limits;
+pub mod service;
+mod target;
 pub mod versions;
 
 use crate::app::app;
@@ -11,7 +15,7 @@ use crate::http::{Request, parse, request_id};
 use crate::remote::{Refresh, remote};
 use crate::time::timestamp;
 use crate::widgets::{
-    block, details, diff, item, link, list, live, nothing, panel, paragraph, problem, span,
+    block, details, diff, item, link, list, live, panel, paragraph, problem, span,
 };
 use draft::{Draft, NUMBERS};
 use leptos::prelude::*;
@@ -85,6 +89,9 @@ pub fn tab(name: String) -> AnyView {
 
 /// Starts from the policy in force, or from the version that the address names.
 fn start(page: PolicyPage) -> AnyView {
+    if page.is_partial {
+        return own_part(&page);
+    }
     let Ok(wanted) = app().parameter("restore").parse::<u64>() else {
         return editor(
             &page,
@@ -107,6 +114,17 @@ fn start(page: PolicyPage) -> AnyView {
     remote(move || url.clone(), Refresh::Never, restored)
 }
 
+/// Shows a team what concerns it.
+fn own_part(page: &PolicyPage) -> AnyView {
+    let (shown, draft) = (page.clone(), RwSignal::new(Draft::new(&page.form)));
+    let note = vec![
+        span("", &page.read_only),
+        link("", &Page::Freezes.href(), "Your team's freezes and caps"),
+    ];
+    let fields = live(move || form::fields(&shown, draft, &Validation::default()));
+    block("stack", vec![block("line note", note), fields])
+}
+
 fn editor(page: &PolicyPage, initial: &PolicyForm) -> AnyView {
     let editor = Editor {
         page: StoredValue::new(page.clone()),
@@ -123,11 +141,8 @@ fn editor(page: &PolicyPage, initial: &PolicyForm) -> AnyView {
         }
     });
     let fields = live(move || {
-        let problems = editor
-            .last_validation()
-            .map(|v| v.problems)
-            .unwrap_or_default();
-        form::fields(&editor.page.get_value(), editor.draft, &problems)
+        let checked = editor.last_validation().unwrap_or_default();
+        form::fields(&editor.page.get_value(), editor.draft, &checked)
     });
     let review = block("stack follows", vec![live(move || editor.review())]);
     let parts = vec![
@@ -167,10 +182,9 @@ impl Editor {
             self.draft.set(Draft::new(&self.page.get_value().form))
         });
         let discard = block("line", vec![discard]);
-        let has_mistake = (0..NUMBERS.len()).any(|index| draft.mistake(index, &defaults).is_some());
-        if has_mistake || !validation.problems.is_empty() {
+        if draft.has_mistake(&defaults) || !validation.problems.is_empty() {
             let has_field = |key: &str| {
-                ["rules", "caps", "freezes", "settings"].contains(&key)
+                ["rules", "caps", "freezes", "settings", "places"].contains(&key)
                     || NUMBERS.iter().any(|number| number.key == key)
             };
             let mut parts = vec![paragraph(
@@ -220,7 +234,7 @@ impl Editor {
             });
             let hint = paragraph(
                 "quiet",
-                "See what these changes would have done to past decisions. Then you can save them.",
+                "See what these changes would have done to past decisions. A save needs this step first.",
             );
             return panel("Preview", vec![hint, block("answers", vec![start])]);
         };
@@ -236,7 +250,7 @@ impl Editor {
                 self.ask_to_save(&validation, &sentence)
             })
         } else {
-            nothing()
+            paragraph("quiet", &self.page.get_value().read_only)
         };
         panel("Preview", vec![result, block("answers", vec![save])])
     }
