@@ -16,7 +16,7 @@ use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::manifest::AgentManifest;
 use picket_core::parts::Part;
-use picket_core::policy::{Policy, PolicyVersion};
+use picket_core::policy::{PolicyVersion, PolicyView};
 use picket_core::ports::{Bus as _, Coordinator as _, PortError, PortResult, TopicValue};
 use picket_core::secret::Secret;
 use picket_dashboard_server::{Call, Dashboard, DashboardConfig, Mesh, Receivers};
@@ -160,8 +160,8 @@ impl Mesh for Connections {
         Box::pin(self.reader.roles())
     }
 
-    fn policy(&self) -> Call<'_, Policy> {
-        Box::pin(self.reader.policy())
+    fn policy_view(&self) -> Call<'_, PolicyView> {
+        Box::pin(self.reader.policy_view())
     }
 
     fn policy_versions(&self) -> Call<'_, Vec<PolicyVersion>> {
