@@ -2,6 +2,7 @@
 //! calling code records no telemetry itself.
 
 use crate::process::own_telemetry::{self, OwnTelemetry};
+use picket_core::action::Action;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::{EntryId, IncidentId, RequestId};
@@ -196,6 +197,15 @@ impl<E: DiagnosticEngine> DiagnosticEngine for InstrumentedPort<E> {
             })
         });
         diagnosis
+    }
+
+    fn objections(
+        &self,
+        action: &Action,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Option<Vec<String>>> {
+        self.0.objections(action, incident, context)
     }
 
     fn investigation(&self, incident: &IncidentId) -> Option<Investigation> {

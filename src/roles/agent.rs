@@ -35,7 +35,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::incident::IncidentStatus;
 use picket_core::parts::Part;
-use picket_core::policy::Policy;
+use picket_core::policy::{Policy, PolicyView};
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, HealthReporter as _};
 use picket_core::scope::FencingToken;
 use picket_core::topics;
@@ -60,6 +60,7 @@ const IDLE_PAUSE: Duration = Duration::from_millis(750);
 /// whatever they say about a service is under `service.`.
 const WAKING_TOPICS: &[&str] = &[
     topics::ACCEPTED.prefix,
+    topics::ACTION_QUERY.prefix,
     topics::FINDING.prefix,
     topics::FINDING_ACCEPTED.prefix,
     topics::GRAPH.prefix,
@@ -210,6 +211,7 @@ async fn run_together(
     let mut marker = BusMarker::new(topics::AGENTS.at("marker").name);
     let mut term = Term::begin(&bus, live_kinds);
     let (mut fleet, mut policy, mut read_at) = (Vec::new(), None, None::<Instant>);
+    let mut policy_versions = None::<(u64, Option<u64>)>;
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
     let step = async || {
@@ -217,9 +219,12 @@ async fn run_together(
         let must_read = read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL);
         if must_read {
             let status = coordinator.status().await?;
-            let is_current = |known: &Policy| known.version == status.policy_version;
+            let versions = Some((status.policy_version, status.restrictions_version));
+            let is_current =
+                |known: &PolicyView| known.knows_selectors && versions == policy_versions;
             if !policy.as_ref().is_some_and(is_current) {
-                policy = Some(coordinator.policy().await?);
+                policy = Some(coordinator.policy_view().await?);
+                policy_versions = versions;
             }
             let all = watched.update(&status, &bus).await?;
             if fleet != all {
@@ -239,8 +244,9 @@ async fn run_together(
             (format!("{nonce:04x}"), u64::from(nonce))
         });
         let has_changed = own.map(|own| term.set_clusters(own)).is_some();
-        if let Some(policy) = policy.as_ref().filter(|_| must_read || has_changed) {
-            agents.apply_policy(policy);
+        if let Some(view) = policy.as_ref().filter(|_| must_read || has_changed) {
+            agents.apply_policy(&view.policy);
+            agents.set_policy_view(view);
             let priced = prices.step(&bus, &term.clusters, fleet.first(), wiring.clock.now());
             for (cluster, prices, jumps) in priced.await {
                 agents.supply(&cluster, prices);

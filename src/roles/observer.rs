@@ -75,8 +75,14 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     });
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
     // The hub sends the pages of a joined cluster.
-    let paging = (!config.hub.is_joined())
-        .then(|| tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager)));
+    let paging = (!config.hub.is_joined()).then(|| {
+        tokio::spawn(pages::forward_pages(
+            bus.clone(),
+            cluster.into(),
+            pager,
+            coordinator.0.clone(),
+        ))
+    });
     let saving = tokio::spawn(history_file.clone().save_regularly());
     // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
     // oldest message and learns the baselines again.

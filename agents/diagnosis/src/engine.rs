@@ -14,6 +14,7 @@ use crate::catalogue::{Catalogue, CauseProfile, Lead};
 use crate::circumstances::{details_for_approver, is_protected};
 use crate::experience::reject_repeated_failure;
 use crate::intervals::window_for_reports_ms;
+use crate::mitigation::objections_to_request;
 use crate::rank::rank_services;
 use crate::reason::{ScoredCause, score_all_causes};
 use crate::remedy::choose_remedy;
@@ -462,6 +463,15 @@ pub(crate) struct IncidentAnalysis {
 }
 
 impl DiagnosticEngine for EvidenceEngine {
+    fn objections(
+        &self,
+        action: &Action,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Option<Vec<String>>> {
+        objections_to_request(action, (incident, context), &self.settings, &self.retriever)
+    }
+
     async fn diagnose(
         &self,
         incident: &Incident,

@@ -5,6 +5,7 @@
 //! reach a diagnosis. The measurements must support them, and the remedy needs approval.
 
 use crate::engine::{EvidenceEngine, is_unexplained};
+use picket_core::action::Action;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::IncidentId;
@@ -195,6 +196,15 @@ impl<E: DiagnosticEngine> DiagnosticEngine for InvestigatingEngine<E> {
             .merged_record(&incident.id)
             .map_or(0.0, |one| one.cost_usd);
         Ok(diagnosis)
+    }
+
+    fn objections(
+        &self,
+        action: &Action,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Option<Vec<String>>> {
+        self.inner.objections(action, incident, context)
     }
 
     fn investigation(&self, incident: &IncidentId) -> Option<Investigation> {

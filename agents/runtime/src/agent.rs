@@ -1,8 +1,10 @@
 //! Diagnoses incidents, proposes actions, and follows them in the ledger.
 
 mod ledger;
+mod obstacles;
 mod paging;
 mod planning;
+mod requested;
 mod suspects;
 
 use crate::case::{NextStep, is_step};
@@ -20,9 +22,9 @@ use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident::{ChangeEvent, Incident};
-use picket_core::limits::{LimitRule, Violation};
 use picket_core::mitigation::MITIGATION;
 use picket_core::phase::PhaseState;
+use picket_core::policy::PolicyView;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
@@ -35,8 +37,6 @@ use picket_core::words::IncidentWords;
 use picket_detection::IncidentEvent;
 use std::collections::BTreeMap;
 
-/// Each denied proposal is a ledger entry, and a cooldown lasts minutes.
-const COOLDOWN_RETRY_DELAY_MS: i64 = 60_000;
 /// After this much real time, a cluster's other incidents wait for the next step, so that a storm
 /// in one cluster does not hold up the rest.
 const DIAGNOSING_MS: f64 = 1_000.0;
@@ -47,6 +47,7 @@ pub(crate) struct StepInputs<'a> {
     pub clusters: &'a BTreeMap<ClusterName, ClusterView>,
     /// The coordinator's status, read before this step's telemetry.
     pub status: &'a CoordinatorStatus,
+    pub policy: &'a PolicyView,
     pub now: Timestamp,
 }
 
@@ -121,6 +122,7 @@ pub(crate) struct Agent<B, C, D, P, N> {
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
     earlier_events: EarlierEvents,
+    request_pages: requested::RequestPages,
     /// The agent's autonomy phases when the coordinator's status was last read.
     phase: PhaseState,
     nonce: u64,
@@ -147,6 +149,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
             earlier_events: EarlierEvents::default(),
+            request_pages: requested::RequestPages::default(),
             phase: PhaseState::default(),
             nonce,
         }
@@ -215,17 +218,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
         let view = round.status.phases.get(&self.profile.kind);
-        let phase = view.map(|view| view.state.clone()).unwrap_or_default();
-        let before = std::mem::replace(&mut self.phase, phase);
-        for case in self.cases.values_mut() {
-            let cluster = &case.incident.service.cluster;
-            if case.waits_for_promotion() && self.phase.phase_in(cluster) > before.phase_in(cluster)
-            {
-                case.reopen(round.now, round.now);
-            }
-        }
+        self.phase = view.map(|view| view.state.clone()).unwrap_or_default();
         // One incident's error must not delay the others.
-        let mut result = Ok(());
+        let mut result = self.follow_people(round).await;
         let mut spent_ms = BTreeMap::<ClusterName, f64>::new();
         for id in self.incidents_due_for_diagnosis(round.now) {
             let Some(case) = self.cases.get(&id) else {
@@ -333,6 +328,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         };
         case.record_diagnosis(diagnosis, &step, now);
         if let NextStep::Propose(action) = step {
+            case.blockage.awaited = None;
             match self.reason_to_wait(id, &action, round) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
@@ -342,7 +338,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                         }
                     }
                 }
-                None => self.propose(id, action, round).await?,
+                None => {
+                    self.propose(id, action, round).await?;
+                    // The page must name the obstacle.
+                    if let Some(case) = self.cases.get_mut(id).filter(|_| !self.settings.replay) {
+                        case.follow_obstacle(round.status, round.policy, now);
+                    }
+                }
             }
         }
         self.publish_and_page(id, round.clusters, now).await
@@ -369,6 +371,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ) -> Option<String> {
         if is_episode_of_check(id) && !self.cases.get(id).is_some_and(|case| round.confirms(case)) {
             return Some("waiting until the result of the check is known again".to_owned());
+        }
+        if self
+            .cases
+            .get(id)
+            .is_some_and(|case| case.waits_for_request(round.now))
+        {
+            return Some("waiting for the result of the requested action".to_owned());
         }
         let cluster = &action.service.cluster;
         let view = round.clusters.get(cluster);
@@ -465,7 +474,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
             symptoms: retain_symptoms_known_to_old_nodes(cause, case.incident.symptoms()),
-            action,
+            action: action.clone(),
             replay: self.settings.replay,
             monthly_saving_usd: saving,
             sentence,
@@ -476,7 +485,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .map(|facts| self.ports.policy.check(&proposal, facts, now))
             .unwrap_or_default();
         if !early.is_empty() {
-            return self.handle_denial(id, &early, "policy", now);
+            return self.handle_denial(id, action, &early, "policy", round);
         }
         let request_id = format!("propose-{}", proposal.id);
         let answer = self
@@ -500,12 +509,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 // A denied proposal does not count as an attempt.
                 case.attempts += u32::from(!matches!(decision, Decision::Denied { .. }));
                 case.entry = Some(entry);
-                case.decision = Some(CaseDecision::answered(&decision));
+                case.blockage.left_behind = None;
+                case.decide(CaseDecision::answered(&decision));
                 match decision {
                     Decision::Denied { violations } => {
-                        return self.handle_denial(id, &violations, "coordinator", now);
+                        return self.handle_denial(id, action, &violations, "coordinator", round);
                     }
-                    Decision::Shadowed => case.give_up(),
+                    Decision::Shadowed => {
+                        case.block(action, now);
+                        case.give_up();
+                    }
                     Decision::AwaitingApproval | Decision::Queued { .. } => {
                         case.mark_waiting_for_ledger()
                     }
@@ -513,60 +526,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 }
             }
             Answer::Refused { violations } => {
-                return self.handle_denial(id, &violations, "coordinator", now);
+                return self.handle_denial(id, action, &violations, "coordinator", round);
             }
             other => tracing::error!(?other, "unexpected response to a proposal"),
-        }
-        Ok(())
-    }
-
-    /// Processes a denial. The agent retries if the reason is temporary, and gives up otherwise.
-    fn handle_denial(
-        &mut self,
-        id: &IncidentId,
-        violations: &[Violation],
-        by: &str,
-        now: Timestamp,
-    ) -> PortResult<()> {
-        let Some(case) = self.cases.get_mut(id) else {
-            return Ok(());
-        };
-        let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
-        case.decision = Some(CaseDecision::Denied {
-            by: by.to_owned(),
-            why: reasons.join("; "),
-        });
-        let passing = violations.iter().all(|v| {
-            use LimitRule as L;
-            matches!(
-                v.rule,
-                L::FleetBudget
-                    | L::ServiceShare
-                    | L::StaleFacts
-                    | L::StaleEvidence
-                    | L::TargetBusy
-                    | L::OpenActions
-                    | L::ForeignRollout
-                    | L::Capacity
-                    | L::UnknownService
-                    | L::Cooldown
-                    | L::ColdStart
-                    // The ledger reports this denial too, and the agent then looks for another
-                    // remedy.
-                    | L::DeniedBefore
-            )
-            // The observer replaces the revert on offer when the object changes.
-            || (v.rule == L::NotPossible && case.proposed_revert().is_some())
-        });
-        let mut delay_ms = 2 * self.settings.again_ms;
-        if violations.iter().any(|v| v.rule == LimitRule::Cooldown) {
-            case.mark_cooldown();
-            delay_ms = delay_ms.max(COOLDOWN_RETRY_DELAY_MS);
-        }
-        if passing && case.attempts < self.settings.attempts_max {
-            case.wait_for_limit(now.plus_ms(delay_ms));
-        } else {
-            case.give_up_denied_proposal();
         }
         Ok(())
     }

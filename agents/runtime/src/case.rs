@@ -1,16 +1,20 @@
 //! Tracks an agent's work on one incident: what was tried and what comes next.
 
+mod blocked;
 mod decision;
 mod investigation;
 mod lookup;
 mod merging;
 mod paging;
 mod relapse;
+mod request;
 mod steps;
 
 pub(crate) use lookup::is_incident_open;
 mod suspects;
 
+pub(crate) use blocked::has_blocker;
+pub(crate) use request::describe_request;
 pub(crate) use steps::is_step;
 
 use super::causes::CauseProfile;
@@ -99,6 +103,9 @@ pub struct IncidentCase {
     pub(super) is_posted: bool,
     /// The earliest time at which a page for harm is tried again.
     pub(super) page_retry_at: Timestamp,
+    /// The expiry of the mute that is in force, and that of the last one that has ended.
+    pub(super) muted_until: Option<Timestamp>,
+    pub(super) ended_mute: Option<Timestamp>,
     /// When the incident last opened again, if it had paged before.
     flapped_at: Option<Timestamp>,
     pub(super) has_recovered: bool,
@@ -149,6 +156,8 @@ pub struct IncidentCase {
     pub(super) proposals: u32,
     pub(super) suspicion: suspects::Suspicion,
     pub(super) models: investigation::ModelWork,
+    pub(super) blockage: blocked::Blockage,
+    pub(super) request: Option<request::FollowedRequest>,
 }
 
 impl IncidentCase {
@@ -163,6 +172,8 @@ impl IncidentCase {
             paged: false,
             is_posted: false,
             page_retry_at: now,
+            muted_until: None,
+            ended_mute: None,
             flapped_at: None,
             has_recovered: false,
             is_accepted: false,
@@ -191,23 +202,14 @@ impl IncidentCase {
             proposals: 0,
             suspicion: suspects::Suspicion::default(),
             models: investigation::ModelWork::default(),
+            blockage: blocked::Blockage::default(),
+            request: None,
         }
     }
 
-    /// Returns true for a finding whose proposal was only recorded, or was cancelled, as by STOP or
-    /// a demotion. Unlike an incident, it was not handed to a person, and it lasts.
-    pub(super) fn waits_for_promotion(&self) -> bool {
-        self.is_open()
-            && self.stage == CaseStage::Done
-            && matches!(
-                self.entry_state,
-                Some(EntryState::Shadowed | EntryState::Cancelled)
-            )
-            && self.incident.is_episode()
-    }
-
     /// Ends the incident. It keeps the cause that was found, although its evidence has faded.
-    pub(super) fn resolve(&mut self, incident: Incident) {
+    pub(super) fn resolve(&mut self, mut incident: Incident) {
+        incident.severity = incident.severity.more_severe(self.incident.severity);
         self.incident = incident;
         if let Some((diagnosis, decision)) = self.found.take() {
             (self.diagnosis, self.decision) = (Some(diagnosis), decision);
@@ -335,7 +337,7 @@ impl IncidentCase {
     }
 
     pub(super) fn should_keep(&self, now: Timestamp) -> bool {
-        let kept_ms = if self.has_action_in_flight() {
+        let kept_ms = if self.has_action_in_flight() || self.waits_for_request(now) {
             IN_FLIGHT_CASE_RETENTION_MS
         } else {
             RESOLVED_CASE_RETENTION_MS
@@ -414,6 +416,7 @@ impl IncidentCase {
 
     pub(super) const fn mark_waiting_for_ledger(&mut self) {
         (self.stage, self.in_cooldown, self.needs_person_since) = (CaseStage::Waiting, false, None);
+        self.blockage.has_guessed = false;
     }
 
     /// The ledger reports the permit only in the next step.
@@ -440,7 +443,7 @@ impl IncidentCase {
                 .iter()
                 .any(|violation| violation.rule == rule)
         };
-        self.decision = Some(decision::of_entry(entry));
+        self.decide(decision::of_entry(entry));
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
         self.entry_state = Some(entry.state);
         self.has_pull_request = entry.pull_request().is_some() && !entry.is_over();
@@ -471,6 +474,10 @@ impl IncidentCase {
                 self.since = now;
                 self.retry_if_attempts_remain(now, attempts_max);
             }
+            S::Denied if blocked::has_blocker(&entry.violations) => {
+                self.block(action.clone(), now);
+                self.give_up();
+            }
             S::Cancelled if has_rule(LimitRule::NotPossible) => {
                 let until = entry
                     .approved_by
@@ -486,9 +493,8 @@ impl IncidentCase {
                 self.retry_if_attempts_remain(now, attempts_max);
             }
             S::Failed | S::Expired | S::Denied => self.retry_if_attempts_remain(now, attempts_max),
-            S::Cancelled | S::Inconclusive | S::Indeterminate | S::UndoFailed | S::Shadowed => {
-                self.stage = CaseStage::Done
-            }
+            S::Cancelled | S::Shadowed => self.follow_unused_entry(entry, now),
+            S::Inconclusive | S::Indeterminate | S::UndoFailed => self.give_up(),
             S::Queued
             | S::AwaitingApproval
             | S::Approved
@@ -540,6 +546,8 @@ impl IncidentCase {
             at: diagnosis.at,
         });
         diagnosis.evidence.extend(history);
+        diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
+        diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
         Some(diagnosis)
     }
 
@@ -559,7 +567,8 @@ impl IncidentCase {
     }
 
     fn shown_decision(&self) -> Option<CaseDecision> {
-        self.repetition().or_else(|| self.decision.clone())
+        let special = self.repetition().or_else(|| self.request_decision());
+        special.or_else(|| self.decision.clone())
     }
 }
 

@@ -178,7 +178,7 @@ impl ClusterView {
         self.intake.used_signal_count()
     }
 
-    fn is_observer_silent(&self, now: Timestamp) -> bool {
+    pub(super) fn is_observer_silent(&self, now: Timestamp) -> bool {
         self.last_report
             .is_some_and(|(_, at)| now.since_ms(at) > OBSERVER_SILENCE_MAX_MS)
     }

@@ -51,6 +51,14 @@ impl DenialHistory {
         }
     }
 
+    /// Forgets the denials from before a person asked again. The coordinator still refuses what
+    /// that person may not ask for.
+    pub(super) fn forget_until(&mut self, incident: &Incident, at: Timestamp) {
+        self.0.retain(|d| {
+            d.at > at || (d.incident != incident.id && !incident.services.contains(&d.service))
+        });
+    }
+
     /// Returns whether an operator denied this kind of action for this incident.
     ///
     /// Incidents get new ids when the agent restarts. A denial for an id that is not `known`

@@ -2,6 +2,7 @@
 
 mod curves;
 mod findings;
+mod queries;
 mod restart;
 
 use crate::agent::{Agent, StepInputs};
@@ -12,6 +13,7 @@ use picket_core::action::RemediationKind;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::policy::PolicyView;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
 };
@@ -26,7 +28,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) const ENDED_ENTRIES_MAX: usize = 100;
 /// Maximum number of ledger changes that wait for a cluster whose data cannot be read.
 const DEFERRED_ENTRIES_MAX: usize = 1_000;
-const PHASE_CHECK_INTERVAL_MS: i64 = 15_000;
+const STATUS_INTERVAL_MS: i64 = 5_000;
+const EPISODE_STATUS_INTERVAL_MS: i64 = 15_000;
 /// Each look at a cluster costs a dozen requests. With many clusters, a quiet one therefore waits
 /// this long for each other cluster, up to the maximum.
 const QUIET_PAUSE_MS: i64 = 50;
@@ -52,7 +55,10 @@ pub struct AgentGroup<B, C, D, P, N> {
     deferred: Vec<LedgerEntry>,
     /// The open entries of incidents that were just taken over. An approval may wait among them.
     taken_over: Vec<LedgerEntry>,
-    next_phase_check: Timestamp,
+    status_read_at: Timestamp,
+    policy: PolicyView,
+    /// The revision of the last query about an action that was read.
+    query_revision: u64,
 }
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
@@ -93,7 +99,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             ledger_revision: 0,
             deferred: Vec::new(),
             taken_over: Vec::new(),
-            next_phase_check: Timestamp::default(),
+            status_read_at: Timestamp::default(),
+            policy: PolicyView::default(),
+            query_revision: 0,
         }
     }
 
@@ -190,7 +198,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let entries: Vec<_> = self.deferred.iter().cloned().chain(changed).collect();
         let mut quiet = self.clusters_without_work(&entries, now);
         let has_work = !entries.is_empty()
-            || self.is_phase_check_due(now)
+            || self.is_status_due(now)
             || self
                 .agents
                 .iter()
@@ -199,6 +207,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         // before the telemetry, so that a proposal never claims that its evidence is newer than it
         // is [M9].
         let status = if has_work {
+            self.status_read_at = now;
             Some(self.agents[0].ports.coordinator.status().await?)
         } else {
             None
@@ -236,11 +245,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 let round = StepInputs {
                     clusters: &self.clusters,
                     status,
+                    policy: &self.policy,
                     now,
                 };
                 result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
             result = result.and(agent.page_for_harm(&self.clusters, now).await);
+            result = result.and(agent.page_for_requests(now).await);
             result = result.and(agent.publish_investigations().await);
             agent.remove_expired_cases(now);
         }
@@ -248,6 +259,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             result = result.and(self.update_findings(now).await);
         }
         self.clusters.extend(set_aside);
+        if !self.settings.replay {
+            result = result.and(self.answer_queries(now).await);
+        }
         result
     }
 
@@ -292,15 +306,20 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         result
     }
 
-    /// Returns true now and then while a finding's proposal waits for a promotion, which changes no
-    /// ledger entry.
-    fn is_phase_check_due(&mut self, now: Timestamp) -> bool {
-        let is_due = now >= self.next_phase_check
-            && self.cases().any(|(_, case)| case.waits_for_promotion());
-        if is_due {
-            self.next_phase_check = now.plus_ms(PHASE_CHECK_INTERVAL_MS);
-        }
-        is_due
+    /// Returns true now and then while a case is open. A grant, a thaw or a mute changes no ledger
+    /// entry.
+    fn is_status_due(&self, now: Timestamp) -> bool {
+        let age_ms = now.since_ms(self.status_read_at);
+        age_ms >= STATUS_INTERVAL_MS
+            && self.cases().any(|(_, case)| {
+                case.is_open()
+                    && (age_ms >= EPISODE_STATUS_INTERVAL_MS || !case.incident.is_episode())
+            })
+    }
+
+    /// Gives the agents the freezes and caps, so that they notice when one ends.
+    pub fn set_policy_view(&mut self, view: &PolicyView) {
+        self.policy.clone_from(view);
     }
 
     /// Returns true if the last step found no telemetry, so that the next one can wait.
@@ -513,7 +532,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             agent.handle_event(event, view, now).await?;
         }
         if let Some(case) = agent.cases.get_mut(&acceptance.incident) {
-            case.decision = Some(acceptance.decision().into());
+            case.decide(acceptance.decision().into());
         }
         agent.publish_case(&acceptance.incident).await
     }

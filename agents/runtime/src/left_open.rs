@@ -7,6 +7,7 @@ use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, PortResult};
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_detection::{Acceptance, Detector, IncidentEvent};
@@ -24,8 +25,8 @@ pub(super) const REDETECTION_WAIT_REPORTS: i64 = 12;
 pub(super) struct InheritedIncidents {
     /// Those that this process has not detected again.
     records: BTreeMap<IncidentId, IncidentRecord>,
-    /// The earlier id and opening time of the others, by the id that the correlator gave them.
-    continued: BTreeMap<IncidentId, (IncidentId, Timestamp, Timestamp)>,
+    /// The earlier id, times and severity of the others, by the id that the correlator gave them.
+    continued: BTreeMap<IncidentId, (IncidentId, Timestamp, Timestamp, Severity)>,
     pub has_read: bool,
     /// Whether every ongoing problem has had the time to be detected again.
     pub has_waited: bool,
@@ -92,12 +93,18 @@ impl InheritedIncidents {
         // This process saw the symptoms all at once, so it may blame another of their services.
         let earlier = earlier.filter(|earlier| is_new && is_same_fault(earlier, incident));
         if let Some(earlier) = earlier.min_by_key(|earlier| earlier.service != incident.service) {
-            let identity = (earlier.id.clone(), earlier.opened_at, earlier.onset);
+            let identity = (
+                earlier.id.clone(),
+                earlier.opened_at,
+                earlier.onset,
+                earlier.severity,
+            );
             record = self.records.remove(&identity.0);
             self.continued.insert(incident.id.clone(), identity);
         }
-        if let Some(identity) = self.continued.get(&incident.id) {
-            (incident.id, incident.opened_at, incident.onset) = identity.clone();
+        if let Some((id, opened_at, onset, severity)) = self.continued.get(&incident.id) {
+            (incident.id, incident.opened_at, incident.onset) = (id.clone(), *opened_at, *onset);
+            incident.severity = incident.severity.more_severe(*severity);
         }
         record
     }
@@ -176,7 +183,6 @@ async fn is_deleted<B: Bus>(bus: &B, service: &ServiceId) -> PortResult<bool> {
 mod tests {
     use super::*;
     use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::severity::Severity;
     use picket_detection::DetectionSettings;
 
     fn incident(id: &str, agent: AgentKind, cluster: &str) -> Incident {

@@ -2,31 +2,45 @@
 
 use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
 use picket_chatops::routing::surroundings::Surroundings;
-use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::ProblemPage;
-use picket_core::ports::{Bus, Notifier, PortResult};
+use picket_core::ports::{Bus, Coordinator, Notifier, PortResult};
+use picket_core::steering::{IncidentRef, Steering};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_store::services_named_in;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Real time between two reads of the bus.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Real time between two reads of the mutes, while a page is open.
+const MUTES_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the
 /// observer, so that a pager that is down does not delay the observer's reports.
-pub async fn forward_pages<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
+pub async fn forward_pages<B: Bus>(
+    bus: B,
+    cluster: ClusterName,
+    pager: impl Notifier,
+    coordinator: impl Coordinator,
+) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut is_failing = false;
+    let (mut is_failing, mut mutes) = (false, KnownMutes::default());
     loop {
         ticks.tick().await;
-        let sent = send_unsent_pages(&bus, &cluster, &pager).await;
+        let sent = match ProblemPage::list_for_pager(&bus, &cluster).await {
+            Ok(pages) if !pages.is_empty() => {
+                mutes.refresh(&coordinator).await;
+                send_unless_muted(&bus, pages, &pager, |page| mutes.until(page)).await
+            }
+            other => other.map(drop),
+        };
         if let Err(error) = &sent
             && !is_failing
         {
@@ -36,7 +50,7 @@ pub async fn forward_pages<B: Bus>(bus: B, cluster: ClusterName, pager: impl Not
     }
 }
 
-/// Sends the pages that are not yet marked as sent.
+/// Sends the pages that are not yet marked as sent, without regard to mutes.
 ///
 /// # Errors
 /// Returns an error if the bus or the pager is unavailable.
@@ -45,13 +59,61 @@ pub async fn send_unsent_pages<B: Bus, N: Notifier>(
     cluster: &ClusterName,
     pager: &N,
 ) -> PortResult<()> {
-    for page in ProblemPage::list_unsent(bus, cluster).await? {
-        pager
-            .notify(&page.deduplication_key(), &page.text())
-            .await?;
-        page.mark_sent(bus).await?;
+    let pages = ProblemPage::list_for_pager(bus, cluster).await?;
+    send_unless_muted(bus, pages, pager, |_| None).await
+}
+
+async fn send_unless_muted(
+    bus: &impl Bus,
+    pages: Vec<(ProblemPage, Option<String>)>,
+    pager: &impl Notifier,
+    muted_until: impl Fn(&ProblemPage) -> Option<Timestamp>,
+) -> PortResult<()> {
+    for (page, unsent) in pages {
+        if let Some(until) = muted_until(&page) {
+            if unsent != Some(page.key_after_mute(until)) {
+                page.mark_muted(bus, until).await?;
+            }
+        } else if let Some(key) = unsent {
+            pager.notify(&key, &page.text()).await?;
+            page.mark_sent(bus).await?;
+        }
     }
     Ok(())
+}
+
+/// The mutes as the coordinator last gave them. They expire even while it does not answer.
+#[derive(Default)]
+struct KnownMutes {
+    asked_at: Option<Instant>,
+    /// With the coordinator's time, and the moment of its answer.
+    known: Option<(Steering, Timestamp, Instant)>,
+}
+
+impl KnownMutes {
+    async fn refresh(&mut self, coordinator: &impl Coordinator) {
+        if self
+            .asked_at
+            .is_none_or(|at| at.elapsed() >= MUTES_INTERVAL)
+        {
+            if let Ok(Ok(status)) = tokio::time::timeout(POLL_INTERVAL, coordinator.status()).await
+            {
+                self.known = Some((status.steering, status.now, Instant::now()));
+            }
+            self.asked_at = Some(Instant::now());
+        }
+    }
+
+    fn until(&self, page: &ProblemPage) -> Option<Timestamp> {
+        let (steering, then, read_at) = self.known.as_ref()?;
+        let incident = IncidentRef {
+            id: page.incident.clone(),
+            service: page.workload.clone(),
+            agent: AgentKind::Sre,
+        };
+        let now = then.plus_ms(read_at.elapsed().as_millis() as i64);
+        Some(steering.mute_of(&incident, page.since, now)?.until)
+    }
 }
 
 /// Polls the bus for pages about all clusters, which the chat channels then post. Polling stops
@@ -275,7 +337,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_page_is_sent_once_even_if_the_pager_was_down() {
+    async fn each_page_is_sent_once_even_if_the_pager_was_down_and_once_more_after_a_mute() {
         let (bus, cluster) = (InMemoryBus::default(), ClusterName::from("east"));
         let page = |name: &str| ProblemPage {
             workload: ServiceId::new("east", "shop", name),
@@ -310,5 +372,14 @@ mod tests {
             "Sev-1 east/shop/cart: No pod runs (Next: look)".to_owned(),
         );
         assert_eq!(*pager.sent.lock().unwrap(), [expected]);
+        let muted = Some(Timestamp(9));
+        for (until, count) in [(muted, 1), (muted, 1), (None, 2), (None, 2)] {
+            let pages = ProblemPage::list_for_pager(&bus, &cluster).await.unwrap();
+            send_unless_muted(&bus, pages, &pager, |_| until)
+                .await
+                .unwrap();
+            assert_eq!(pager.sent.lock().unwrap().len(), count);
+        }
+        assert_eq!(pager.sent.lock().unwrap()[1].0, "api-1|east/shop/cart|9");
     }
 }

@@ -8,6 +8,7 @@ mod harm;
 mod objections;
 mod offer;
 mod place;
+mod request;
 mod scene;
 
 pub(crate) use candidates::Candidate;
@@ -15,4 +16,6 @@ pub(crate) use facts::Facts;
 pub(crate) use objections::{Objection, objections_to, patience_for_guess_ms};
 pub use offer::add_costs;
 pub(crate) use offer::{Offer, assess, choose_offer, erases_data};
+pub(crate) use request::objections_to_request;
+pub use request::{review_request, size_request};
 pub use scene::direct_callees;

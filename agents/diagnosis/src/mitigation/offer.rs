@@ -167,7 +167,7 @@ pub fn add_costs(diagnosis: &mut Diagnosis, context: &DiagnosisContext) {
     }
 }
 
-fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<String> {
+pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<String> {
     let name = action.service.workload_name();
     let wiring = (context.readings.get(&action.service)).and_then(|known| known.wiring.as_deref());
     let cost = match (&action.remediation, wiring) {

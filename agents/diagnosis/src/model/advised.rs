@@ -15,7 +15,7 @@ use crate::compress::Compressor;
 use crate::engine::{EvidenceEngine, IncidentAnalysis, knowledge_base_query};
 use crate::reason::ScoredCause;
 use crate::remedy::choose_remedy;
-use picket_core::action::Digest;
+use picket_core::action::{Action, Digest};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::IncidentId;
 use picket_core::incident::Incident;
@@ -354,6 +354,15 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
 }
 
 impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
+    fn objections(
+        &self,
+        action: &Action,
+        incident: &Incident,
+        context: &DiagnosisContext,
+    ) -> PortResult<Option<Vec<String>>> {
+        self.evidence.objections(action, incident, context)
+    }
+
     async fn diagnose(
         &self,
         incident: &Incident,

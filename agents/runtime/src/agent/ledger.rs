@@ -49,7 +49,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         entries.iter().for_each(|entry| self.denials.record(entry));
         let kind = self.profile.kind;
         for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
-            self.handle_ledger_entry_change(entry, round).await?;
+            if entry.proposal.is_requested() {
+                self.follow_request(entry, round).await?;
+            } else {
+                self.handle_ledger_entry_change(entry, round).await?;
+            }
         }
         Ok(())
     }
@@ -62,12 +66,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         now: Timestamp,
     ) -> PortResult<Option<LedgerEntry>> {
         let id = earlier.incident.id.clone();
+        let has_request = earlier.details().requested_entry.is_some();
         // The process may have ended before it wrote the entry into the record.
-        let mut entries = Vec::new();
+        let mut entries = Vec::<LedgerEntry>::new();
         if earlier.diagnosis.is_some() || !earlier.incident.is_episode() {
-            let ended = earlier.entry.as_ref().map_or(0, |_| ENDED_ENTRIES_MAX);
+            let ended = if earlier.entry.is_some() || has_request {
+                ENDED_ENTRIES_MAX
+            } else {
+                0
+            };
             entries = self.ports.coordinator.entries(ended).await?;
         }
+        let (mut requests, mut entries): (Vec<_>, Vec<_>) = entries
+            .into_iter()
+            .partition(|entry| entry.proposal.is_requested());
+        requests.sort_by_key(changed_at);
         entries.retain(|entry| entry.proposal.incident == id && entry.parent.is_none());
         let useless = entries.iter().filter(|entry| {
             entry.proposal.cause == MITIGATION
@@ -83,23 +96,30 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .into_iter()
             .filter(is_current)
             .min_by_key(LedgerEntry::is_over);
-        let was_paged = earlier.needs_person_since.is_some()
-            && self
-                .ports
-                .bus
-                .get(&topics::PAGED.at(&id).name, 0)
-                .await?
-                .is_some();
-        if entry.is_none() && !was_paged {
+        let mark = match earlier.needs_person_since {
+            Some(_) => self.ports.bus.get(&topics::PAGED.at(&id).name, 0).await?,
+            None => None,
+        };
+        if entry.is_none() && mark.is_none() && !has_request {
             return Ok(None);
         }
         let mut case = IncidentCase::new(earlier.incident, now, now);
         (case.diagnosis, case.models.investigation) = (earlier.diagnosis, earlier.investigation);
         case.useless = useless;
         case.needs_person_since = earlier.needs_person_since;
-        (case.paged, case.is_posted) = (was_paged, was_paged);
+        if let Some(mark) = mark {
+            case.muted_until = serde_json::from_slice(&mark.value).ok().map(Timestamp);
+            (case.paged, case.is_posted) = (case.muted_until.is_none(), true);
+        }
+        for request in requests
+            .iter()
+            .filter(|one| one.proposal.agent == self.profile.kind)
+        {
+            case.follow_request(request, now);
+        }
         if let Some(entry) = &entry {
             (case.entry, case.attempts) = (Some(entry.id.clone()), 1);
+            case.blockage.asked_at = changed_at(entry);
             case.is_offer = entry.proposal.cause == MITIGATION;
             case.apply_ledger_entry(entry, now, self.settings.attempts_max);
         }
@@ -123,13 +143,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if entry.state == EntryState::Approved || needs_evidence {
             return self.refresh_or_withdraw(entry, round).await;
         }
-        let ours = |case: &IncidentCase| case.entry.as_ref() == Some(&entry.id);
+        let ours = |case: &IncidentCase| {
+            case.entry.as_ref() == Some(&entry.id) && case.blockage.left_behind != case.entry
+        };
         if !self.cases.get(&id).is_some_and(ours) {
             return Ok(());
         }
         let attempts_max = self.settings.attempts_max;
         if let Some(case) = self.cases.get_mut(&id) {
             case.apply_ledger_entry(entry, now, attempts_max);
+            // The page must name the obstacle.
+            if case.is_open() && !self.settings.replay {
+                case.follow_obstacle(round.status, round.policy, now);
+            }
         }
         if let Some(one) = self
             .cases
@@ -224,6 +250,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             Err(error) => Err(error),
         }
     }
+}
+
+fn changed_at(entry: &LedgerEntry) -> Option<Timestamp> {
+    entry.history.last().map(|(at, _)| *at)
 }
 
 fn withdrawal(entry: &EntryId, service: &ServiceId) -> Command {

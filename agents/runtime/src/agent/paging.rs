@@ -29,8 +29,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
     }
 
-    /// Sends the pages that measured harm calls for. It grows and returns without a diagnosis or a
-    /// change in the ledger.
+    /// Sends the pages that measured harm or the end of a mute calls for. Both come without a
+    /// diagnosis or a change in the ledger.
     pub(crate) async fn page_for_harm(
         &mut self,
         clusters: &BTreeMap<ClusterName, ClusterView>,
@@ -39,8 +39,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut due = Vec::new();
         for (id, case) in &self.cases {
             if case.is_open()
-                && case.is_measured()
-                && (!case.paged || case.is_page_for_chat())
+                && (case.is_measured() || case.ended_mute.is_some())
+                && ((!case.paged && !case.is_page_muted()) || case.is_page_for_chat())
                 && now >= case.page_retry_at
                 && self.needs_person(case, clusters, now)
             {
@@ -101,14 +101,28 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             topics::INCIDENT_PAGE.at(id).put(bus, &case.page()).await?;
             case.is_posted = true;
         }
-        if !case.paged {
-            // Receivers treat pages with the same key as one page.
-            let key = format!("{id}|{service}");
+        // The notifier applies a mute to its own channels.
+        if !case.paged && !case.is_page_muted() {
+            let page = case.page();
+            let key = match case.ended_mute {
+                Some(until) => page.key_after_mute(until),
+                None => page.deduplication_key(),
+            };
             self.ports.notifier.notify(&key, &case.page_text()).await?;
             case.paged = true;
-            bus.put(&topics::PAGED.at(id).name, b"{}".to_vec()).await?;
+            self.mark_paged_or_muted(id).await?;
         }
         Ok(())
+    }
+
+    /// Tells the next process that the page has gone out, or that one is due after a mute.
+    pub(super) async fn mark_paged_or_muted(&self, id: &IncidentId) -> PortResult<()> {
+        let until = self.cases.get(id).and_then(|case| case.muted_until);
+        let value = until.map_or_else(|| "{}".to_owned(), |at| at.0.to_string());
+        self.ports
+            .bus
+            .put(&topics::PAGED.at(id).name, value.into_bytes())
+            .await
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) struct ModelWork {
     /// The investigation as it was last published.
     pub investigation: Option<Box<Investigation>>,
     /// Why their proposal was denied for good.
-    denial: Option<CaseDecision>,
+    pub(super) denial: Option<CaseDecision>,
 }
 
 impl ModelWork {

@@ -153,6 +153,16 @@ impl IncidentCase {
             && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
     }
 
+    /// Returns true if a mute holds the page back. It holds back none about Picket's own action.
+    pub(crate) fn is_page_muted(&self) -> bool {
+        use EntryState as S;
+        let went_wrong = matches!(
+            self.entry_state,
+            Some(S::Inconclusive | S::Indeterminate | S::UndoFailed | S::RolledBack | S::Failed)
+        );
+        self.muted_until.is_some() && !went_wrong && !self.is_offer_open()
+    }
+
     fn may_be_explained_by_metrics(&self) -> bool {
         let is_plain = |a: &Anomaly| {
             a.alert_level().is_some()

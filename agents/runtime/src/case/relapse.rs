@@ -19,6 +19,7 @@ impl IncidentCase {
         self.since = now;
         self.flapped_at = (self.paged || self.flapped_at.is_some()).then_some(now);
         self.forget_deny_rules();
+        self.hide_request();
         (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
     }
 

@@ -154,6 +154,8 @@ fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
         )],
         approved_by: approved_by.map(Into::into),
         first_approved_by: None,
+        requested_by: None,
+        obstacle: None,
         tokens: BTreeMap::new(),
         actuator_epoch: None,
         claim: None,

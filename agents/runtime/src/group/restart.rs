@@ -44,6 +44,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// Watches exactly these clusters from the next step on. Call [`Self::apply_policy`] afterwards.
     pub fn set_clusters(&mut self, names: &[ClusterName]) {
         let before = self.clusters.len();
+        // The previous replica of a cluster may have left a query unanswered.
+        self.query_revision = 0;
         self.clusters.retain(|name, _| names.contains(name));
         self.inherited.retain(|name, _| names.contains(name));
         self.accepted_revisions

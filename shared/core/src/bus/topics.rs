@@ -1,6 +1,7 @@
 //! The table of the bus's topics. The hub derives from it what a joined cluster may read and write:
 //! an observer gets the topics of its cluster that list it as a writer or a reader.
 
+use crate::action_query::{ActionAnswer, ActionQuery};
 use crate::facts::{ClusterFacts, ServiceFacts};
 use crate::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord};
 use crate::graph::GraphSnapshot;
@@ -55,7 +56,8 @@ topics! {
     MARKER: Unbound = "marker." Cluster, Observer => Observer;
     /// A workload that no longer exists has no pods and no aliases.
     NAMES: WorkloadNames = "names." InCluster, Observer => Agent Notifier CommandLine;
-    PAGE: ProblemPage = "page." InCluster, Observer => Agent Notifier;
+    /// The agents end the pages of a cluster that was removed.
+    PAGE: ProblemPage = "page." InCluster, Observer Agent => Agent Notifier;
     /// The time at which the poller of Prometheus resumes after a restart.
     PROMETHEUS: Unbound = "prometheus." Cluster, Observer => Observer;
     SERVICE: PublishedService = "service." InCluster, Observer => Agent Dashboard CommandLine;
@@ -74,11 +76,14 @@ topics! {
     INCIDENT: IncidentRecord = "incident." Other, Agent Observer => Any;
     /// An agent's page about an incident. It ends with the incident.
     INCIDENT_PAGE: ProblemPage = "incident-page." Other, Agent => Notifier;
-    /// Tells the replica that takes an incident over that its page has gone out.
+    /// Tells the replica that takes an incident over that its page has gone out, or until when it is
+    /// muted. The key can also be the id of a requested action.
     PAGED: Unbound = "paged." Other, Agent => Agent;
     /// The deduplication key of the workload's last page that went to `mesh.page_url`. The
     /// hub sends the pages of a joined cluster, so its observer has no access.
     PAGE_SENT: Unbound = "page-sent." InCluster, Notifier => Notifier;
+    ACTION_QUERY: ActionQuery = "action-query." InCluster, CommandLine Dashboard => Agent;
+    ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => CommandLine Dashboard;
     POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;
     /// A user's review of the diagnosis of an incident.
     GRADE: Adjudication = "grade." Other, CommandLine Dashboard => Recorder Dashboard;
@@ -214,6 +219,7 @@ mod tests {
              marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
              week.a_b. week-read.a_b \
              stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. page-sent.a_b. \
+             action-query.a_b. action-answer.a_b. \
              post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \
              requests.a_b. detection-lag.a_b telemetry-coverage.a_b unattributed.a_b agents. \
              model-spend. silence. silence-confirmed. notifier. part."

@@ -1,10 +1,11 @@
 //! The facts behind the sentences of a diagnosis. What people read is built from these.
 
 use crate::anomaly::Anomaly;
+use crate::blocker::Blocker;
 use crate::case_decision::CaseDecision;
 use crate::change::{ChangedObject, Suspect};
 use crate::cluster_problem::ApiFacts;
-use crate::ids::ServiceId;
+use crate::ids::{EntryId, ServiceId};
 use crate::mitigation::Assessment;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,12 @@ pub struct Details {
     pub next_command: Option<String>,
     /// What `IncidentRecord::decision` says.
     pub decision: Option<CaseDecision>,
+    /// What keeps the repair from being offered, or did when the incident ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocker: Option<Blocker>,
+    /// The latest action that a person has requested during the incident.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requested_entry: Option<EntryId>,
 }
 
 impl Details {

@@ -76,22 +76,35 @@ impl ProblemPage {
         Ok(topics::PAGE.of(cluster).read(bus).await?.collect())
     }
 
-    /// Returns the open pages of a cluster that still have to be sent to `mesh.page_url`.
+    /// Returns the open pages of a cluster that no agent sends to `mesh.page_url`, each with the key
+    /// under which it still has to go there.
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable.
-    pub async fn list_unsent<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
+    pub async fn list_for_pager<B: Bus>(
+        bus: &B,
+        cluster: &ClusterName,
+    ) -> PortResult<Vec<(Self, Option<String>)>> {
         let mut pages = Self::list_for_cluster(bus, cluster).await?;
         pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
-        if !pages.is_empty() {
-            let sent = bus.latest(&topics::PAGE_SENT.of(cluster).name, 0).await?;
-            pages.retain(|page| {
-                !sent
-                    .iter()
-                    .any(|value| value.value == page.deduplication_key().into_bytes())
-            });
+        if pages.is_empty() {
+            return Ok(Vec::new());
         }
-        Ok(pages)
+        let marks = bus.latest(&topics::PAGE_SENT.of(cluster).name, 0).await?;
+        let marks = Vec::from_iter(
+            marks
+                .into_iter()
+                .filter_map(|one| String::from_utf8(one.value).ok()),
+        );
+        let with_key = |page: Self| {
+            let key = page.deduplication_key();
+            let after_mute = marks
+                .iter()
+                .find(|mark| mark.starts_with(&format!("{key}|")));
+            let unsent = (!marks.contains(&key)).then(|| after_mute.unwrap_or(&key).clone());
+            (page, unsent)
+        };
+        Ok(pages.into_iter().map(with_key).collect())
     }
 
     /// Records that the page was sent to `mesh.page_url`. The record has its own topic because the
@@ -102,6 +115,22 @@ impl ProblemPage {
     pub async fn mark_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
         let topic = topics::PAGE_SENT.of_service(&self.workload).name;
         bus.put(&topic, self.deduplication_key().into_bytes()).await
+    }
+
+    /// Returns the key of the page that follows a mute. A receiver would drop one with the old key.
+    #[must_use]
+    pub fn key_after_mute(&self, until: Timestamp) -> String {
+        format!("{}|{}", self.deduplication_key(), until.0)
+    }
+
+    /// Records that the page has to be sent after a mute, even if it was sent before.
+    ///
+    /// # Errors
+    /// Returns an error if the bus is unavailable.
+    pub async fn mark_muted<B: Bus>(&self, bus: &B, until: Timestamp) -> PortResult<()> {
+        let topic = topics::PAGE_SENT.of_service(&self.workload).name;
+        bus.put(&topic, self.key_after_mute(until).into_bytes())
+            .await
     }
 }
 

@@ -13,7 +13,7 @@ pub use error::{PortError, PortResult, RefusalReason};
 pub use pod_logs::{LogRequest, PodLogSource, RunningPod, Task};
 pub use readings::{Autoscaler, ContainerReading, ContainerRole, PeakRatios, Readings};
 
-use crate::action::Digest;
+use crate::action::{Action, Digest};
 use crate::audit::{AuditEntry, AuditRecord};
 use crate::blind_spot::BlindSpot;
 use crate::claim::{ClaimRequest, ClaimedAction};
@@ -74,6 +74,16 @@ pub trait DiagnosticEngine: Send + Sync {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> impl Future<Output = PortResult<Diagnosis>> + Send;
+    /// Returns clauses against an action that a person considers, the strongest first. Returns
+    /// `None` if the engine cannot judge it, as without measured harm.
+    fn objections(
+        &self,
+        _action: &Action,
+        _incident: &Incident,
+        _context: &DiagnosisContext,
+    ) -> PortResult<Option<Vec<String>>> {
+        Ok(None)
+    }
     /// Returns what a model has found so far about an incident on which the engine abstained.
     fn investigation(&self, _incident: &IncidentId) -> Option<Investigation> {
         None

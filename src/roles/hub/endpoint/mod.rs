@@ -118,8 +118,12 @@ impl Hub {
     fn admit(&self, cluster: &ClusterName, keys: Digest) -> Arc<Member> {
         let mesh = &self.wiring.config.mesh;
         let pager = InstrumentedPort(Pager::new(&mesh.page_url));
-        let paging =
-            crate::roles::notifier::pages::forward_pages(self.bus.clone(), cluster.clone(), pager);
+        let paging = crate::roles::notifier::pages::forward_pages(
+            self.bus.clone(),
+            cluster.clone(),
+            pager,
+            self.coordinator.clone(),
+        );
         Arc::new(Member {
             keys,
             relay: Relay::new(self.bus.clone(), &mesh.nats),

@@ -1,6 +1,7 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
 mod models;
+mod steering;
 
 use super::*;
 use picket_built_in_agents::{built_in_catalogue, built_in_documents, built_in_profiles};

@@ -140,6 +140,13 @@ impl Reading<'_> {
     }
 
     pub fn next(&self) -> (Option<String>, Option<String>) {
+        if let Some(blocker) = self.blocker() {
+            let step = format!(
+                "Make the repair by hand, or Picket offers it once {}",
+                blocker.way_out()
+            );
+            return (Some(step), None);
+        }
         let is_spent = self.decision().is_some_and(|one| one.is_spent());
         let is_on_its_way = self.verdict.is_none() || (self.has_repair() && !is_spent);
         if self.incident.status != IncidentStatus::Open || is_on_its_way {

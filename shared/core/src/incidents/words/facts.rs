@@ -12,6 +12,8 @@ use crate::revert::BAD_CHANGE;
 const FACTS_MAX: usize = 5;
 /// Evidence of less weight comes after what the cluster's API shows.
 const TELLING_WEIGHT_MIN: f64 = 1.5;
+/// Telemetry shows a release up to this long after the API does.
+const SAME_RELEASE_MS: i64 = 120_000;
 
 /// Words a piece of evidence for people, with the figures at the diagnosis and their units.
 #[must_use]
@@ -46,6 +48,12 @@ impl Reading<'_> {
     /// Returns the facts that `told` does not state already.
     pub fn facts(&self, mut told: String) -> Vec<String> {
         let mut weighed = self.plain_evidence();
+        if let Some(release) = self.release_dated_by_api() {
+            weighed.retain(|one| {
+                one.source != EvidenceSource::Change
+                    || one.at.since_ms(release.change.at).abs() > SAME_RELEASE_MS
+            });
+        }
         // Two claims can rest on one measurement.
         let mut seen = Vec::new();
         weighed.retain(|one| {
@@ -59,13 +67,21 @@ impl Reading<'_> {
         let is_telling = |one: &&Evidence| self.cause.is_some() && one.weight >= TELLING_WEIGHT_MIN;
         let (telling, rest) = weighed.split_at(weighed.partition_point(is_telling));
         let worded = |one: &&Evidence| self.tell_evidence(one);
+        let mut reasons = Vec::from_iter(telling.iter().filter_map(worded));
+        // A remark that stood alone would pass for the reason.
+        if reasons.is_empty() && self.api_remarks().next().is_some() {
+            let strongest = telling
+                .first()
+                .and_then(|one| self.details.measurements.get(&one.id));
+            reasons.extend(strongest.map(|one| one.claim.clone()));
+        }
         let observations = match self.assessed {
             Some(assessment) => assessment.observations.clone(),
             None => Vec::from_iter(self.details.first_failure.clone()),
         };
         let all = (self.new_error().into_iter())
             .chain(self.harm_counts())
-            .chain(telling.iter().filter_map(worded))
+            .chain(reasons)
             .chain(observations)
             .chain(self.api_remarks())
             .chain(rest.iter().filter_map(worded));

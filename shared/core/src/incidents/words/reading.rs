@@ -3,6 +3,7 @@
 use super::figures::count;
 use super::{split_at_first, upper_first};
 use crate::anomaly::{Anomaly, Direction, Symptom};
+use crate::blocker::Blocker;
 use crate::case_decision::CaseDecision;
 use crate::cause::Cause;
 use crate::change::{PathStep, Suspect, WayBack};
@@ -56,6 +57,19 @@ impl<'a> Reading<'a> {
 
     pub fn has_repair(&self) -> bool {
         self.verdict.and_then(Verdict::remedy).is_some()
+    }
+
+    pub fn blocker(&self) -> Option<&Blocker> {
+        let applies = self.has_repair() && self.incident.status == IncidentStatus::Open;
+        self.details.blocker.as_ref().filter(|_| applies)
+    }
+
+    /// Returns the suspect release, if a remark of the API says how long before the trouble it came.
+    /// Telemetry sees the trouble later, so a second figure would contradict that one.
+    pub fn release_dated_by_api(&self) -> Option<&Suspect> {
+        self.api()?.change.as_ref()?;
+        let best = self.record.suspects.first();
+        best.filter(|one| one.workload == *self.place && one.way_back == WayBack::OwnRemedy)
     }
 
     pub const fn tense(&self, present: &'static str, past: &'static str) -> &'static str {

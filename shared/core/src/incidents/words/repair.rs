@@ -132,6 +132,7 @@ pub fn describe_decision(record: &IncidentRecord) -> Option<String> {
         })
     );
     Some(one_line(&match &decision {
+        _ if let Some(blocker) = reading.blocker() => format!("Not offered: {blocker}"),
         D::Abstained(_) if waits && !reading.is_over => "Waiting".to_owned(),
         D::Abstained(_) | D::LeftToPerson(_) => "No repair".to_owned(),
         D::Fixed(why) => format!("Repaired: {why}"),

@@ -264,6 +264,7 @@ impl Reading<'_> {
 
     fn release_lag(&self) -> Option<String> {
         let lag = match self.details.seconds_after_release? {
+            _ if self.release_dated_by_api().is_some() => return None,
             0 => "right".to_owned(),
             seconds @ ..120 => format!("{seconds} s"),
             seconds => format!("{} min", seconds / 60),

@@ -1,0 +1,120 @@
+//! Follows what keeps an agent from acting or paging: denials, blockers and mutes.
+
+use super::{Agent, StepInputs};
+use crate::case::has_blocker;
+use picket_core::action::Action;
+use picket_core::case_decision::CaseDecision;
+use picket_core::ids::IncidentId;
+use picket_core::limits::{LimitRule, Violation};
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+use picket_core::steering::IncidentRef;
+
+/// Each denied proposal is a ledger entry, and a cooldown lasts minutes.
+const COOLDOWN_RETRY_DELAY_MS: i64 = 60_000;
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    /// Applies to the open cases what people have allowed, asked for or muted.
+    pub(super) async fn follow_people(&mut self, round: StepInputs<'_>) -> PortResult<()> {
+        let (status, now) = (round.status, round.now);
+        let (mut changed, mut muted) = (Vec::new(), Vec::new());
+        for (id, case) in &mut self.cases {
+            if !case.is_open() || self.settings.replay {
+                continue;
+            }
+            let (named, onset, before) = (
+                IncidentRef::from(&case.incident),
+                case.incident.onset,
+                case.blocker(),
+            );
+            if let Some(at) = status.steering.asked_again_at(&named, onset) {
+                self.denials.forget_until(&case.incident, at);
+                case.ask_again(at, now);
+            }
+            case.follow_obstacle(status, round.policy, now);
+            if case.blocker() != before {
+                changed.push(id.clone());
+            }
+            let until = status
+                .steering
+                .mute_of(&named, onset, status.now)
+                .map(|mute| mute.until);
+            match (std::mem::replace(&mut case.muted_until, until), until) {
+                (ended @ Some(_), None) => {
+                    (case.ended_mute, case.paged, case.page_retry_at) = (ended, false, now)
+                }
+                (earlier, Some(_)) if earlier != until => muted.push(id.clone()),
+                _ => {}
+            }
+        }
+        let mut result = Ok(());
+        for id in changed {
+            result = result.and(self.publish_case(&id).await);
+        }
+        for id in muted {
+            result = result.and(self.mark_paged_or_muted(&id).await);
+        }
+        result
+    }
+
+    /// Processes a denial. The agent retries if the reason is temporary, and otherwise waits until a
+    /// person changes something.
+    pub(super) fn handle_denial(
+        &mut self,
+        id: &IncidentId,
+        action: Action,
+        violations: &[Violation],
+        by: &str,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
+        let Some(case) = self.cases.get_mut(id) else {
+            return Ok(());
+        };
+        let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
+        case.decide(CaseDecision::Denied {
+            by: by.to_owned(),
+            why: reasons.join("; "),
+        });
+        let passing = violations.iter().all(|v| {
+            use LimitRule as L;
+            matches!(
+                v.rule,
+                L::FleetBudget
+                    | L::ServiceShare
+                    | L::StaleFacts
+                    | L::StaleEvidence
+                    | L::TargetBusy
+                    | L::OpenActions
+                    | L::ForeignRollout
+                    | L::Capacity
+                    | L::UnknownService
+                    | L::Cooldown
+                    | L::ColdStart
+                    // The ledger reports this denial too, and the agent then looks for another
+                    // remedy.
+                    | L::DeniedBefore
+            )
+            // The observer replaces the revert on offer when the object changes.
+            || (v.rule == L::NotPossible && case.proposed_revert().is_some())
+        });
+        let mut delay_ms = 2 * self.settings.again_ms;
+        if violations.iter().any(|v| v.rule == LimitRule::Cooldown) {
+            case.mark_cooldown();
+            delay_ms = delay_ms.max(COOLDOWN_RETRY_DELAY_MS);
+        }
+        if passing && case.attempts < self.settings.attempts_max {
+            case.wait_for_limit(round.now.plus_ms(delay_ms));
+        } else {
+            if has_blocker(violations) {
+                case.block(action, round.now);
+            } else if !passing {
+                case.wait_for_policy_after(round.status.policy_version);
+            }
+            case.give_up_denied_proposal();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,156 @@
+//! The SRE agent's part in actions that people request: it reviews them beforehand, shows their
+//! progress in its incidents, and pages if one goes wrong.
+
+use super::{Agent, StepInputs};
+use crate::case::describe_request;
+use crate::cluster::ClusterView;
+use picket_core::action_query::{ActionAnswer, ActionQuery};
+use picket_core::calibration::Reliability;
+use picket_core::coordination::LedgerEntry;
+use picket_core::ids::{AgentKind, EntryId, ServiceId};
+use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::mitigation::MitigationScope;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+use picket_core::severity::Severity;
+use picket_core::time::Timestamp;
+use picket_core::topics;
+use picket_diagnosis::mitigation::{review_request, size_request};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct RequestPages {
+    /// The key and the text for each entry that needs a person.
+    unsent: BTreeMap<EntryId, (String, String)>,
+    retry_at: Timestamp,
+}
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    pub(crate) fn answer_query(
+        &self,
+        query: &ActionQuery,
+        view: &ClusterView,
+        now: Timestamp,
+    ) -> ActionAnswer {
+        let service = &query.service;
+        if view.facts().is_none() || view.is_observer_silent(now) {
+            return Err(format!(
+                "the observer of {} has sent no recent report; run `picket doctor`",
+                service.cluster
+            ));
+        }
+        let is_named = |incident: &Incident| query.incident.as_ref() == Some(&incident.id);
+        let cases = self.cases.values().filter(|case| {
+            let incident = &case.incident;
+            case.is_open()
+                && !incident.is_episode()
+                && incident.service.cluster == service.cluster
+                && (is_named(incident) || incident.services.contains(service))
+        });
+        let case =
+            cases.max_by_key(|case| (is_named(&case.incident), case.incident.service == *service));
+        let incident = case.map_or_else(
+            || without_symptoms(service, now),
+            |case| view.current(&case.incident),
+        );
+        // The workload may be a dependency without a symptom.
+        let mut around = incident.clone();
+        around.services.push(service.clone());
+        let scope = MitigationScope {
+            permitted: self.profile.mitigations,
+            tried: case.map(|case| case.useless.clone()).unwrap_or_default(),
+        };
+        let context = view.diagnosis_context(
+            &around,
+            &self.acts,
+            Reliability::default(),
+            self.experience.all(),
+            scope,
+            now,
+        );
+        let action = size_request(service, query.wanted, &context)?;
+        let judged = match self.ports.engine.objections(&action, &incident, &context) {
+            _ if !view.is_telemetry_current(now) => Some(vec![
+                "the telemetry is late, so Picket cannot judge this".to_owned(),
+            ]),
+            Ok(judged) => judged,
+            Err(error) => Some(vec![format!("Picket could not judge this: {error}")]),
+        };
+        let mut review = review_request(action, judged, &context);
+        review.incident = case.map(|case| case.incident.id.clone());
+        Ok(review)
+    }
+
+    pub(super) async fn follow_request(
+        &mut self,
+        entry: &LedgerEntry,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
+        let (id, service) = (&entry.id, &entry.work.action().service);
+        if self.settings.replay || !round.clusters.contains_key(&service.cluster) {
+            return Ok(());
+        }
+        if entry.paging && entry.parent.is_none() {
+            let text = format!(
+                "{} {service}: {}. Next: check the workload and action {id}",
+                entry.severity,
+                describe_request(entry)
+            );
+            self.request_pages
+                .unsent
+                .insert(id.clone(), (format!("{id}|{service}"), text));
+        } else {
+            self.request_pages.unsent.remove(id);
+        }
+        let mut changed = Vec::new();
+        for (incident, case) in &mut self.cases {
+            if case.follow_request(entry, round.now) {
+                changed.push(incident.clone());
+            }
+        }
+        for incident in changed {
+            self.publish_case(&incident).await?;
+        }
+        Ok(())
+    }
+
+    /// These pages need no incident, and no mute stops them.
+    pub(crate) async fn page_for_requests(&mut self, now: Timestamp) -> PortResult<()> {
+        let (pages, bus) = (&mut self.request_pages, &self.ports.bus);
+        if pages.unsent.is_empty() || now < pages.retry_at {
+            return Ok(());
+        }
+        pages.retry_at = now.plus_ms(self.settings.again_ms);
+        while let Some((id, (key, text))) = pages.unsent.first_key_value() {
+            let mark = topics::PAGED.at(id).name;
+            if bus.get(&mark, 0).await?.is_none() {
+                self.ports.notifier.notify(key, text).await?;
+                bus.put(&mark, b"{}".to_vec()).await?;
+            }
+            pages.unsent.pop_first();
+        }
+        Ok(())
+    }
+}
+
+/// Stands in for the incident of a workload that has none.
+fn without_symptoms(service: &ServiceId, now: Timestamp) -> Incident {
+    Incident {
+        id: "none".into(),
+        agent: AgentKind::Sre,
+        fingerprint: String::new(),
+        service: service.clone(),
+        services: Vec::new(),
+        severity: Severity::Four,
+        opened_at: now,
+        onset: now,
+        updated_at: now,
+        status: IncidentStatus::Open,
+        merged_into: None,
+        anomalies: Vec::new(),
+        subgraph: Vec::new(),
+    }
+}

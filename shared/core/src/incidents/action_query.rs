@@ -1,0 +1,84 @@
+//! Asks the SRE agent over the bus what it makes of an action that a person considers. The answer
+//! permits nothing: the person sends the action to the coordinator, which decides.
+
+use crate::action::{Action, Digest};
+use crate::change::FieldChange;
+use crate::ids::{IncidentId, ServiceId};
+use crate::ports::{Bus, PortResult};
+use crate::signal::sanitize_subject_token;
+use crate::topics;
+use serde::{Deserialize, Serialize};
+
+/// An action as a person names it. Picket chooses a value that is left out.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum WantedAction {
+    Restart,
+    Rollback { to_revision: Option<i64> },
+    Scale { replicas: Option<u32> },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActionQuery {
+    pub service: ServiceId,
+    pub wanted: WantedAction,
+    /// Without it, the agent takes an open incident of the workload, if there is one.
+    pub incident: Option<IncidentId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActionReview {
+    pub action: Action,
+    /// Empty for a restart, and for a rollback whose fields Picket does not know.
+    pub changes: Vec<FieldChange>,
+    /// Clauses, the strongest first.
+    pub objections: Vec<String>,
+    /// Sentences without a full stop.
+    pub costs: Vec<String>,
+    /// The agent's open incident by which it judged the action.
+    pub incident: Option<IncidentId>,
+    /// The workloads that the objections may name. Some may belong to other teams.
+    pub parties: Vec<ServiceId>,
+}
+
+/// The error says why there is no such action.
+pub type ActionAnswer = Result<ActionReview, String>;
+
+impl ActionQuery {
+    /// Returns what follows the prefix in the topics of the query and of its answer.
+    #[must_use]
+    pub fn key(&self) -> String {
+        let digest = Digest::of(&serde_json::to_vec(self).unwrap_or_default());
+        format!(
+            "{}.{digest}",
+            sanitize_subject_token(self.service.cluster.as_str())
+        )
+    }
+
+    /// Sends the query, and returns the revision to pass to [`Self::answer`].
+    ///
+    /// # Errors
+    /// Returns an error if the bus is unavailable.
+    pub async fn send(&self, bus: &impl Bus) -> PortResult<u64> {
+        let earlier = bus
+            .get(&topics::ACTION_ANSWER.at(self.key()).name, 0)
+            .await?;
+        topics::ACTION_QUERY.at(self.key()).put(bus, self).await?;
+        Ok(earlier.map_or(0, |value| value.revision))
+    }
+
+    /// Returns `None` until the agent has answered.
+    ///
+    /// # Errors
+    /// Returns an error if the bus is unavailable.
+    pub async fn answer(
+        &self,
+        bus: &impl Bus,
+        mut revision: u64,
+    ) -> PortResult<Option<ActionAnswer>> {
+        topics::ACTION_ANSWER
+            .at(self.key())
+            .get_new(bus, &mut revision)
+            .await
+    }
+}
