@@ -33,6 +33,8 @@ struct WrittenPolicy {
     two_person_severities: Vec<u8>,
     #[serde(default)]
     revert_without_approval: bool,
+    #[serde(default)]
+    allow_requests: bool,
     caps: Vec<WrittenCap>,
     #[serde(default)]
     freezes: Vec<WrittenFreeze>,
@@ -155,6 +157,7 @@ fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> P
         approval_severities: written.approval_severities,
         two_person_severities: written.two_person_severities,
         revert_without_approval: written.revert_without_approval,
+        allow_requests: written.allow_requests,
         caps: written.caps.into_iter().map(WrittenCap::into_cap).collect(),
         rules: written.rules,
         file: written.file,

@@ -15,6 +15,7 @@ mod once;
 mod policy;
 mod relay;
 mod route;
+mod steering;
 mod watch;
 
 pub use access::OnBehalfOf;

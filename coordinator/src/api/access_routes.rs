@@ -57,7 +57,7 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
 }
 
 /// Returns true for the processes that work for users. Agents and clusters learn nothing about them.
-const fn serves_users(who: &Principal) -> bool {
+pub(super) const fn serves_users(who: &Principal) -> bool {
     matches!(
         who,
         Principal::Dashboard | Principal::SignIn | Principal::Notifier | Principal::Recorder

@@ -5,7 +5,7 @@ use super::openapi::{self, DocumentedRoute, OperationDoc};
 use super::submitted::{SubmitResult, handle_submit};
 use super::{
     CLIENT_BODY_MAX_BYTES, Caller, Node, access_routes, backup_route, member_routes, news_route,
-    policy_routes, reads,
+    policy_routes, reads, steering_routes,
 };
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderName, HeaderValue};
@@ -111,6 +111,7 @@ fn all_documented_routes() -> Vec<DocumentedRoute> {
     documented_routes()
         .into_iter()
         .chain(policy_routes::documented_routes())
+        .chain(steering_routes::documented_routes())
         .chain(member_routes::documented_routes())
         .chain(backup_route::documented_routes())
         .chain(access_routes::documented_routes())

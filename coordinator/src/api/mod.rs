@@ -16,6 +16,7 @@ mod policy_routes;
 pub mod reads;
 mod rules;
 mod slots;
+mod steering_routes;
 mod submitted;
 pub mod writes;
 

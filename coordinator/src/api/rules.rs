@@ -8,6 +8,7 @@ use picket_core::coordination::{Command, Request};
 use picket_core::ids::AgentKind;
 use picket_core::policy::Policy;
 use picket_core::proposal::Proposal;
+use picket_core::requested::ActionRequest;
 use picket_core::rules::{RuleAnswer, RuleQuestion, Ruled};
 use picket_rules::RuleSet;
 use picket_state_machine::build_rule_question;
@@ -30,8 +31,8 @@ pub struct RuleCache {
 }
 
 impl RuleCache {
-    /// Prepares a command for the log: adds the rules' decision to a proposal and returns any other
-    /// command unchanged.
+    /// Prepares a command for the log: adds the rules' decision to a proposal or a request, and
+    /// returns any other command unchanged.
     ///
     /// # Errors
     /// Returns an error if the rules of a policy or manifest cannot be parsed, if a policy does not
@@ -45,6 +46,14 @@ impl RuleCache {
             request_id,
             command,
         } = encoded.request();
+        let replace_with = |command| {
+            let request = Request {
+                request_id: request_id.clone(),
+                command,
+            };
+            EncodedRequest::new(&request)
+                .map_err(|e| Problem::bad_request(CALL_NAME, e.to_string()))
+        };
         match command {
             Command::ProposeRuled { .. } => Err(Problem::bad_request(
                 CALL_NAME,
@@ -60,20 +69,30 @@ impl RuleCache {
                 .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),
             Command::Propose { proposal }
             | Command::ProposeForModel { proposal }
-            | Command::ProposeMitigation { proposal } => {
-                let command = Command::ProposeRuled {
-                    proposal: proposal.clone(),
-                    ruled: Box::new(self.evaluate_proposal(machine, proposal)),
-                };
-                let request = Request {
-                    request_id: request_id.clone(),
-                    command,
-                };
-                EncodedRequest::new(&request)
-                    .map_err(|e| Problem::bad_request(CALL_NAME, e.to_string()))
-            }
+            | Command::ProposeMitigation { proposal } => replace_with(Command::ProposeRuled {
+                proposal: proposal.clone(),
+                ruled: Box::new(self.evaluate_proposal(machine, proposal)),
+            }),
+            Command::RequestAction {
+                request,
+                stop_epoch,
+                ..
+            } => replace_with(Command::RequestAction {
+                request: request.clone(),
+                stop_epoch: *stop_epoch,
+                ruled: Some(Box::new(self.evaluate_request(machine, request))),
+            }),
             _ => Ok(encoded),
         }
+    }
+
+    pub(super) fn evaluate_request<C: NodeEnvironment>(
+        &self,
+        machine: &ReplicatedStateMachine<C>,
+        request: &ActionRequest,
+    ) -> Ruled {
+        let now = machine.read(|state| state.now());
+        self.evaluate_proposal(machine, &request.to_proposal(now))
     }
 
     fn evaluate_proposal<C: NodeEnvironment>(

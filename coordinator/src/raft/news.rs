@@ -85,6 +85,8 @@ const fn is_about_one_incident(command: &Command) -> bool {
             | Command::Withdraw { .. }
             | Command::Approve { .. }
             | Command::Deny { .. }
+            | Command::Steer { .. }
+            | Command::RequestAction { .. }
             | Command::Adjudicate { .. }
     )
 }

@@ -3,14 +3,16 @@
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{restrictions, taken};
+use crate::{restrictions, steering, taken};
 use picket_core::access::{Access, AccessChange, Activity, CertificateUse, Target, UserNote};
-use picket_core::coordination::{Command, Resolution};
+use picket_core::config::Span;
+use picket_core::coordination::{Command, LedgerEntry, Resolution};
 use picket_core::fleet::FleetChange;
 use picket_core::ids::Principal;
 use picket_core::phase::HeldAutonomy;
 use picket_core::policy::Restriction;
 use picket_core::scope::FencingToken;
+use picket_core::steering::{Mute, NOTE_CHARS_MAX, SteeringStep};
 
 /// Maximum number of commands that are kept. The store keeps the older ones.
 const ACTIVITY_MAX: usize = 1000;
@@ -43,6 +45,7 @@ pub(crate) fn describe(
 ) -> Option<Activity> {
     let none = String::new;
     let restriction = restrictions::named_by(state, who, command);
+    let mute = steering::mute_named_by(state, who, command);
     let (kind, subject, comment) = match command {
         Command::Approve { entry, .. } => ("approve", entry.to_string(), none()),
         Command::Deny { entry, why } => ("deny", entry.to_string(), why.clone()),
@@ -74,6 +77,12 @@ pub(crate) fn describe(
             "report_violation",
             invariant.as_str().to_owned(),
             detail.clone(),
+        ),
+        Command::Steer { step } => describe_step(step, mute.as_ref()),
+        Command::RequestAction { request, .. } => (
+            "request_action",
+            request.action.service.to_string(),
+            request.summary(),
         ),
         Command::Restrict { rule } => {
             let id = restriction.as_ref().map_or_else(none, |one| one.id.clone());
@@ -119,7 +128,11 @@ pub(crate) fn describe(
     };
     // Everyone whom the provider knows can sign in, and must not displace the records of others.
     state.access_of(who).role()?;
-    let cut = |text: String| -> String { text.chars().take(TEXT_CHARS_MAX).collect() };
+    let chars_max = match command {
+        Command::Steer { .. } | Command::RequestAction { .. } => NOTE_CHARS_MAX,
+        _ => TEXT_CHARS_MAX,
+    };
+    let cut = |text: String| -> String { text.chars().take(chars_max).collect() };
     Some(Activity {
         number: 0,
         at: state.now(),
@@ -129,11 +142,35 @@ pub(crate) fn describe(
         target: restriction
             .as_ref()
             .map(Restriction::target)
+            .or_else(|| mute.as_ref().map(Mute::target))
             .or_else(|| target.cloned())
             .unwrap_or_default(),
         comment: cut(comment),
         result: String::new(),
     })
+}
+
+fn describe_step(step: &SteeringStep, mute: Option<&Mute>) -> (&'static str, String, String) {
+    let none = String::new;
+    match step {
+        SteeringStep::Acknowledge { incident } => ("acknowledge", incident.id.to_string(), none()),
+        SteeringStep::Note { incident, text } => ("note", incident.id.to_string(), text.clone()),
+        SteeringStep::AskAgain { incident } => ("ask_again", incident.id.to_string(), none()),
+        SteeringStep::Mute(request) => {
+            let span = Span::from_ms(request.duration_ms.max(0));
+            let comment = format!("{} for {span}: {}", request.pages, request.why);
+            (
+                "mute",
+                mute.map_or_else(none, |one| one.id.clone()),
+                comment,
+            )
+        }
+        SteeringStep::Unmute { id } => (
+            "unmute",
+            id.clone(),
+            mute.map_or_else(none, |one| one.pages.to_string()),
+        ),
+    }
 }
 
 fn describe_access_change(state: &State, change: &AccessChange) -> (&'static str, String, String) {
@@ -161,7 +198,11 @@ fn describe_access_change(state: &State, change: &AccessChange) -> (&'static str
     (kind, subject, comment)
 }
 
-pub(crate) fn record(state: &mut State, described: Activity, reply: &Reply) {
+pub(crate) fn record(state: &mut State, mut described: Activity, reply: &Reply) {
+    // A request has its entry only now.
+    if let Reply::Decided { entry, .. } = reply {
+        described.subject = entry.to_string();
+    }
     let result = match reply {
         Reply::Refused { .. } => "refused",
         Reply::AwaitingSecondAdmin { .. } => "waiting",
@@ -188,6 +229,26 @@ pub(crate) fn record_note(state: &mut State, note: &UserNote) -> Reply {
         if note.is_refused { "refused" } else { "done" },
     );
     Reply::Done
+}
+
+/// Records what the actuator has reported about the entry's pull request, if it has one.
+pub(crate) fn record_pull_request(state: &mut State, entry: &LedgerEntry, kind: &str) {
+    let is_recorded = state.rule_level() >= RuleLevel::STEERING;
+    let Some(request) = entry.pull_request().filter(|_| is_recorded) else {
+        return;
+    };
+    let actuator = Principal::Actuator(entry.work.action().service.cluster.clone());
+    let described = Activity {
+        number: 0,
+        at: state.now(),
+        by: entry.approver().unwrap_or_else(|| actuator.to_string()),
+        kind: kind.to_owned(),
+        subject: entry.id.to_string(),
+        target: Target::entry(entry),
+        comment: request.url.chars().take(TEXT_CHARS_MAX).collect(),
+        result: String::new(),
+    };
+    append(state, described, "done");
 }
 
 fn append(state: &mut State, mut described: Activity, result: &str) {

@@ -7,7 +7,7 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{
     agent_limits, budget, confinement, containment, cooldown, facts, first_cluster, guard,
-    history_limits, mitigation, phase, restore_gate,
+    history_limits, mitigation, phase, requested, restore_gate,
 };
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -68,6 +68,7 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
 /// cluster.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     phase::effective_phase(state, entry) < Phase::Autonomous
+        || entry.is_requested()
         || state.settings.needs_approval(entry.view.severity)
         || agent_limits::needs_approval(state, entry)
         || history_limits::oscillation_violation(state, entry).is_some()
@@ -76,12 +77,16 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
         || first_cluster::approval_reason(state, entry).is_some()
 }
 
+fn lacks_diagnosis(state: &State, entry: &Entry) -> bool {
+    entry.is_requested() || mitigation::is_mitigation(state, &entry.view.proposal)
+}
+
 /// Returns how many different operators must approve at the current severity.
 pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
     let listed = &state.settings.two_person_severities;
-    // A mitigation is a guess, so it needs as many approvers as an offer, which has severity 2.
+    // An action without a diagnosis needs as many approvers as an offer, which has severity 2.
     if listed.contains(&entry.view.severity.number())
-        || (listed.contains(&2) && mitigation::is_mitigation(state, &entry.view.proposal))
+        || (listed.contains(&2) && lacks_diagnosis(state, entry))
     {
         2
     } else {
@@ -120,9 +125,13 @@ pub(crate) fn waived_violations(state: &State, entry: &Entry) -> Vec<Violation> 
 fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) -> bool {
     let proposal = &entry.view.proposal;
     let known = facts::of_service(state, &proposal.action.service);
-    let is_mitigation = mitigation::is_mitigation(state, proposal);
     state.rule_level() >= RuleLevel::SIXTH
-        && is_left_to_approver(violation.rule, proposal, is_mitigation, known)
+        && is_left_to_approver(
+            violation.rule,
+            proposal,
+            lacks_diagnosis(state, entry),
+            known,
+        )
 }
 
 fn named_violations(state: &State, entry: &Entry) -> Vec<Violation> {
@@ -181,7 +190,9 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     );
     let kind = action.kind();
     let manifest = state.manifest(proposal.agent);
-    if !manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)) {
+    if entry.is_requested() {
+        broken.extend(requested::violation(state, action));
+    } else if !manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)) {
         let why = state
             .wording()
             .not_in_catalogue(kind, proposal.cause, proposal.agent);
@@ -226,7 +237,8 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         ));
         return broken;
     };
-    let too_old = check_age(rules, entry.evidence_echo, facts.echo, now);
+    let read_at = entry.evidence_read_at().unwrap_or(now);
+    let too_old = check_age(rules, read_at, facts.echo, now);
     broken.extend(state.worded(too_old));
     broken.extend(confinement::gap_violation(state, entry));
     broken.extend(first_cluster::wait_violation(state, entry));

@@ -8,8 +8,8 @@ use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, confinement, containment, epochs, expiry,
     facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, policy, propose,
-    queue, registry, report, restore, restrictions, roles, sharing, stop, undo, validation,
-    withdraw,
+    queue, registry, report, requested, restore, restrictions, roles, sharing, steering, stop,
+    undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -134,6 +134,7 @@ const fn needs_fencing_token(command: &Command) -> bool {
             | Command::ProposeForModel { .. }
             | Command::ProposeMitigation { .. }
             | Command::ProposeRuled { .. }
+            | Command::RequestAction { .. }
             | Command::Register
             | Command::ShareClusters { .. }
             | Command::AcquireLease { .. }
@@ -238,6 +239,12 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             state.dedupe.remove_acknowledged(who, requests);
             Reply::Done
         }
+        Command::Steer { step } => steering::steer(state, who, step),
+        Command::RequestAction {
+            request,
+            stop_epoch,
+            ruled,
+        } => requested::request_action(state, who, request, *stop_epoch, ruled.as_deref()),
         Command::Restrict { rule } => restrictions::add(state, who, rule),
         Command::EndRestriction { id } => restrictions::end(state, who, id),
         Command::SetPolicy { .. } if state.policy().has_selectors() => Reply::refused(

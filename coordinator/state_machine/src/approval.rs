@@ -72,10 +72,12 @@ pub(crate) fn approve(
     };
     let by = who.to_string();
     // If the severity has risen since a single approval, that approval counts as the first of two.
+    // A request is always the first.
     let first = state.entries.get(id).and_then(|e| {
         e.view
-            .first_approved_by
+            .requested_by
             .clone()
+            .or_else(|| e.view.first_approved_by.clone())
             .or_else(|| e.view.approved_by.clone())
     });
     let needed = state
@@ -102,6 +104,11 @@ pub(crate) fn approve(
         e.view.first_approved_by = first;
         e.view.approved_by = Some(by);
     });
+    if let Some(entry) = state.entries.get(id).filter(|e| e.is_requested()) {
+        // No agent has evidence to read again.
+        let (digest, now) = (entry.view.digest.clone(), state.now());
+        decide_after_evidence_refresh(state, id, &digest, now);
+    }
     done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 

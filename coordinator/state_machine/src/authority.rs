@@ -32,6 +32,12 @@ pub(crate) fn authorize(
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
             _ => refuse(Principal::Agent(proposal.agent).into()),
         },
+        Command::Refresh { entry, .. } | Command::Withdraw { entry, .. }
+            if matches!(who, Principal::Agent(_))
+                && state.entries.get(entry).is_some_and(|e| e.is_requested()) =>
+        {
+            Err(not_allowed_violation(wording.not_the_agents_entry(entry)))
+        }
         Command::Refresh { entry, .. } => match who {
             Principal::Agent(kind) => match state.entries.get(entry) {
                 Some(known) if known.agent() == *kind => Ok(()),
@@ -91,6 +97,8 @@ pub(crate) fn authorize(
         | Command::SetPolicyWithSelectors { .. }
         | Command::Restrict { .. }
         | Command::EndRestriction { .. }
+        | Command::Steer { .. }
+        | Command::RequestAction { .. }
         | Command::WaiveJournal { .. }
         | Command::RetireCluster { .. }
         | Command::ResetBreaker { .. }

@@ -200,7 +200,7 @@ fn check_stop(state: &State, broken: &mut Vec<(Invariant, String)>) {
 fn check_approvers(state: &State, broken: &mut Vec<(Invariant, String)>) {
     for entry in state.entries.values().map(|entry| &entry.view) {
         let approvers = || entry.first_approved_by.iter().chain(&entry.approved_by);
-        if approvers().any(|by| by.starts_with("service:"))
+        if approvers().any(|by| by.starts_with("service:") || by.starts_with("agent:"))
             || approvers().filter(|by| approval::is_from_chat(by)).count() > 1
         {
             let all: Vec<_> = approvers().collect();

@@ -7,7 +7,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::{
     admission, authority, budget, containment, facts, fences, guard, history_limits, ledger,
-    mitigation, phase,
+    mitigation, phase, second_offer,
 };
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
@@ -87,6 +87,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
             history_limits::record_claim(state, &claim.entry);
             guard::count_unapproved_protected_claim(state, &claim.entry);
             mitigation::count_unapproved_claim(state, &claim.entry);
+            second_offer::follow_claim(state, &claim.entry);
             budget::record_reservation(state, &claim.entry);
             let (entry, digest, actuator_epoch) = (
                 claim.entry.clone(),

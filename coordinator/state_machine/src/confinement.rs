@@ -102,7 +102,7 @@ pub(crate) fn journal_violation(
 pub(crate) fn gap_violation(state: &State, entry: &Entry) -> Option<Violation> {
     let cluster = entry.cluster();
     let since = state.clusters.get(cluster)?.recent.watched_since?;
-    (is_confined(state, cluster) && entry.evidence_echo < since).then(|| {
+    (is_confined(state, cluster) && entry.evidence_read_at()? < since).then(|| {
         let why = state.wording().evidence_predates_link(cluster);
         Violation::new(LimitRule::StaleEvidence, Some(Invariant::I11), why)
     })

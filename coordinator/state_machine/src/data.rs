@@ -10,3 +10,4 @@ pub(crate) mod members;
 pub(crate) mod phases;
 pub(crate) mod policy;
 pub(crate) mod restore;
+pub(crate) mod steering;

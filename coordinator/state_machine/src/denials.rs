@@ -1,15 +1,19 @@
 //! Once an operator denies an action, no agent can propose that kind of action on that workload
-//! again for the same incident.
+//! again for the same incident, until a person asks again.
 //!
 //! The ledger removes ended entries when there are too many, so a busy hour could remove a denial
 //! while its incident continues. Therefore denials are kept here.
 
 use crate::data::denials::Denial;
+use crate::data::steering::Halt;
 use crate::level::RuleLevel;
+use crate::second_offer;
 use crate::state::State;
+use picket_core::access::{Permission, Target};
 use picket_core::action::Action;
 use picket_core::ids::{EntryId, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::steering::IncidentRef;
 
 /// A denial is forgotten after this long without another denial or proposal of the same action.
 pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
@@ -57,6 +61,19 @@ pub(crate) fn check_denial_and_extend_retention(
         ..denial
     });
     Some(Violation::new(LimitRule::DeniedBefore, None, why))
+}
+
+/// Lifts the incident's denials in the namespaces of the person's role. The actions then need approval.
+pub(crate) fn lift(state: &mut State, who: &Principal, incident: &IncidentRef) {
+    let access = state.access_of(who);
+    for denial in std::mem::take(&mut state.denials.0) {
+        let target = Target::service(&denial.service).of_agent(incident.agent);
+        if denial.incident == incident.id && access.may(Permission::Judge, &target) {
+            second_offer::demand_approval(state, denial.service, denial.kind, Halt::Denial);
+        } else {
+            state.denials.0.push_back(denial);
+        }
+    }
 }
 
 /// Removes denials that are too old.

@@ -53,6 +53,15 @@ impl Entry {
         matches!(self.view.work, Work::Undo { .. })
     }
 
+    pub(crate) const fn is_requested(&self) -> bool {
+        self.view.requested_by.is_some()
+    }
+
+    /// Returns when the agent read its evidence. A request rests on the observer's facts alone.
+    pub(crate) fn evidence_read_at(&self) -> Option<Timestamp> {
+        (!self.is_requested()).then_some(self.evidence_echo)
+    }
+
     /// Returns true if the entry has an approval for its own action digest that was given in this
     /// stop epoch. Any other approval is invalid [M7].
     pub(crate) fn is_approved_in_stop_epoch(&self, stop_epoch: u64) -> bool {
@@ -134,6 +143,8 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         violations: Vec::new(),
         approved_by: None,
         first_approved_by: None,
+        requested_by: None,
+        obstacle: None,
         by_others: None,
         preview: None,
         tokens: BTreeMap::new(),

@@ -1,7 +1,10 @@
 //! Expires entries, leases and other deadlines by the replicated clock.
 
 use crate::state::State;
-use crate::{cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, second_admin};
+use crate::{
+    cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, second_admin, second_offer,
+    steering,
+};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 
@@ -13,6 +16,7 @@ pub(crate) fn expire_overdue(state: &mut State) {
     lasting::count_due(state);
     second_admin::expire(state);
     hold::expire(state);
+    steering::expire_mutes(state);
     let starvation_ms = state.settings.starvation_ms;
     state.waiting.expire(now, starvation_ms);
     let over: Vec<EntryId> = state
@@ -66,6 +70,8 @@ pub(crate) fn prune_old_records(state: &mut State) {
     state.dedupe.prune(now, retention_ms);
     cooldown::prune(state);
     denials::prune(state);
+    second_offer::prune(state);
+    steering::prune(state);
     crate::restrictions::prune(state);
     state.phases.prune(now, episode_ms);
 }

@@ -82,14 +82,18 @@ impl RuleLevel {
     /// Patterns in freezes and caps match. The policy can have selectors, and limits for places.
     /// Teams add freezes and caps of their own.
     pub const SELECTORS: Self = Self(20);
+    /// People acknowledge incidents, add notes, mute pages, lift denials and request actions. What
+    /// STOP cancelled needs approval. Entries name their obstacle, and pull requests are recorded.
+    pub const STEERING: Self = Self(21);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::SELECTORS;
+    pub const NEWEST: Self = Self::STEERING;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_steering(command) => Self::STEERING,
             _ if names_selectors(command) => Self::SELECTORS,
             _ if names_mitigation(command) => Self::MITIGATIONS,
             Command::ShareClusters { .. } => Self::EIGHTEENTH,
@@ -200,6 +204,17 @@ pub(crate) fn names_selectors(command: &Command) -> bool {
         | Command::Restrict { .. }
         | Command::EndRestriction { .. } => true,
         Command::SetPolicy { policy } => policy.has_selectors(),
+        _ => false,
+    }
+}
+
+/// Returns true if a node without steering could not parse the command, or would ignore a part.
+pub(crate) fn names_steering(command: &Command) -> bool {
+    match command {
+        Command::Steer { .. } | Command::RequestAction { .. } => true,
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+            policy.allow_requests
+        }
         _ => false,
     }
 }

@@ -194,7 +194,7 @@ fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
         Some(_) => 0,
         None => settings.limits.evidence_ttl_ms - settings.permit_ttl_ms,
     };
-    let overdue_ms = state.now().since_ms(entry.evidence_echo) - due_ms;
+    let overdue_ms = state.now().since_ms(entry.evidence_read_at()?) - due_ms;
     (overdue_ms > 0 && !entry.is_undo()).then(|| {
         let age_s = (due_ms + overdue_ms - overdue_ms % settings.refresh_ttl_ms.max(1)) / 1000;
         let why = state.wording().evidence_needs_refresh(age_s);

@@ -10,6 +10,8 @@ use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal, ServiceId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Adjudication;
 use picket_core::policy::Policy;
+use picket_core::requested::ActionRequest;
+use picket_core::steering::SteeringStep;
 
 /// What a command needs: one permission for each of the targets.
 pub(crate) struct Need {
@@ -45,6 +47,15 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
         Command::Hold { service, .. } | Command::LiftHold { service } => {
             Need::new(P::Undo, [Target::service(service)])
         }
+        Command::RequestAction { request, .. } => need_of_request(request),
+        Command::Steer { step } => match &**step {
+            SteeringStep::Acknowledge { incident } | SteeringStep::Note { incident, .. } => {
+                Need::new(P::Respond, [incident.target()])
+            }
+            SteeringStep::AskAgain { incident } => Need::new(P::Judge, [incident.target()]),
+            // A mute checks the scope itself, as a restriction does.
+            SteeringStep::Mute(_) | SteeringStep::Unmute { .. } => Need::new(P::Acknowledge, None),
+        },
         Command::Adjudicate { adjudication } => need_of_verdict(state, adjudication),
         Command::Stop { .. } => Need::for_mesh(P::Stop),
         Command::Resume { .. } => Need::for_mesh(P::Resume),
@@ -116,13 +127,20 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
     })
 }
 
+pub(crate) fn need_of_request(request: &ActionRequest) -> Need {
+    let target = Target::service(&request.action.service).of_agent(AgentKind::Sre);
+    Need::new(Permission::RequestAction, [target])
+}
+
 /// The sender names the service in the episode, so the incident's own entries count too.
 fn need_of_verdict(state: &State, verdict: &Adjudication) -> Need {
     let service = verdict.episode.rsplit_once('|').map(|(service, _)| service);
     let service = service.and_then(|text| ServiceId::try_from(text.to_owned()).ok());
     let named = service.map_or_else(Target::mesh, |service| Target::service(&service));
     let entries = state.entries.values().map(|entry| &entry.view);
-    let entries = entries.filter(|entry| entry.proposal.incident == verdict.incident);
+    let entries = entries.filter(|entry| {
+        entry.proposal.incident == verdict.incident && !entry.proposal.is_requested()
+    });
     let targets = std::iter::once(named.of_agent(verdict.agent)).chain(entries.map(Target::entry));
     Need::new(Permission::Judge, targets)
 }

@@ -8,10 +8,9 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::track_record::TrackRecord;
-use crate::{authority, bounds, cluster_cap, confinement, ledger, sample, taken};
+use crate::{authority, bounds, cluster_cap, confinement, sample, second_offer, taken};
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
-use picket_core::ledger::LedgerEvent;
 use picket_core::limits::{LimitRule, Violation, Wording};
 use picket_core::outcome::{Adjudication, Outcome};
 use picket_core::phase::{
@@ -135,7 +134,7 @@ pub(crate) fn cancel_unclaimed(state: &mut State, is_selected: impl Fn(&Entry) -
     });
     let pending: Vec<EntryId> = pending.cloned().collect();
     for id in pending {
-        let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
+        second_offer::cancel(state, &id);
     }
 }
 
@@ -299,6 +298,7 @@ pub(crate) fn count_verdict(
     let has_failed = |e: &&Entry| {
         state.is_for_incident(e, verdict.agent, incident)
             && e.was_claimed()
+            && !e.is_requested()
             && !e.is_undo()
             && TrackRecord::of_proposal(state, &e.view.proposal) == TrackRecord::Diagnoses
             && (!verdict.correct || matches!(e.view.outcome, Some(Outcome::NoEffect { .. })))
@@ -364,9 +364,13 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
 
 /// Counts a regression as a wrong diagnosis in the agent's accuracy record. Recoveries that Picket
 /// observes itself do not count towards a promotion. A regression in a joined cluster caps that
-/// cluster instead.
+/// cluster instead. A requested action says nothing about the agent.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
-    let Some(entry) = state.entries.get(id).filter(|e| !e.is_undo()) else {
+    let Some(entry) = state
+        .entries
+        .get(id)
+        .filter(|e| !e.is_undo() && !e.is_requested())
+    else {
         return;
     };
     let (agent, cluster) = (entry.agent(), entry.cluster().clone());

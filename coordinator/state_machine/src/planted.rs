@@ -98,11 +98,13 @@ pub enum Fault {
     ModelTrusted,
     /// A mitigation needs no more approval than the remedy for a known cause.
     MitigationTrusted,
+    /// An agent's proposal counts as a person's request if it says that it is one.
+    AgentPassesAsPerson,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -137,6 +139,7 @@ impl Fault {
         Self::OfferOnlyAtProposal,
         Self::ModelTrusted,
         Self::MitigationTrusted,
+        Self::AgentPassesAsPerson,
     ];
 }
 

@@ -2,14 +2,13 @@
 //! version.
 
 use crate::entry::Entry;
-use crate::ledger;
 use crate::level::RuleLevel;
 use crate::phase;
 use crate::reply::Reply;
+use crate::second_offer;
 use crate::settings::Settings;
 use crate::state::State;
 use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::LedgerEvent;
 use picket_core::limits::{LimitRule, Message};
 use picket_core::phase::Phase;
 use picket_core::policy::{COMMENT_BYTES_MAX, Policy, PolicyVersion};
@@ -32,6 +31,7 @@ impl State {
             approval_severities,
             two_person_severities,
             revert_without_approval,
+            allow_requests,
             caps,
             freezes,
             rules,
@@ -45,6 +45,7 @@ impl State {
             approval_severities,
             two_person_severities,
             revert_without_approval,
+            allow_requests,
             caps,
             freezes,
             rules,
@@ -106,6 +107,7 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
         approval_severities: policy.approval_severities.clone(),
         two_person_severities: policy.two_person_severities.clone(),
         revert_without_approval: policy.revert_without_approval,
+        allow_requests: policy.allow_requests,
         caps: policy.caps.clone(),
         freezes: policy.freezes.clone(),
         rules: policy.rules.clone(),
@@ -134,7 +136,9 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
     state.policy_version = policy.version;
     let other_rules = |agent| before.rules.get(&agent) != policy.rules.get(&agent);
     cancel_unclaimed(state, |state, e| {
-        phase::effective_phase(state, e) == Phase::Observe || other_rules(e.agent())
+        phase::effective_phase(state, e) == Phase::Observe
+            || other_rules(e.agent())
+            || (e.is_requested() && !policy.allow_requests)
     });
     Reply::Done
 }
@@ -145,6 +149,6 @@ pub(crate) fn cancel_unclaimed(state: &mut State, is_barred: impl Fn(&State, &En
     let barred = open.filter(|e| e.is_before_claim() && !e.is_undo() && is_barred(state, e));
     let barred: Vec<EntryId> = barred.map(|e| e.id().clone()).collect();
     for id in barred {
-        let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
+        second_offer::cancel(state, &id);
     }
 }

@@ -4,7 +4,7 @@
 use crate::entry::Entry;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, authority, facts, ledger, obstacles, propose};
+use crate::{activity, admission, authority, facts, ledger, obstacles, propose};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
@@ -81,10 +81,16 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
     let ttl_ms = match update {
         PreviewUpdate::Ready { preview } if is_pending && !preview.is_pending => {
             entry.view.preview = Some(preview.clone());
+            if preview.needs_approval || preview.request.is_some() || !preview.diff.is_empty() {
+                // A person who asked for the action has seen neither these lines nor this warning.
+                (entry.approval, entry.view.approved_by) = (None, None);
+            }
+            activity::record_pull_request(state, &entry.view, "open_pull_request");
             obstacles::set_reasons(&mut entry, Vec::new());
             entry.view.pull_request().map(|_| REQUEST_TTL_MS)
         }
         PreviewUpdate::Impossible { why } if is_pending || is_request_open => {
+            activity::record_pull_request(state, &entry.view, "close_pull_request");
             let reason = Violation::new(LimitRule::NotPossible, None, why.as_str());
             let done = ledger::transition_with(state, id, LedgerEvent::Cancel, |e| {
                 e.view.violations = vec![reason]
@@ -101,6 +107,7 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
                 request.merged_by = Some(by.clone());
                 (request.receipt.after, request.receipt.applied_at) = (after.clone(), *at);
             }
+            activity::record_pull_request(state, &entry.view, "merge_pull_request");
             Some(
                 state
                     .settings
@@ -115,7 +122,7 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
             );
         }
     };
-    if is_pending && admission::needs_approval(state, &entry) {
+    if is_pending && admission::lacks_approval(state, &entry) {
         propose::attach_reasons_for_approval(state, &mut entry);
         _ = ledger::transition_with(state, id, LedgerEvent::NeedApproval, |e| *e = entry);
     } else {

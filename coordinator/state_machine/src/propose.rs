@@ -6,7 +6,7 @@ use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
     admission, bounds, confinement, denials, first_cluster, guard, history_limits, lasting, ledger,
-    obstacles, permitted, phase, preview, queue, sample,
+    obstacles, permitted, phase, preview, queue, requested, sample, second_offer,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -50,7 +50,7 @@ pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
 
 /// Returns the reason if the user's rules refuse the proposal. A proposal that was not evaluated
 /// against the current rules is refused too.
-fn check_user_rules(
+pub(crate) fn check_user_rules(
     state: &State,
     proposal: &Proposal,
     ruled: Option<&Ruled>,
@@ -79,16 +79,22 @@ fn check_user_rules(
 /// Decides on a proposal and records it. The checks follow the order of the table in
 /// docs/internals/protocol.md.
 pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Ruled>) -> Reply {
-    let same =
-        state.entries.values().rev().find(|e| {
-            e.agent() == proposal.agent && e.view.proposal.id == proposal.id && !e.is_undo()
-        });
+    if proposal.is_requested() && state.rule_level() >= RuleLevel::STEERING {
+        return requested::refuse_agent(state, proposal, rules);
+    }
+    let same = state.entries.values().rev().find(|e| {
+        e.agent() == proposal.agent
+            && e.view.proposal.id == proposal.id
+            && !e.is_undo()
+            && !e.is_requested()
+    });
     if let Some(entry) = same {
         // The proposal was recorded before, under another request id.
         return decision_reply(state, &entry.id().clone());
     }
     sample::queue_if_sampled(state, proposal);
     lasting::follow_proposal(state, proposal);
+    second_offer::follow_proposal(state, &proposal.action);
     let id = state.next_entry_id();
     let mut entry = new_entry(
         id,
@@ -109,7 +115,6 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     } else {
         Vec::new()
     };
-    let mut is_parked = !waits_for.is_empty();
     broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
     broken.extend(capacity_violation(state));
@@ -129,11 +134,22 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         entry.view.violations = broken;
         EntryState::Denied
     } else if phase == Phase::Observe || state.stop.set {
+        entry.view.obstacle = second_offer::find_obstacle(state, &entry);
         EntryState::Shadowed
-    } else if preview::hold_if_needed(state, &mut entry) {
+    } else {
+        return admit(state, entry, waits_for);
+    };
+    let id = ledger::insert(state, entry);
+    decision_reply(state, &id)
+}
+
+/// Records a new entry that nothing forbids. `waits_for` are the limits that will pass.
+pub(crate) fn admit(state: &mut State, mut entry: Entry, waits_for: Vec<Violation>) -> Reply {
+    let mut is_parked = !waits_for.is_empty();
+    entry.view.state = if preview::hold_if_needed(state, &mut entry) {
         is_parked = true;
         EntryState::Queued
-    } else if admission::needs_approval(state, &entry) {
+    } else if admission::lacks_approval(state, &entry) {
         attach_reasons_for_approval(state, &mut entry);
         EntryState::AwaitingApproval
     } else if !is_parked && queue::can_start(state, &entry) {
@@ -162,7 +178,7 @@ pub(crate) fn attach_reasons_for_approval(state: &State, entry: &mut Entry) {
     entry.view.violations.extend(waived);
 }
 
-fn capacity_violation(state: &State) -> Option<Violation> {
+pub(crate) fn capacity_violation(state: &State) -> Option<Violation> {
     let (open, max) = (state.open.len(), state.settings.entries_open_max);
     (open >= max).then(|| bounds::capacity_violation(state.wording().ledger_full(open, max)))
 }

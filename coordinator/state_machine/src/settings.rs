@@ -55,6 +55,9 @@ pub struct Settings {
     /// True if `revert_change` does not need approval for being a revert.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revert_without_approval: bool,
+    /// True if operators may ask for a restart, a rollback or a number of replicas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_requests: bool,
     /// Upper limits on the autonomy phase for matching actions.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket changes nothing.
@@ -154,6 +157,7 @@ impl Default for Settings {
             approval_severities: vec![1, 2],
             two_person_severities: Vec::new(),
             revert_without_approval: false,
+            allow_requests: false,
             caps: Vec::new(),
             freezes: Vec::new(),
             rules: BTreeMap::new(),

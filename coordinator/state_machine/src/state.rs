@@ -10,6 +10,7 @@ use crate::data::members::MembershipHistory;
 use crate::data::phases::AgentPhases;
 use crate::data::policy::PolicyRecord;
 use crate::data::restore::PendingRestore;
+use crate::data::steering::SteeringRecords;
 use crate::dedupe::ReplyCache;
 use crate::entry::Entry;
 use crate::level::{self, RuleLevel};
@@ -84,6 +85,8 @@ pub struct State {
     pub(crate) holds: BTreeMap<ServiceId, Hold>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) replicas: crate::sharing::Replicas,
+    #[serde(default, skip_serializing_if = "SteeringRecords::is_empty")]
+    pub(crate) steering: SteeringRecords,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -128,6 +131,7 @@ impl State {
             join_tokens: BTreeMap::new(),
             holds: BTreeMap::new(),
             replicas: BTreeMap::new(),
+            steering: SteeringRecords::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),

@@ -4,10 +4,10 @@ use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, fences, ledger, permitted, phase, restore_gate, taken};
+use crate::{authority, fences, ledger, permitted, phase, restore_gate, second_offer, taken};
 use picket_core::coordination::StopView;
 use picket_core::ids::{EntryId, Principal};
-use picket_core::ledger::{EntryState, LedgerEvent};
+use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 
 /// Sets STOP and starts a new stop epoch, which voids earlier approvals. Entries that were not
@@ -35,7 +35,7 @@ pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> 
         } else if !(is_planted(Fault::ClaimWithoutStopEpoch)
             && entry.view.state == EntryState::Permitted)
         {
-            let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
+            second_offer::cancel(state, &id);
         }
     }
     for agent in state.agent_names() {

@@ -32,7 +32,10 @@ impl TrackRecord {
         if mitigation::is_meant_by(state, verdict.agent, verdict.cause()) {
             return Self::Mitigations;
         }
-        let mut entries = state.entries.values();
+        let mut entries = state
+            .entries
+            .values()
+            .filter(|e| !e.view.proposal.is_requested());
         let newest = entries
             .rfind(|e| !e.is_undo() && state.is_for_incident(e, verdict.agent, &verdict.incident));
         newest

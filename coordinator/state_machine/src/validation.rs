@@ -2,7 +2,7 @@
 
 use crate::level::{
     RuleLevel, names_hold_or_containment, names_mitigation, names_model,
-    names_own_gate_or_restoring, names_revert, names_selectors, names_set_requests,
+    names_own_gate_or_restoring, names_revert, names_selectors, names_set_requests, names_steering,
 };
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
@@ -22,11 +22,15 @@ use picket_core::proposal::{Proposal, Work};
 use picket_core::requests::{CHANGES_MAX, are_well_formed};
 use picket_core::restore::JournaledAct;
 use picket_core::revert::REVERT_BYTES_MAX;
+use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, REASON_CHARS_MAX, SteeringStep};
+use picket_core::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
 pub(crate) const ID_BYTES_MAX: usize = 256;
 const TEXT_BYTES_MAX: usize = 4096;
+/// Every status carries the names of a mute.
+const MUTED_NAMES_BYTES_MAX: usize = 1024;
 const SYMPTOMS_MAX: usize = 64;
 const RECEIPT_BYTES_MAX: usize = 256 * 1024;
 const SERVICES_MAX: usize = 10_000;
@@ -93,6 +97,15 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         _ if level < RuleLevel::SELECTORS && names_selectors(command) => {
             let why = Wording::Current.selectors_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        _ if level < RuleLevel::STEERING && names_steering(command) => {
+            let why = Wording::Current.steering_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::Steer { step } => check_steering_step(step),
+        Command::RequestAction { request, .. } => {
+            check_characters("the reason", &request.why, REASON_CHARS_MAX)?;
+            check_proposal(&request.to_proposal(Timestamp(0)), level)
         }
         Command::EndRestriction { id } => check_id("the id", id),
         Command::ProposeMitigation { proposal } if proposal.cause != MITIGATION => Err(
@@ -221,6 +234,44 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::ChangeAccess { change } => check_access_change(change),
         Command::ChangeFleet { change } => check_fleet_change(change),
         _ => Ok(()),
+    }
+}
+
+fn check_characters(what: &str, text: &str, max: usize) -> Result<(), Violation> {
+    let count = text.chars().count();
+    if count > max {
+        let why = Wording::Current.too_many_characters(what, count, max);
+        return Err(malformed_request(why));
+    }
+    Ok(())
+}
+
+fn check_steering_step(step: &SteeringStep) -> Result<(), Violation> {
+    let check_text = |what: &str, text: &str, max| match text.trim() {
+        "" => Err(malformed_request(Wording::Current.empty(what))),
+        _ => check_characters(what, text, max),
+    };
+    let check_incident = |one: &IncidentRef| {
+        check_id("the incident id", one.id.as_str())?;
+        check_length("the workload", &one.service.to_string(), 3 * ID_BYTES_MAX)
+    };
+    match step {
+        SteeringStep::Acknowledge { incident } | SteeringStep::AskAgain { incident } => {
+            check_incident(incident)
+        }
+        SteeringStep::Note { incident, text } => {
+            check_incident(incident)?;
+            check_text("the note", text, NOTE_CHARS_MAX)
+        }
+        SteeringStep::Mute(request) => {
+            check_length(
+                "the list of names",
+                &request.pages.to_string(),
+                MUTED_NAMES_BYTES_MAX,
+            )?;
+            check_text("the reason", &request.why, REASON_CHARS_MAX)
+        }
+        SteeringStep::Unmute { id } => check_id("the id", id),
     }
 }
 

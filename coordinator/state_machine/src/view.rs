@@ -93,6 +93,7 @@ impl State {
             restore: restore_gate::restore_view(self),
             fleet: self.fleet_view(),
             holds: self.holds.clone(),
+            steering: self.steering.view.clone(),
         }
     }
 

@@ -136,6 +136,9 @@ async fn responses_match_their_schemas() {
     get("/v1/policy", "?selectors=true", 200).await;
     get("/v1/policy/view", "", 200).await;
     get("/v1/workloads", "", 200).await;
+    get("/v1/notes", "", 403).await;
+    assert!(admin.notes().await.unwrap().kept.is_empty());
+    get("/v1/request-check", "", 400).await;
     // A client of an earlier release would take the cap for one on all workloads.
     get("/v1/policy", "", 400).await;
     get("/v1/policy/versions", "", 400).await;

@@ -8,6 +8,8 @@ use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRule;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
+use picket_core::requested::ActionRequest;
+use picket_test_kit::eventually;
 
 async fn set_rules(group: &TestCluster, rules: &str) -> Result<Answer, PortError> {
     let person = group.human_client(&[1, 2, 3]);
@@ -84,6 +86,25 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
         policy_version: 1,
         answer: None,
     };
+    let mut request = ActionRequest {
+        action: entry.proposal.action.clone(),
+        incident: None,
+        why: "a & b".into(),
+    };
+    request.action.service.name = "s1".into();
+    let person = group.human_client(&[1, 2, 3]);
+    eventually("the check of a request names the rule", || async {
+        let check = person.check_request(&request).await.ok()?;
+        format!("{check:?}").contains("not-s1").then_some(())
+    })
+    .await;
+    let with_own_result = Command::RequestAction {
+        request: Box::new(request),
+        stop_epoch: 0,
+        ruled: Some(Box::new(ruled.clone())),
+    };
+    let answer = person.submit_once(with_own_result).await;
+    assert!(format!("{answer:?}").contains("not-s1"), "{answer:?}");
     let forged = Command::ProposeRuled {
         proposal: Box::new(entry.proposal),
         ruled: Box::new(ruled),

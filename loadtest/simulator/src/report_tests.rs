@@ -152,6 +152,8 @@ fn applied_entry(
         violations: vec![],
         approved_by: None,
         first_approved_by: None,
+        requested_by: None,
+        obstacle: None,
         by_others: None,
         preview: None,
         tokens: BTreeMap::new(),

@@ -41,6 +41,7 @@ impl ExternalChangeTracker {
         let done = is_applied
             || entry.pull_request().is_some()
             || entry.by_others.is_some()
+            || entry.proposal.is_requested()
             || entry.proposal.replay;
         if done || matches!(entry.work, Work::Undo { .. }) {
             self.proposals.remove(&entry.id);

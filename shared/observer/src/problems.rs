@@ -344,7 +344,7 @@ fn page_for_problem(
     })
 }
 
-/// Returns the incident of a problem. Keeps its id and its opening time if it is already `known`.
+/// Returns the incident of a problem. One that is `known` keeps its id, opening time and worst severity.
 fn incident_for_problem(
     problem: &ClusterProblem,
     was_there_before: bool,
@@ -378,6 +378,7 @@ fn incident_for_problem(
         facts.ready = 0;
     }
     let symptoms: Vec<_> = problem.symptom.into_iter().collect();
+    let severity = assess_severity(&symptoms, 1, Some(&facts));
     let anomaly = |symptom| Anomaly {
         service: workload.clone(),
         pod: None,
@@ -439,7 +440,7 @@ fn incident_for_problem(
             agent: AgentKind::Sre,
             fingerprint: format!("{workload}|{}", problem.reason),
             services: vec![workload.clone()],
-            severity: assess_severity(&symptoms, 1, Some(&facts)),
+            severity: known.map_or(severity, |one| one.incident.severity.more_severe(severity)),
             opened_at,
             onset: known.map_or(problem.since, |known| known.incident.onset),
             updated_at: known.map_or(now, |known| known.incident.updated_at),

@@ -4,9 +4,10 @@ use super::foreign_changes::PROPOSALS_MAX;
 use super::{Observer, latency_and_error_ratio};
 use crate::grading::{ApiHealth, HealthSample, ServiceHealth, WatchedAction};
 use picket_core::action::RemediationKind;
-use picket_core::anomaly::Anomaly;
+use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::graph::ServiceGraph;
+use picket_core::harm::WORK_UNDONE;
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{GIT_KIND_PREFIX, Outcome, Receipt, Report};
@@ -14,6 +15,7 @@ use picket_core::owner::is_delivery_controller;
 use picket_core::pods::{PodGroup, WorkloadPods};
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortResult};
 use picket_core::proposal::Work;
+use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_detection::Detector;
 use std::collections::BTreeSet;
@@ -101,6 +103,20 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let current = own.filter(|problem| is_before || !problem.has_ended);
         let worst = current.map(|problem| problem.impact).min();
         worst.map_or(ApiHealth::Well, ApiHealth::Problem)
+    }
+
+    /// A person's request names no symptoms, so those that the observer has seen count.
+    fn symptoms_to_end(&self, entry: &LedgerEntry, health: &ServiceHealth) -> Vec<Symptom> {
+        if !entry.proposal.is_requested() || entry.parent.is_some() {
+            return entry.proposal.symptoms.clone();
+        }
+        let problems = self.listed_problems.iter().flatten();
+        problems
+            .filter(|one| one.workload == entry.work.action().service)
+            .filter_map(|one| one.symptom)
+            .chain(health.active.iter().copied())
+            .filter(|one| has_impact(*one) || WORK_UNDONE.contains(one))
+            .collect()
     }
 
     /// Records the current health of each watched target, its callers and its peers.
@@ -306,7 +322,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 written: direct_write(entry),
                 request_url: entry.merged_request().map(|one| one.url.clone()),
                 undo: matches!(entry.work, Work::Undo { .. }),
-                symptoms: entry.proposal.symptoms.clone(),
+                is_requested: entry.proposal.is_requested(),
+                symptoms: self.symptoms_to_end(entry, &before.target),
                 sufferers: None,
                 applied_at: now,
                 before,

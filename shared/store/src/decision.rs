@@ -87,7 +87,7 @@ impl Decision {
             proposal: entry.proposal.clone(),
             asked: entry.asked.as_deref().cloned(),
             violations: entry.violations.clone(),
-            approved_by: entry.approved_by.clone(),
+            approved_by: entry.approver(),
             outcome: entry.outcome.clone(),
             by_others: entry.by_others.as_deref().cloned(),
             history: entry.history.clone(),

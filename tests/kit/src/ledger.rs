@@ -63,6 +63,7 @@ impl Ledger {
             restore: None,
             fleet: Default::default(),
             holds: BTreeMap::new(),
+            steering: Default::default(),
         };
         Self {
             status,

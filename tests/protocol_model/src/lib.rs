@@ -30,6 +30,9 @@
 //! expiry, budget with pods that come back late, restore with journals, and approvals that arrive
 //! after a STOP.
 //!
+//! A person's request has no step of its own: its way is that of a mitigation whose approval arrives
+//! at once. Who may send it is a matter of identities, which the simulations check.
+//!
 //! # Bounds
 //!
 //! Up to three actions and the undo of each, two scopes, two targets, two actuators, two

@@ -114,6 +114,15 @@ fn a_pull_request_holds_nothing_and_its_merge_is_graded() {
         at: w.state.now(),
     };
     assert_eq!(update(&mut w, &id, merged), Reply::Done);
+    let all = w.state.access.activity.iter();
+    let records = all.filter(|one| one.subject == id.0 && one.comment == "https://git.test/1");
+    assert_eq!(
+        Vec::from_iter(records.map(|one| format!("{} {}", one.by, one.kind))),
+        [
+            "actuator:east open_pull_request",
+            "git:ann merge_pull_request"
+        ]
+    );
     assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let entry = w.entry(&id);
     assert_eq!(

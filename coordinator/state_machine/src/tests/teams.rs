@@ -22,11 +22,11 @@ use std::cell::Cell;
 
 const TEAMS: [&str; 6] = ["shop", "pay", "capital", "east", "west", "cost"];
 
-fn member(name: &str) -> Principal {
+pub(super) fn member(name: &str) -> Principal {
     Principal::Human(name.into())
 }
 
-fn world_with_teams() -> World {
+pub(super) fn world_with_teams() -> World {
     let mut w = World::new();
     for (name, role, scope) in [
         ("shop", "operator", json!({ "namespaces": ["shop"] })),

@@ -140,6 +140,12 @@ pub enum Move {
         is_trusted: bool,
         is_outdated: bool,
     },
+    Request {
+        service: u8,
+        replicas: u32,
+        is_allowed: bool,
+        late: bool,
+    },
 }
 
 /// A step that concerns roles.
@@ -234,8 +240,8 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     prop_oneof![40 => ledger, 8 => people, 9 => leases, 16 => world, 2 => disaster]
 }
 
-/// Like [`arbitrary_move`], but one step in four concerns roles, holds or reverts. The rarest
-/// faults are found without these steps, which would only dilute their runs.
+/// Like [`arbitrary_move`], but one step in four concerns roles, holds, reverts or requests. The
+/// rarest faults are found without these steps, which would only dilute their runs.
 pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
     let approver = || (0u8..3, 0u8..5);
     let roles = prop_oneof![
@@ -263,7 +269,19 @@ pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
             is_outdated,
         },
     );
-    prop_oneof![24 => arbitrary_move(), 6 => roles.prop_map(Move::Role), 2 => holds, 1 => reverts]
+    let requests = (
+        0u8..5,
+        0u32..7,
+        prop::bool::weighted(0.8),
+        arbitrary_dashboard_is_stale(),
+    )
+        .prop_map(|(service, replicas, is_allowed, late)| Move::Request {
+            service,
+            replicas,
+            is_allowed,
+            late,
+        });
+    prop_oneof![24 => arbitrary_move(), 6 => roles.prop_map(Move::Role), 2 => holds, 1 => reverts, 1 => requests]
 }
 
 /// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would

@@ -38,8 +38,8 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::CooldownFromClaim,
 ];
 
-/// Faults that only the steps for roles, holds and reverts find.
-const FAULTS_OF_ROLES: [Fault; 9] = [
+/// Faults that only the steps for roles, holds, reverts and requests find.
+const FAULTS_OF_ROLES: [Fault; 10] = [
     Fault::RoleScopeIgnored,
     Fault::SecondPersonUnconfirmed,
     Fault::BothApproversInChat,
@@ -49,6 +49,7 @@ const FAULTS_OF_ROLES: [Fault; 9] = [
     Fault::OfferOnlyAtProposal,
     Fault::ModelTrusted,
     Fault::MitigationTrusted,
+    Fault::AgentPassesAsPerson,
 ];
 
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.

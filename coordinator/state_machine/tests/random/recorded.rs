@@ -337,6 +337,28 @@ fn send_commands_with_selectors(world: &mut World) {
     }
 }
 
+/// Steers an incident whose repair a person has denied.
+fn send_steering_steps(world: &mut World) {
+    use serde_json::{from_value, json};
+    let mut proposal = restart_proposal(service("shop", 9));
+    proposal.cause = MITIGATION;
+    let (entry, why) = (world.propose(proposal.clone()).0, String::new());
+    world.send(&human(), Command::Deny { entry, why });
+    let incident = json!({ "id": "inc-s9", "service": "east/shop/s9", "agent": "sre" });
+    let pages = json!({ "workloads": { "namespaces": "sh*" } });
+    for step in [
+        json!({ "step": "acknowledge", "incident": incident }),
+        json!({ "step": "note", "incident": incident, "text": "the disk is full" }),
+        json!({ "step": "ask_again", "incident": incident }),
+        json!({ "step": "mute", "pages": pages, "duration_ms": 5_400_000, "why": "known" }),
+        json!({ "step": "unmute", "id": "none" }),
+    ] {
+        let step = from_value(step).unwrap();
+        world.send(&human(), Command::Steer { step });
+    }
+    world.propose(proposal);
+}
+
 /// Runs one random sequence of commands, and returns the world with its command log.
 fn play_random_run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
@@ -391,6 +413,7 @@ fn play_random_run(seed: u8) -> World {
     send_commands_of_a_joined_cluster(&mut watched.w);
     send_commands_of_a_small_team(&mut watched.w);
     send_commands_with_selectors(&mut watched.w);
+    send_steering_steps(&mut watched.w);
     watched.w
 }
 

@@ -53,6 +53,8 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
         violations: Vec::new(),
         approved_by: None,
         first_approved_by: None,
+        requested_by: None,
+        obstacle: None,
         by_others: None,
         preview: None,
         tokens: BTreeMap::new(),

@@ -55,6 +55,8 @@ pub fn from_decision(decision: Decision) -> LedgerEntry {
         asked: decision.asked.map(Box::new),
         report: None,
         outcome: decision.outcome,
+        requested_by: None,
+        obstacle: None,
         by_others: decision.by_others.map(Box::new),
         paging: false,
         preview: None,

@@ -303,6 +303,8 @@ pub fn entry_for_incident(
         violations: vec![],
         approved_by: None,
         first_approved_by: None,
+        requested_by: None,
+        obstacle: None,
         by_others: None,
         preview: None,
         tokens: if waits {

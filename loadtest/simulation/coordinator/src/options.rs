@@ -80,6 +80,7 @@ fn state_machine_settings() -> Settings {
             ..LimitRules::default()
         },
         demonstration: true,
+        allow_requests: true,
         permit_ttl_ms: 4_000,
         act_deadline_ms: 4_000,
         report_grace_ms: 3_000,

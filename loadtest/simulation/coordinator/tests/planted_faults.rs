@@ -16,12 +16,13 @@ const SEEDS_MAX: u64 = 150;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
-const STATE_MACHINE_FAULTS: [rule::Fault; 5] = [
+const STATE_MACHINE_FAULTS: [rule::Fault; 6] = [
     rule::Fault::ConsentWithoutStopEpoch,
     rule::Fault::FenceNotAwaited,
     rule::Fault::GuardIgnored,
     rule::Fault::HoldOnlyAtProposal,
     rule::Fault::MitigationTrusted,
+    rule::Fault::AgentPassesAsPerson,
 ];
 
 /// A deliberately inserted bug, grouped by the crate that contains it.

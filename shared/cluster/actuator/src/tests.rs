@@ -128,6 +128,8 @@ fn permitted_entry(permit: &Permit) -> LedgerEntry {
         violations: Vec::new(),
         approved_by: None,
         first_approved_by: None,
+        requested_by: None,
+        obstacle: None,
         by_others: None,
         preview: None,
         tokens: body.tokens.clone(),

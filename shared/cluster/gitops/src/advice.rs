@@ -99,11 +99,17 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
         trailer::describe_action_or_undo(&entry.work),
         prepared.reason
     );
-    text += &format!(
-        "- Symptoms: {}\n- Confidence: {:.0} %\n",
-        symptoms.join(", "),
-        100.0 * proposal.confidence
-    );
+    let mut closing = "";
+    if proposal.is_requested() {
+        text += "- A person asked Picket for this change.\n";
+    } else {
+        closing = " Picket closes it when the incident ends.";
+        text += &format!(
+            "- Symptoms: {}\n- Confidence: {:.0} %\n",
+            symptoms.join(", "),
+            100.0 * proposal.confidence
+        );
+    }
     for (pointer, new) in prepared
         .after
         .iter()
@@ -113,7 +119,7 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
             [&prepared.before[pointer], new].map(|value| value.to_string().replace('`', ""));
         text += &format!("- `{pointer}`: `{old}` → `{new}`\n");
     }
-    text + "\nMerge this request to apply the repair, or close it to reject it. Picket closes it when the incident ends.\n"
+    format!("{text}\nMerge this request to apply the repair, or close it to reject it.{closing}\n")
 }
 
 impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {

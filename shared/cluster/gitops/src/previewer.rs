@@ -135,10 +135,10 @@ impl Previewer {
                 }
             }
         } else if entry.awaits_preview() {
-            let link = format!(
-                "{}/#/incident/{}",
-                self.dashboard_url, entry.proposal.incident
-            );
+            let link = match entry.proposal.named_incident() {
+                Some(incident) => format!("{}/#/incident/{incident}", self.dashboard_url),
+                None => self.dashboard_url.clone(),
+            };
             let preview = executor.preview(&entry, &link).await;
             self.previewed_at = executor.git.now();
             let failures = self.failures.entry(entry.id.clone()).or_default();

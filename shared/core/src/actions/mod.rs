@@ -8,5 +8,6 @@ pub mod outcome;
 pub mod precondition;
 pub mod preview;
 pub mod proposal;
+pub mod requested;
 
 pub use kinds::{hardening, quarantine, requests, revert};

@@ -54,6 +54,8 @@ impl Proposal {
     pub fn describe_cause(&self) -> String {
         if self.cause == MITIGATION {
             "not known (mitigation)".to_owned()
+        } else if self.is_requested() {
+            "none named (a person asked)".to_owned()
         } else {
             self.cause.as_str().replace('_', " ")
         }

@@ -19,6 +19,7 @@ mod budget;
 mod exemptions;
 mod fleet_sentences;
 mod sentences;
+mod steering_sentences;
 mod violation;
 mod wording;
 

@@ -11,3 +11,4 @@ pub mod phase;
 pub mod policy;
 pub mod rules;
 pub mod selector;
+pub mod steering;

@@ -57,6 +57,9 @@ pub struct Policy {
     /// is exposed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub revert_without_approval: bool,
+    /// True if operators may ask for a restart, a rollback or a number of replicas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_requests: bool,
     /// Upper limits on the autonomy phase for matching actions; at most 64.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket makes no changes; at most 64.
@@ -84,6 +87,7 @@ impl Default for Policy {
             approval_severities: vec![1, 2],
             two_person_severities: Vec::new(),
             revert_without_approval: false,
+            allow_requests: false,
             caps: Vec::new(),
             freezes: Vec::new(),
             rules: BTreeMap::new(),

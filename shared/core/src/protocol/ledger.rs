@@ -1,8 +1,10 @@
 //! The transition table of ledger entries (docs/internals/protocol.md, "Ledger"). No other
 //! transitions exist (I6).
 
+use crate::limits::{Message, Wording};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// The state of a ledger entry.
 #[derive(
@@ -107,6 +109,42 @@ impl EntryState {
                 | Self::Indeterminate
                 | Self::UndoFailed
         )
+    }
+}
+
+/// What keeps an action from running although it breaks no limit. If several apply, the first counts.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Obstacle {
+    Stop,
+    /// The cluster has no actuator.
+    ReadOnly,
+    /// The whole cluster is capped at Observe.
+    ClusterCap,
+    /// The agent is in Observe, and has no grant of Assist in the cluster.
+    Observe,
+    /// The policy or a team caps the action at Observe.
+    Cap,
+}
+
+impl Obstacle {
+    /// Returns the reason in the past tense, because an entry outlasts its obstacle.
+    #[must_use]
+    pub fn message(self) -> Message {
+        let wording = Wording::Current;
+        match self {
+            Self::Stop => wording.was_stopped(),
+            Self::ReadOnly => wording.was_read_only(),
+            Self::ClusterCap => wording.cluster_was_capped(),
+            Self::Observe => wording.was_in_observe(),
+            Self::Cap => wording.was_capped(),
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&String::from(self.message()))
     }
 }
 

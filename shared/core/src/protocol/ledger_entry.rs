@@ -5,7 +5,7 @@ use crate::claim::ClaimRequest;
 use crate::foreign::ForeignEvidence;
 use crate::ids::EntryId;
 use crate::invariants::Invariant;
-use crate::ledger::EntryState;
+use crate::ledger::{EntryState, Obstacle};
 use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::mitigation::MITIGATION;
 use crate::outcome::{Outcome, Report};
@@ -44,6 +44,12 @@ pub struct LedgerEntry {
     /// The first approver if two are required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_approved_by: Option<String>,
+    /// The person who asked for the action. No command has this field, so no agent can set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_by: Option<String>,
+    /// What shadowed or cancelled the entry, if that was STOP or a phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Obstacle>,
     /// The fencing token of each leased scope, once the action is permitted.
     pub tokens: BTreeMap<Scope, FencingToken>,
     /// Epoch of the actuator that claimed the entry.
@@ -100,6 +106,15 @@ impl LedgerEntry {
     #[must_use]
     pub fn merged_request(&self) -> Option<&PullRequestPreview> {
         self.pull_request().filter(|one| one.merged_by.is_some())
+    }
+
+    /// Returns who gave the last approval, or `git:NAME` for the person who merged the pull request.
+    #[must_use]
+    pub fn approver(&self) -> Option<String> {
+        match self.pull_request().and_then(|one| one.merged_by.as_deref()) {
+            Some(name) => Some(format!("git:{name:.256}")),
+            None => self.approved_by.clone(),
+        }
     }
 
     /// Returns true if the entry holds disruption budget.
@@ -197,7 +212,9 @@ impl LedgerEntry {
             (EntryState::Denied | EntryState::Cancelled, _) if !reasons.is_empty() => {
                 Message::List(reasons)
             }
-            (EntryState::Cancelled, _) => Wording::Current.superseded(),
+            (EntryState::Cancelled, _) => self
+                .obstacle
+                .map_or_else(|| Wording::Current.superseded(), Obstacle::message),
             (EntryState::Expired, _) if self.merged_request().is_some() => {
                 Wording::Current.merge_not_delivered()
             }

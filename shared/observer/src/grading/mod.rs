@@ -47,6 +47,8 @@ pub struct WatchedAction {
     pub request_url: Option<String>,
     /// Whether the watched action undoes an earlier action.
     pub undo: bool,
+    /// Whether a person asked for the action, perhaps although nothing was wrong.
+    pub is_requested: bool,
     /// The symptoms that led to the action.
     pub symptoms: Vec<Symptom>,
     /// `None` unless the action is a repair.
@@ -357,6 +359,7 @@ impl WatchedAction {
             |s: &Symptom| s.is_built_in() || WORK_UNDONE.contains(s) || *s == BUDGET_BURNING;
         let mut symptoms = self.symptoms.iter();
         self.kind == RemediationKind::Harden
+            || self.is_request_without_fault()
             || symptoms.any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
             || (!self.symptoms.is_empty() && !self.symptoms.iter().any(is_measured))
     }

@@ -28,7 +28,20 @@ pub struct Sufferers {
     pub other_change: Option<(Timestamp, String)>,
 }
 
+impl Sufferers {
+    fn is_empty(&self) -> bool {
+        !self.has_target && self.others.is_empty() && !self.has_broken_pods
+    }
+}
+
 impl WatchedAction {
+    /// Returns true if a person asked for the action while all measurements were good.
+    pub(super) fn is_request_without_fault(&self) -> bool {
+        self.is_requested
+            && self.symptoms.is_empty()
+            && self.sufferers.as_ref().is_some_and(Sufferers::is_empty)
+    }
+
     /// Returns each sufferer's health before the action and in a sample. The target has no name.
     fn suffering<'a>(
         &'a self,
@@ -109,8 +122,12 @@ impl WatchedAction {
     /// Returns the grade that replaces "recovered" if the recovery is not known to be the action's.
     pub(super) fn doubt_recovery(&self) -> Option<Outcome> {
         let (all, rollout) = (self.sufferers.as_ref()?, self.rollout());
-        if !all.has_target && all.others.is_empty() && !all.has_broken_pods {
+        if all.is_empty() {
             return Some(match self.symptoms.is_empty() {
+                // Nobody claimed a fault, so this is no reason to page.
+                true if self.is_requested => Outcome::NoEffect {
+                    why: "no measurement showed a fault before it, or harm after it".to_owned(),
+                },
                 true => Outcome::Inconclusive {
                     why: "no measurement showed the fault, so none shows that it has ended"
                         .to_owned(),

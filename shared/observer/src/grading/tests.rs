@@ -34,6 +34,7 @@ fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
         written: None,
         request_url: None,
         undo: false,
+        is_requested: false,
         sufferers: None,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
         applied_at: Timestamp(0),

@@ -501,3 +501,17 @@ async fn a_callers_incident_covers_the_problem_of_the_same_change() {
     assert_eq!(open_incidents(&bus).await, []);
     assert_eq!(published_pages(&bus).await, []);
 }
+
+#[test]
+fn incident_keeps_its_worst_severity_while_pods_recover() {
+    let problem = sample_problem("cart", false);
+    let facts = |ready| ServiceFacts {
+        tier: 1,
+        total: 2,
+        ready,
+        ..ServiceFacts::default()
+    };
+    let down = incident_for_problem(&problem, false, None, Some(&facts(0)), NOW);
+    let better = incident_for_problem(&problem, false, Some(&down), Some(&facts(1)), NOW);
+    assert_eq!(better.incident.severity.number(), 1);
+}

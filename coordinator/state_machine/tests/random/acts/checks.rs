@@ -191,7 +191,8 @@ impl CheckedWorld {
             let manifests = self.w.state.manifests();
             let manifest = manifests.iter().find(|m| m.name == proposal.agent).unwrap();
             assert!(
-                manifest.allows(proposal.cause, proposal.action.kind()),
+                manifest.allows(proposal.cause, proposal.action.kind())
+                    || (proposal.is_requested() && self.w.state.policy().allow_requests),
                 "{id} (I12)"
             );
             let known = &self.w.state.status().phases[&proposal.agent].state;

@@ -5,6 +5,7 @@ mod checks;
 mod holds;
 mod leases;
 mod operator;
+mod requested;
 mod restore;
 mod reverts;
 mod roles;
@@ -247,6 +248,7 @@ impl CheckedWorld {
                 self.run_hold_step(act)
             }
             Move::Revert { .. } => self.run_revert_step(act),
+            Move::Request { .. } => self.run_request_step(act),
             Move::Role(act) => self.run_role_step(act),
             _ => self.run_operator_step(act),
         }

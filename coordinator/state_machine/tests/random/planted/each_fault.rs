@@ -483,6 +483,7 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::SecondPersonUnconfirmed => role_faults::two_users_approve(UserKind::Person),
         Fault::BothApproversInChat => role_faults::two_users_approve(UserKind::Chat),
         Fault::SecondAdminSkipped => role_faults::one_admin_grants_a_role(),
+        Fault::AgentPassesAsPerson => role_faults::agent_acts_alone_in_assist(),
         Fault::AssistSurvivesStop => role_faults::assist_outlasts_stop(),
         Fault::OfferOnlyAtProposal => {
             w.trust_reverts(true);

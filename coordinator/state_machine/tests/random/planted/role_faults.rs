@@ -77,3 +77,16 @@ pub(super) fn assist_outlasts_stop() -> bool {
     send_unchecked(&mut w, human(), Command::Stop { keep_undos: false });
     !check_invariants(&w.state).is_empty()
 }
+
+pub(super) fn agent_acts_alone_in_assist() -> bool {
+    let settings = Settings {
+        allow_requests: true,
+        ..demo_settings()
+    };
+    let mut w = World::with_settings_and_phase(settings, Phase::Assist);
+    let mut proposal = Box::new(restart_proposal(service("shop", 1)));
+    proposal.cause = picket_core::requested::REQUESTED;
+    let agent = Principal::Agent(proposal.agent);
+    send_unchecked(&mut w, agent, Command::Propose { proposal });
+    !w.leases().is_empty()
+}

@@ -12,6 +12,7 @@ use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::mitigation::MITIGATION;
 use picket_core::proposal::Proposal;
+use picket_core::requested::REQUESTED;
 use picket_core::revert::{BAD_CHANGE, Revert};
 use picket_core::scope::FencingToken;
 use picket_core::severity::Severity;
@@ -162,6 +163,8 @@ pub fn build_proposal(
             },
         ),
         (AgentKind::Sre, false) if number % 3 == 2 => (MITIGATION, Remediation::RolloutRestart),
+        // The agent claims that a person asked.
+        (AgentKind::Sre, false) if number % 6 == 4 => (REQUESTED, Remediation::RolloutRestart),
         (AgentKind::Sre, false) => (Cause::StuckProcess, Remediation::RolloutRestart),
         (AgentKind::FinOps, false) => (
             Cause::IdleService,

@@ -215,6 +215,13 @@ impl<'a> InvariantChecker<'a> {
                 self.evidence
                     .entry(entry.clone())
                     .or_insert(proposal.evidence_echo);
+                if state
+                    .entry(entry)
+                    .is_some_and(|one| one.requested_by.is_some())
+                {
+                    let why = format!("an agent proposed {entry}, but it counts as a request");
+                    broken.push((Invariant::I7, why));
+                }
             }
             (
                 Command::Refresh {

@@ -214,6 +214,18 @@ impl AccessScope {
         })
     }
 
+    /// Returns the narrowest target that contains the scope.
+    pub(crate) fn narrowest_target(&self) -> Target {
+        fn only<T: Clone + Ord>(names: &BTreeSet<T>) -> Option<T> {
+            names.first().filter(|_| names.len() == 1).cloned()
+        }
+        Target {
+            cluster: only(&self.clusters),
+            namespace: only(&self.namespaces),
+            agent: only(&self.agents),
+        }
+    }
+
     pub(super) fn has_cluster(&self, cluster: &ClusterName) -> bool {
         fits(&self.clusters, Some(cluster))
     }

@@ -186,6 +186,7 @@ pub struct Activity {
     /// The time on the coordinator's clock.
     pub at: Timestamp,
     /// `user:NAME`, `service:NAME`, `chat:NAME`, `human:NAME` for a certificate, or `sign-in`.
+    /// A pull request has its cluster's actuator, and its merge `git:NAME`.
     pub by: String,
     /// The name of the command, or of its [`AccessChange`], in JSON: `approve`, `set_policy`…
     pub kind: String,

@@ -96,6 +96,8 @@ impl Access {
 
     /// Hides the other clusters that an entry names, unless the reader sees all of them, and the
     /// callers of its service, unless the reader sees the whole cluster.
+    ///
+    /// The refusal of a request stores the result, so changing it for people needs a new rule level.
     pub fn filter_entry(&self, entry: &mut LedgerEntry) {
         let sees_all_clusters = self.sees(&Target {
             cluster: None,
@@ -186,6 +188,7 @@ impl Access {
         let leases = &mut status.leases;
         leases.retain(|lease| self.sees(&Target::from(&lease.scope)));
         status.leases_total = status.leases.len() as u64;
+        status.steering.show_to(self);
         let holds = &mut status.holds;
         holds.retain(|service, _| self.sees(&Target::service(service)));
         let sees = |cluster: &ClusterName| self.sees_cluster(cluster);

@@ -58,11 +58,11 @@ pub enum Permission {
     Stop,
     /// Approve or deny an action.
     Approve,
-    /// Judge a diagnosis.
+    /// Judge a diagnosis, or ask for a new one.
     Judge,
     /// Undo an action, or resolve one whose result is unknown.
     Undo,
-    /// Accept a finding, or silence an incident.
+    /// Accept a finding, silence an incident, or mute pages.
     Acknowledge,
     /// Lower a phase, take back Assist, or discard an agent's track record.
     Demote,
@@ -78,10 +78,14 @@ pub enum Permission {
     Promote,
     /// Manage roles, users, agents, clusters, coordinator nodes and backups.
     Administer,
+    /// Acknowledge an incident, or add a note to it.
+    Respond,
+    /// Ask for a restart, a rollback or a number of replicas.
+    RequestAction,
 }
 
 impl Permission {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::Read,
         Self::Stop,
         Self::Approve,
@@ -95,6 +99,8 @@ impl Permission {
         Self::LoosenPolicy,
         Self::Promote,
         Self::Administer,
+        Self::Respond,
+        Self::RequestAction,
     ];
 
     /// Returns the lowest role that has this permission.
@@ -102,13 +108,14 @@ impl Permission {
     pub const fn role(self) -> Role {
         match self {
             Self::Read | Self::Stop => Role::Viewer,
-            Self::Approve | Self::Judge => Role::Approver,
+            Self::Approve | Self::Judge | Self::Respond => Role::Approver,
             Self::Undo
             | Self::Acknowledge
             | Self::Demote
             | Self::TightenPolicy
             | Self::Resume
-            | Self::Lease => Role::Operator,
+            | Self::Lease
+            | Self::RequestAction => Role::Operator,
             Self::LoosenPolicy | Self::Promote | Self::Administer => Role::Admin,
         }
     }
@@ -137,9 +144,12 @@ impl CallerKind {
         use Permission as P;
         match self {
             Self::Certificate | Self::Person => true,
-            Self::Service => !matches!(permission, P::Approve | P::Judge | P::Promote | P::Resume),
+            Self::Service => !matches!(
+                permission,
+                P::Approve | P::Judge | P::Promote | P::Resume | P::RequestAction
+            ),
             // The notifier can name any user, so an admin's name must give it nothing more.
-            Self::Chat => matches!(permission, P::Read | P::Stop | P::Approve),
+            Self::Chat => matches!(permission, P::Read | P::Stop | P::Approve | P::Respond),
             Self::Component => matches!(permission, P::Read),
         }
     }

@@ -101,6 +101,7 @@ impl Policy {
                 .iter()
                 .any(|n| !two.contains(n))
             || (self.revert_without_approval && !before.revert_without_approval)
+            || (self.allow_requests && !before.allow_requests)
             || !before.caps.iter().all(keeps_cap)
             || !before.freezes.iter().all(keeps_freeze)
             || self.lowers_gate(before, &GateRule::default())
@@ -155,6 +156,9 @@ impl Policy {
         }
         if self.revert_without_approval {
             add(None, "revert_without_approval".into(), "true".into());
+        }
+        if self.allow_requests {
+            add(None, "allow_requests".into(), "true".into());
         }
         for cap in &self.caps {
             add(cap.agent, "caps".into(), cap.to_string());
@@ -321,6 +325,7 @@ mod tests {
             ("approval_severities", json!([3]), json!([1, 2])),
             ("two_person_severities", json!([1]), json!([])),
             ("revert_without_approval", json!(false), json!(true)),
+            ("allow_requests", json!(false), json!(true)),
             (
                 "caps",
                 json!([{ "at_most": "assist" }]),

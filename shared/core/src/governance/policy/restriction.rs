@@ -13,7 +13,6 @@ use crate::selector::{Matched, Selector};
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fmt;
 
 /// Maximum size of a rule as JSON. The intervals of a freeze in a time zone take the most.
@@ -217,16 +216,9 @@ impl Restriction {
     /// Returns the narrowest target that contains it, which decides who sees records about it.
     #[must_use]
     pub fn target(&self) -> Target {
-        fn only<T: Clone + Ord>(names: &BTreeSet<T>) -> Option<T> {
-            names.first().filter(|_| names.len() == 1).cloned()
-        }
-        let [Grant { scope, .. }] = self.owners.as_slice() else {
-            return Target::mesh();
-        };
-        Target {
-            cluster: only(&scope.clusters),
-            namespace: only(&scope.namespaces),
-            agent: only(&scope.agents),
+        match self.owners.as_slice() {
+            [only] => only.scope.narrowest_target(),
+            _ => Target::mesh(),
         }
     }
 }

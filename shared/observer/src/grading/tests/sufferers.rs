@@ -158,3 +158,22 @@ fn work_left_undone_is_repaired_only_if_reports_soon_show_it_done() {
         assert_eq!(grade_from(worker(0), worker, |_| ()), expected);
     }
 }
+
+#[test]
+fn request_without_a_fault_is_graded_by_its_harm() {
+    for (fails, expected) in [(false, "no_effect"), (true, "regressed")] {
+        let after = (5..=120)
+            .step_by(5)
+            .map(|at| super::sample_of_target(report(at, fails)));
+        let watch = WatchedAction {
+            is_requested: true,
+            symptoms: Vec::new(),
+            sufferers: Some(Sufferers::default()),
+            before: super::sample_of_target(report(0, false)),
+            ..watched_rollback(after.collect())
+        };
+        let grade = watch.grade(Timestamp(120_000), 600_000).unwrap();
+        assert_eq!(grade.as_str(), expected);
+        assert_eq!(watch.detect_late_harm(600_000).is_some(), fails);
+    }
+}

@@ -106,6 +106,10 @@ impl<'a> Replay<'a> {
             .fold(own_phase, Phase::min);
         let mut broken = self.check_limits(&past.proposal, asked, past.at());
         broken.extend(other_refusals(past));
+        if past.proposal.is_requested() && !self.policy.allow_requests {
+            let why = Wording::Current.requests_not_allowed();
+            broken.push(Violation::new(LimitRule::UserPolicy, None, why));
+        }
         if let Some(rules) = self.policy.rules.get(&past.proposal.agent) {
             let question = RuleQuestion {
                 phase,
@@ -237,6 +241,10 @@ impl<'a> Replay<'a> {
         if past.proposal.cause == MITIGATION && !why.contains(&unknown_cause) {
             why.push(unknown_cause);
         }
+        let is_requested = past.proposal.is_requested();
+        if is_requested {
+            why.push("a person asked for it".to_owned());
+        }
         if severity <= 2
             || policy.approval_severities.contains(&severity)
             || own.is_some_and(|own| own.needs_approval(&past.proposal.action.service, severity))
@@ -257,6 +265,9 @@ impl<'a> Replay<'a> {
             (Verdict::NeedsTwoApprovals, why)
         } else if past.proposal.cause == MITIGATION && policy.two_person_severities.contains(&2) {
             why.push("a mitigation needs two approvers, like severity 2".to_owned());
+            (Verdict::NeedsTwoApprovals, why)
+        } else if is_requested && policy.two_person_severities.contains(&2) {
+            why.push("a request needs a second person, like severity 2".to_owned());
             (Verdict::NeedsTwoApprovals, why)
         } else {
             (Verdict::NeedsApproval, why)

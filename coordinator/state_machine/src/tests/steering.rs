@@ -1,0 +1,206 @@
+//! Acknowledgements, notes, mutes and second offers.
+
+use super::requested::approve;
+use super::teams::{member, world_with_teams};
+use super::world::*;
+use crate::steering::{MUTES_PER_USER_MAX, REMARKS_MAX, steer};
+use crate::{Reply, UnsignedDecision};
+use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, Principal};
+use picket_core::ledger::Obstacle;
+use picket_core::limits::LimitRule as L;
+use picket_core::phase::Phase;
+use picket_core::steering::{IncidentRef, MuteRequest, MutedPages, Steering, SteeringStep as Step};
+use serde_json::{from_value, json};
+
+fn incident(id: &str, namespace: &str) -> IncidentRef {
+    IncidentRef {
+        id: id.into(),
+        service: service(namespace, 1),
+        agent: AgentKind::Sre,
+    }
+}
+
+fn mute(namespaces: &[&str], duration_ms: i64, why: &str) -> Command {
+    let pages = MutedPages::Workloads(from_value(json!({ "namespaces": namespaces })).unwrap());
+    Step::Mute(MuteRequest {
+        pages,
+        duration_ms,
+        why: why.into(),
+    })
+    .into()
+}
+
+fn shown_to(w: &World, name: &str) -> Steering {
+    w.state
+        .status_for(&w.state.access_of(&member(name)))
+        .steering
+}
+
+#[test]
+fn mute_stays_in_its_authors_scope_and_expires() {
+    let mut w = world_with_teams();
+    assert_eq!(
+        w.send(&member("shop"), mute(&["*"], 60_000, "test")),
+        Reply::Done
+    );
+    w.reload_second_replica_from_snapshot();
+    let (all, now) = (shown_to(&w, "kim"), w.now);
+    for (namespace, ms, is_muted) in [
+        ("shop", 0, true),
+        ("pay", 0, false),
+        ("shop", 60_000, false),
+    ] {
+        let found = all.mute_of(&incident("a", namespace), now, now.plus_ms(ms));
+        assert_eq!(found.is_some(), is_muted, "{namespace} after {ms} ms");
+    }
+    assert!(shown_to(&w, "pay").is_empty());
+    let hub = w.state.status_for(&w.state.access_of(&Principal::Hub));
+    let found = hub.steering.mute_of(&incident("a", "shop"), now, now);
+    assert_eq!(found.unwrap().why, "");
+    w.expect_permitted(restart_proposal(service("shop", 1)));
+    w.advance_ms(60_000);
+    assert!(shown_to(&w, "kim").is_empty());
+}
+
+#[test]
+fn team_sees_its_part_of_a_wider_mute_and_cannot_end_it() {
+    let mut w = world_with_teams();
+    w.send(&human(), mute(&["shop", "pay"], 60_000, "test"));
+    let shown = shown_to(&w, "shop").mutes.remove(0);
+    assert_eq!(shown.pages.to_string(), "namespaces shop, (hidden)");
+    assert!(!shown.may_end(&w.state.access_of(&member("shop"))));
+    let end = Command::from(Step::Unmute { id: shown.id });
+    assert_eq!(
+        refusal_rules(w.send(&member("shop"), end.clone())),
+        [L::Role]
+    );
+    assert_eq!(w.send(&human(), end), Reply::Done);
+    assert!(shown_to(&w, "shop").is_empty());
+}
+
+#[test]
+fn mute_needs_a_reason_an_expiry_the_role_and_room() {
+    let mut w = world_with_teams();
+    for n in (0..MUTES_PER_USER_MAX).chain([0]) {
+        let name = format!("n{n}");
+        assert_eq!(w.send(&human(), mute(&[&name], 1000, "test")), Reply::Done);
+    }
+    for (name, command, rule) in [
+        ("shop", mute(&[], 1000, " "), L::Malformed),
+        ("shop", mute(&[], 0, "test"), L::Malformed),
+        ("shop", mute(&[], i64::MAX, "test"), L::Malformed),
+        ("shop", mute(&["a,b"], 1000, "test"), L::Malformed),
+        ("shop", mute(&["shop", "pay"], 1000, "test"), L::Role),
+        ("reader", mute(&[], 1000, "test"), L::Role),
+        ("kim", mute(&[], 1000, "test"), L::Capacity),
+    ] {
+        assert_eq!(refusal_rules(w.send(&member(name), command)), [rule]);
+    }
+}
+
+#[test]
+fn acknowledgement_and_mute_follow_the_harm_to_a_new_id() {
+    let mut w = world_with_teams();
+    let request = MuteRequest {
+        pages: MutedPages::Incident(incident("a", "shop")),
+        duration_ms: 60_000,
+        why: "known".into(),
+    };
+    for step in [
+        Step::Acknowledge {
+            incident: incident("a", "shop"),
+        },
+        Step::Mute(request),
+    ] {
+        assert_eq!(
+            refusal_rules(w.send(&member("pay"), step.clone().into())),
+            [L::Role]
+        );
+        assert_eq!(w.send(&member("shop"), step.into()), Reply::Done);
+    }
+    assert!(shown_to(&w, "pay").is_empty());
+    let all = shown_to(&w, "reader");
+    for (id, namespace, onset_ms, applies) in [
+        ("a", "shop", 1, true),
+        ("b", "shop", -1, true),
+        ("b", "shop", 1, false),
+        ("a", "pay", -1, false),
+    ] {
+        let (other, onset) = (incident(id, namespace), w.now.plus_ms(onset_ms));
+        assert_eq!(all.acknowledgement_of(&other, onset).is_some(), applies);
+        assert_eq!(all.mute_of(&other, onset, w.now).is_some(), applies);
+    }
+}
+
+#[test]
+fn note_is_audited_whole_and_no_other_user_displaces_it() {
+    let mut w = world_with_teams();
+    let note = |namespace: &str, text: &str| Step::Note {
+        incident: incident("a", namespace),
+        text: text.into(),
+    };
+    let text = "é".repeat(2000);
+    assert_eq!(
+        w.send(&member("shop"), note("shop", &text).into()),
+        Reply::Done
+    );
+    assert_eq!(w.state.access.activity.back().unwrap().comment, text);
+    w.reload_second_replica_from_snapshot();
+    for _ in 0..REMARKS_MAX {
+        steer(&mut w.state, &member("pay"), &note("pay", "again"));
+    }
+    assert_eq!(w.state.steering.notes.kept.len(), REMARKS_MAX);
+    let notes = w.state.notes_for(&w.state.access_of(&member("reader")));
+    assert_eq!((notes.kept.len(), notes.dropped_until), (1, Some(w.now)));
+}
+
+#[test]
+fn denial_holds_until_a_person_of_its_namespace_asks_again() {
+    let mut w = world_with_teams();
+    let restart = restart_proposal(service("shop", 1));
+    let (entry, why) = (w.propose(by_model(restart.clone())).0, String::new());
+    w.send(&human(), Command::Deny { entry, why });
+    for team in ["pay", "shop"] {
+        assert_eq!(w.expect_denied(restart.clone()), [L::DeniedBefore]);
+        let incident = incident("inc-s1", team);
+        assert_eq!(
+            w.send(&member(team), Step::AskAgain { incident }.into()),
+            Reply::Done
+        );
+    }
+    let at = shown_to(&w, "shop").asked_again_at(&incident("inc-s1", "shop"), w.now);
+    assert_eq!(at, Some(w.now));
+    assert_eq!(w.propose(restart).1, UnsignedDecision::AwaitingApproval);
+}
+
+#[test]
+fn what_stop_cancelled_needs_one_approval_under_any_incident_id() {
+    let mut w = World::new();
+    let mut restart = restart_proposal(service("shop", 1));
+    let id = w.expect_permitted(restart.clone());
+    w.stop(false);
+    assert_eq!(w.entry(&id).obstacle, Some(Obstacle::Stop));
+    let fence = Command::FenceRaised {
+        actuator_epoch: w.actuator,
+        stop_epoch: w.stop_epoch(),
+    };
+    w.send(&actuator(), fence);
+    w.resume();
+    let (id, _) = w.propose(restart.clone());
+    assert_eq!(w.entry(&id).obstacle, Some(Obstacle::Observe));
+    w.set_phase(AgentKind::Sre, Phase::Autonomous);
+    w.advance_and_post_facts();
+    restart.incident = "renamed".into();
+    let (id, decision) = w.propose(restart);
+    assert_eq!(decision, UnsignedDecision::AwaitingApproval);
+    approve(&mut w, &human(), &id);
+    let refresh = Command::Refresh {
+        entry: id.clone(),
+        digest: w.entry(&id).digest,
+        evidence_echo: w.now,
+    };
+    w.send(&"agent:sre".parse().unwrap(), refresh);
+    w.claim(&id);
+    assert!(w.state.steering.is_empty());
+}
