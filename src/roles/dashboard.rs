@@ -18,7 +18,9 @@ use picket_core::manifest::AgentManifest;
 use picket_core::parts::Part;
 use picket_core::policy::{PolicyVersion, PolicyView};
 use picket_core::ports::{Bus as _, Coordinator as _, PortError, PortResult, TopicValue};
+use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::secret::Secret;
+use picket_core::steering::Notes;
 use picket_dashboard_server::{Call, Dashboard, DashboardConfig, Mesh, Receivers};
 use picket_nats::JetStreamBus;
 use picket_sign_in::client::{SignIn, SignInClient};
@@ -181,6 +183,18 @@ impl Mesh for Connections {
 
     fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer> {
         Box::pin(async move { self.client_of_user(token)?.submit(id, command).await })
+    }
+
+    fn incident_notes(&self) -> Call<'_, Notes> {
+        Box::pin(self.reader.notes())
+    }
+
+    fn check_request(
+        &self,
+        token: Option<Secret>,
+        request: ActionRequest,
+    ) -> Call<'_, RequestCheck> {
+        Box::pin(async move { self.client_of_user(token)?.check_request(&request).await })
     }
 
     fn sign_acceptance<'a>(

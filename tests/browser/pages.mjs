@@ -20,7 +20,7 @@ async function addresses(page) {
     const known = (await get("/api/clusters")).reduce((sum, cluster) => sum + cluster.workloads, 0);
     return workloads === 0 || (known >= workloads && (await get("/api/incidents")).items.length > 0);
   });
-  const lists = ["incidents", "approvals", "actions", "savings", "findings", "services", "ask", "agents", "freezes", "clusters", "audit"];
+  const lists = ["incidents", "approvals", "actions", "savings", "findings", "services", "ask", "agents", "freezes", "mutes", "clusters", "audit"];
   const pages = [["overview", "/"], ...lists.map((list) => [list, `/${list}`])];
   if ((await get("/api/me")).can.includes("access")) pages.push(["access", "/access"]);
 

@@ -2,6 +2,7 @@
 
 use crate::ask::Investigation;
 use crate::services::Graph;
+use crate::steering::Steering;
 use crate::wire::{Change, Entry, Incident};
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,7 @@ pub struct IncidentDetail {
     pub pods: Vec<KeptPod>,
     /// The incident's actions and their undos, oldest first.
     pub entries: Vec<Entry>,
+    pub steering: Steering,
     pub judgement: Option<Judgement>,
     /// True if the caller may say whether the diagnosis is right.
     pub can_judge: bool,

@@ -20,4 +20,5 @@ pub mod restrictions;
 pub mod routes;
 pub mod services;
 pub mod status;
+pub mod steering;
 pub mod wire;

@@ -81,6 +81,34 @@ pub const INCIDENTS: Route = get("/api/incidents");
 pub const INCIDENT: Route = get("/api/incidents/{id}");
 /// Takes a [`crate::incidents::JudgeRequest`].
 pub const JUDGE: Route = post("/api/incidents/{id}/judge", Role::Approver);
+pub const ACKNOWLEDGE: Route = post("/api/incidents/{id}/acknowledge", Role::Approver);
+/// Takes a [`crate::steering::NoteRequest`].
+pub const NOTE: Route = post("/api/incidents/{id}/note", Role::Approver);
+/// Lifts the incident's denials, and asks its agent for a new proposal.
+pub const ASK_AGAIN: Route = post("/api/incidents/{id}/ask-again", Role::Approver);
+/// Takes `?cluster=NAME` and returns an array of [`crate::steering::Mute`]s.
+pub const MUTES: Route = get("/api/mutes");
+/// Takes a [`crate::steering::MuteRequest`].
+pub const MUTE: Route = post("/api/mute", Role::Operator);
+pub const UNMUTE: Route = post("/api/mutes/{id}/unmute", Role::Operator);
+/// Takes `?service=CLUSTER/NAMESPACE/NAME` and returns [`crate::steering::ServiceControls`].
+pub const SERVICE_CONTROLS: Route = get("/api/service-controls");
+/// Takes an [`crate::steering::ActionRequest`].
+pub const REQUEST_ACTION: Route = post("/api/request-action", Role::Operator);
+/// Takes the same, and returns an [`crate::steering::ActionReview`].
+pub const REVIEW_ACTION: Route = Route {
+    role: Role::Operator,
+    ..read_by_post("/api/request-action/review")
+};
+/// Passes the command line's query on to the SRE agent. Returns its answer, or else `null`.
+pub const QUERY_ACTION: Route = Route {
+    role: Role::Operator,
+    ..read_by_post("/api/action-query")
+};
+/// Returns a [`crate::steering::RequestSwitch`].
+pub const REQUEST_SWITCH: Route = get("/api/request-switch");
+/// Takes a [`crate::steering::SwitchRequest`]. Only an admin may allow requests.
+pub const ALLOW_REQUESTS: Route = post("/api/allow-requests", Role::Operator);
 /// Downloads the confirmed post-mortem, or else a draft.
 pub const POST_MORTEM: Route = get("/api/incidents/{id}/post-mortem.md");
 /// Takes a [`crate::incidents::PostMortemRequest`].
@@ -189,6 +217,18 @@ pub const ROUTES: &[Route] = &[
     INCIDENTS,
     INCIDENT,
     JUDGE,
+    ACKNOWLEDGE,
+    NOTE,
+    ASK_AGAIN,
+    MUTES,
+    MUTE,
+    UNMUTE,
+    SERVICE_CONTROLS,
+    REQUEST_ACTION,
+    REVIEW_ACTION,
+    QUERY_ACTION,
+    REQUEST_SWITCH,
+    ALLOW_REQUESTS,
     POST_MORTEM,
     CONFIRM_POST_MORTEM,
     TOOLS,

@@ -344,6 +344,9 @@ pub struct Incident {
     /// When the incident was escalated to an operator. `None` while Picket handles the incident, or
     /// if its ledger entry is already waiting for an operator.
     pub needs_person_since_ms: Option<i64>,
+    /// Who takes care of it, while it is open.
+    pub acknowledged_by: Option<String>,
+    pub muted_until_ms: Option<i64>,
 }
 
 /// An incident in the words that the command line and chat use too.
@@ -447,7 +450,7 @@ pub struct Entry {
     pub state: State,
     /// The agent that proposed the action.
     pub agent: String,
-    /// Id of the incident that the action is meant to fix.
+    /// Id of the incident that the action is meant to fix; empty if a person named none.
     pub incident: String,
     pub service: String,
     /// The action, as display text.
@@ -482,6 +485,8 @@ pub struct Entry {
     /// The safety limits that the coordinator checked for this action.
     pub rules: Vec<Rule>,
     pub approved_by: Option<String>,
+    /// Set if a person asked for the action. `cause` and `confidence` then mean nothing.
+    pub requested_by: Option<String>,
     /// Fencing tokens by scope.
     pub tokens: Vec<(String, u64)>,
     /// Epoch of the actuator that claimed the entry.
@@ -502,6 +507,10 @@ pub struct Entry {
     pub diff: Vec<Change>,
     /// Where the change goes in git, and its files and lines; empty for an ordinary write.
     pub patch: String,
+    /// Of `patch`, only the files and their changed lines.
+    pub patch_lines: String,
+    /// Of `patch`, what the approver must know; empty once the action no longer waits for one.
+    pub patch_note: String,
     /// The address of the pull request that a person merges instead of approving.
     pub pull_request: Option<String>,
     /// Who else must agree, as a sentence; empty if one approval is enough.
@@ -523,6 +532,8 @@ pub struct Rule {
     pub rule: String,
     /// True if the action passed the check.
     pub holds: bool,
+    /// True if it does not hold, but only makes the action wait or need approval.
+    pub is_warning: bool,
     /// Explains the result of the check, with the relevant numbers; may be empty.
     pub reason: String,
     /// The invariant that the limit protects.

@@ -21,6 +21,7 @@ pub enum Page {
     Agent(String, AgentTab),
     /// Freezes and caps.
     Freezes,
+    Mutes,
     Clusters,
     Audit,
     Access,
@@ -88,6 +89,7 @@ impl Page {
                 .find(|known| known.segment() == tab)
                 .map_or(Self::NotFound, |tab| Self::Agent(name.to_owned(), tab)),
             ["freezes"] => Self::Freezes,
+            ["mutes"] => Self::Mutes,
             ["clusters"] => Self::Clusters,
             ["audit"] => Self::Audit,
             ["access"] => Self::Access,
@@ -156,6 +158,7 @@ impl Page {
             Self::Agent(name, AgentTab::Record) => format!("/agents/{}", encode(name)),
             Self::Agent(name, tab) => format!("/agents/{}/{}", encode(name), tab.segment()),
             Self::Freezes => "/freezes".to_owned(),
+            Self::Mutes => "/mutes".to_owned(),
             Self::Clusters => "/clusters".to_owned(),
             Self::Audit => "/audit".to_owned(),
             Self::Access => "/access".to_owned(),
@@ -255,6 +258,7 @@ mod tests {
             Page::Services,
             Page::Agents,
             Page::Freezes,
+            Page::Mutes,
             Page::Clusters,
             Page::Ask,
             Page::Audit,

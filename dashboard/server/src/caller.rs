@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use picket_core::access::{Access, Bindings, Permission, Role, Target, User, UserKind, UserNote};
-use picket_core::ids::{AgentKind, ClusterName, Principal};
+use picket_core::ids::{AgentKind, ClusterName, Principal, ServiceId};
 use picket_core::secret::Secret;
 use picket_dashboard_api::routes::{self, ROUTES};
 use picket_sign_in::client::SessionError;
@@ -249,6 +249,15 @@ impl Caller {
     pub fn cluster(&self, name: &str) -> Result<ClusterName, Failure> {
         let cluster = Some(ClusterName::from(name)).filter(|name| self.access.sees_cluster(name));
         cluster.ok_or_else(|| Failure::not_found("cluster"))
+    }
+
+    /// Returns the service with this id if the caller sees it.
+    pub fn service(&self, id: &str) -> Result<ServiceId, Failure> {
+        let service = ServiceId::try_from(id.to_owned()).map_err(Failure::bad_request)?;
+        let is_seen = self.access.sees(&Target::service(&service));
+        is_seen
+            .then_some(service)
+            .ok_or_else(|| Failure::not_found("service"))
     }
 
     /// Waits for a turn at long work, such as an export or a preview, so that STOP stays quick.

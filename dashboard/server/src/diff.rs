@@ -1,11 +1,13 @@
 //! Describes an action as a change from the present value to the new one.
 
-use crate::entry_view::receipt_of_report;
+use crate::entry_view::{changed_fields, receipt_of_report};
 use crate::wire::Change;
-use picket_core::action::Remediation;
-use picket_core::change::{FieldChange, FieldValue};
+use picket_core::action::{Action, Remediation};
+use picket_core::change::{FieldChange, FieldValue, PathStep, WayBack};
 use picket_core::coordination::LedgerEntry;
+use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
+use picket_core::outcome::Receipt;
 use picket_core::ports::Readings;
 use picket_core::proposal::Work;
 use picket_core::quantity::{format_bytes, format_millicores};
@@ -23,12 +25,56 @@ const FIELDS: [(&str, &str); 8] = [
 ];
 const UNKNOWN: &str = "not known";
 
-/// `present` is what the observer reads now, and `written` what the actuator has changed.
+/// Returns what the actuator or a pull request changes.
+fn receipt_of(entry: &LedgerEntry) -> Option<&Receipt> {
+    let written = entry.report.as_ref().and_then(receipt_of_report);
+    written.or(entry.pull_request().map(|one| &one.receipt))
+}
+
+/// Returns the values that an action replaces, if the incident's diagnosis is about that action.
+fn readings_in(record: &IncidentRecord, action: &Action) -> Option<Readings> {
+    if record.diagnosis.as_ref()?.verdict.remedy()?.1 != action {
+        return None;
+    }
+    let (details, mut known) = (record.details(), Readings::default());
+    let one_back = details
+        .previous_revision
+        .or_else(|| Some(details.release.as_ref()?.revision? - 1));
+    match &action.remediation {
+        Remediation::SetMemoryLimit { container, .. } => {
+            let api = details
+                .api
+                .as_deref()
+                .filter(|_| record.incident.service == action.service);
+            let reported = api.and_then(|api| api.pods.as_ref()?.reached_limit_bytes);
+            known.memory_limit_bytes = reported.or(details.reached_limit_bytes);
+            known.container = Some(container.clone());
+        }
+        Remediation::Rollback { to_revision } if Some(*to_revision) == one_back => {
+            let own = record
+                .suspects
+                .iter()
+                .filter(|one| one.workload == action.service && one.way_back == WayBack::OwnRemedy);
+            let mut fields = own.max_by_key(|one| one.change.at)?.change.fields.clone();
+            let template = PathStep::Key("template".to_owned());
+            fields.retain(|field| field.path.0.contains(&template));
+            for field in &mut fields {
+                std::mem::swap(&mut field.before, &mut field.after);
+            }
+            known.circumstances.history.rollbacks = vec![(*to_revision, fields)];
+        }
+        _ => {}
+    }
+    Some(known)
+}
+
+/// `present` is what the observer reads now, and `record` the entry's incident.
 pub fn describe_change(
     entry: &LedgerEntry,
     present: Option<&Readings>,
-    written: &[Change],
+    record: Option<&IncidentRecord>,
 ) -> Vec<Change> {
+    let written = receipt_of(entry).map(changed_fields).unwrap_or_default();
     let named = written.iter().filter_map(|change| {
         let (_, name) = FIELDS
             .iter()
@@ -57,8 +103,11 @@ pub fn describe_change(
             | EntryState::Approved
             | EntryState::Permitted
     );
-    let (unknown, is_undo) = (Readings::default(), entry.parent.is_some());
-    let present = present.filter(|_| is_ahead && !is_undo).unwrap_or(&unknown);
+    let recorded = record.and_then(|record| readings_in(record, entry.work.action()));
+    let (recorded, is_undo) = (recorded.unwrap_or_default(), entry.parent.is_some());
+    let present = present
+        .filter(|_| is_ahead && !is_undo)
+        .unwrap_or(&recorded);
     let mut changes = replaced_template(entry).unwrap_or_else(|| plan(remediation, present));
     if is_undo {
         for change in &mut changes {
@@ -72,7 +121,7 @@ pub fn describe_change(
 fn replaced_template(entry: &LedgerEntry) -> Option<Vec<Change>> {
     let receipt = match &entry.work {
         Work::Undo { receipt, .. } => receipt,
-        Work::Do { .. } => receipt_of_report(entry.report.as_ref()?)?,
+        Work::Do { .. } => receipt_of(entry)?,
     };
     let [old, new] = [&receipt.before, &receipt.after].map(|all| all.get("/spec/template"));
     let fields = picket_inventory::template_changes(old?, new?);
@@ -94,7 +143,7 @@ pub fn describe_field(field: &FieldChange) -> Change {
     }
 }
 
-fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
+pub fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
     let change = |field: &str, before: Option<String>, after: String| Change {
         field: field.to_owned(),
         before: before.unwrap_or_else(|| UNKNOWN.to_owned()),
@@ -119,9 +168,8 @@ fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
             if let Some(fields) = now.circumstances.history.rollback_changes(*to_revision) {
                 return fields.iter().map(describe_field).collect();
             }
-            let current = now.revision.map(|(number, _)| format!("revision {number}"));
-            let current = current.as_deref().unwrap_or("a later revision");
-            state("pod template", current, &format!("revision {to_revision}"))
+            let earlier = format!("an earlier release (revision {to_revision})");
+            state("pod template", "the latest release", &earlier)
         }
         Remediation::Scale { replicas, from } => {
             let current = now.replicas_desired.unwrap_or(*from);

@@ -1,7 +1,7 @@
 //! Converts a ledger entry into the form that the page shows.
 
 use crate::wire::{Change, Entry, Rule, State, Tone};
-use crate::words;
+use crate::{patch_diff, words};
 use picket_core::action::Reversibility;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
@@ -19,11 +19,17 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let reversibility = action.kind().reversibility();
     let sentence = action.sentence();
     let cause = entry.proposal.describe_cause();
+    let preview = entry.preview.as_deref();
+    let waits = entry.state == EntryState::AwaitingApproval && !is_merged(entry);
     Entry {
         id: entry.id.to_string(),
-        state: state_view(entry, entry.state),
+        state: present_state(entry),
         agent: entry.proposal.agent.to_string(),
-        incident: entry.proposal.incident.to_string(),
+        incident: entry
+            .proposal
+            .named_incident()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
         service: action.service.to_string(),
         action: if undo {
             format!("undo: {sentence}")
@@ -48,6 +54,14 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         asked_because: approval_reason(entry, phase),
         rules: checked_limits(entry),
         approved_by: format_approvers(entry),
+        // An undo has only its parent's proposal.
+        requested_by: entry.proposal.is_requested().then(|| {
+            entry
+                .requested_by
+                .as_deref()
+                .unwrap_or("a person")
+                .to_owned()
+        }),
         tokens: entry
             .tokens
             .iter()
@@ -62,7 +76,9 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
             .and_then(receipt_of_report)
             .map(changed_fields)
             .unwrap_or_default(),
-        paging: entry.paging && (!entry.state.is_terminal() || entry.state == EntryState::Settled),
+        paging: entry.paging
+            && !is_merged(entry)
+            && (!entry.state.is_terminal() || entry.state == EntryState::Settled),
         history: entry
             .history
             .iter()
@@ -75,10 +91,17 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
             .iter()
             .map(|one| format!("{}\n\n{}", one.note, one.diff).trim().to_owned())
             .collect(),
+        patch_lines: preview
+            .map(|one| patch_diff::changed_lines(&one.diff))
+            .unwrap_or_default(),
+        patch_note: preview
+            .filter(|_| waits)
+            .map(|one| one.note.clone())
+            .unwrap_or_default(),
         pull_request: entry
             .pull_request()
             .map(|one| one.url.clone())
-            .filter(|url| url.starts_with("https://")),
+            .filter(|url| url.starts_with("https://") || url.starts_with("http://")),
         who_else: String::new(),
         obstacle: String::new(),
         saving_usd: entry.proposal.monthly_saving_usd,
@@ -86,10 +109,25 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     }
 }
 
+/// The ledger keeps a merged pull request in its old state until it has a grade.
+fn is_merged(entry: &LedgerEntry) -> bool {
+    entry.state == EntryState::AwaitingApproval && entry.merged_request().is_some()
+}
+
+pub(crate) fn present_state(entry: &LedgerEntry) -> State {
+    match is_merged(entry) {
+        true => state_view(entry, EntryState::Observing),
+        false => state_view(entry, entry.state),
+    }
+}
+
 /// A step of a containment fixes nothing, so its result replaces the usual words.
 fn state_view(entry: &LedgerEntry, of: EntryState) -> State {
     // An undo is meant to restore a state, not to help.
     let mut state = words::entry_state_view(of, entry.helped().filter(|_| entry.parent.is_none()));
+    if of == EntryState::AwaitingApproval && entry.pull_request().is_some() {
+        "needs a merge".clone_into(&mut state.words);
+    }
     let result = entry.outcome.as_ref().and_then(Outcome::containment);
     if let (Some(result), EntryState::Settled | EntryState::Inconclusive) = (result, of) {
         result.as_str().clone_into(&mut state.words);
@@ -106,6 +144,7 @@ fn describe_outcome(entry: &LedgerEntry) -> String {
         Some(outcome) => outcome.describe(),
         None => entry
             .why_not_done()
+            .or_else(|| entry.obstacle.map(|one| one.to_string()))
             .map(|why| format!("not done: {why}"))
             .unwrap_or_default(),
     }
@@ -161,6 +200,8 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
         )
     } else if let Some(guard) = entry.safeguard() {
         format!("approval is required because {}", guard.reason)
+    } else if entry.proposal.is_requested() && entry.preview.is_some() {
+        "approval is required because the request did not show these lines".to_owned()
     } else if entry.severity.number() <= 2 {
         "approval is required at severities 1 and 2".to_owned()
     } else if phase == Some(Phase::Assist) {
@@ -173,12 +214,16 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
 /// Lists the safety limits that the entry violates, with reasons. Satisfied limits are listed only
 /// if the entry passed the coordinator's safety check.
 fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
+    // The page shows this note beside the patch.
+    let note = entry.preview.as_ref().map(|one| &one.note);
     let mut rules: Vec<Rule> = entry
         .violations
         .iter()
+        .filter(|one| Some(&one.reason) != note)
         .map(|broken| Rule {
             rule: picket_core::words::describe_failed_rule(broken.rule).to_owned(),
             holds: false,
+            is_warning: entry.state != EntryState::Denied && broken.rule != LimitRule::NotPossible,
             reason: broken.reason.clone(),
             invariant: broken
                 .invariant
@@ -193,11 +238,14 @@ fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
         )
     });
     if passed && entry.parent.is_none() {
-        let broken: Vec<_> = entry.violations.iter().map(|v| v.rule).collect();
+        let mut left_out: Vec<_> = entry.violations.iter().map(|v| v.rule).collect();
+        if entry.proposal.is_requested() {
+            left_out.extend([LimitRule::Confidence, LimitRule::StaleEvidence]);
+        }
         rules.extend(
             words::LISTED_LIMITS
                 .into_iter()
-                .filter(|rule| !broken.contains(rule))
+                .filter(|rule| !left_out.contains(rule))
                 .map(|rule| Rule {
                     rule: words::describe_limit(rule).to_owned(),
                     holds: true,
@@ -209,6 +257,7 @@ fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
         rules.push(Rule {
             rule: "a person has approved".to_owned(),
             holds: true,
+            is_warning: false,
             reason: format!("{by} approved exactly this change"),
             invariant: "I7".to_owned(),
         });
@@ -218,10 +267,11 @@ fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
 
 /// Returns the names of the approvers so far, joined with "and".
 fn format_approvers(entry: &LedgerEntry) -> Option<String> {
+    let last = entry.approver();
     let people: Vec<_> = entry
         .first_approved_by
         .iter()
-        .chain(&entry.approved_by)
+        .chain(&last)
         .map(String::as_str)
         .collect();
     (!people.is_empty()).then(|| people.join(" and "))
@@ -258,7 +308,7 @@ pub(crate) const fn receipt_of_report(report: &Report) -> Option<&Receipt> {
 /// Longest value shown; a whole pod template, for example, would be unreadable in a table cell.
 const VALUE_CHARS_MAX: usize = 120;
 
-fn changed_fields(receipt: &Receipt) -> Vec<Change> {
+pub(crate) fn changed_fields(receipt: &Receipt) -> Vec<Change> {
     let show = |value: Option<&serde_json::Value>| match value {
         None | Some(serde_json::Value::Null) => "absent".to_owned(),
         Some(serde_json::Value::String(text)) => truncate_value(text),

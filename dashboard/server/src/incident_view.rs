@@ -70,6 +70,8 @@ pub fn to_incident_view(
             .as_ref()
             .map(|found| diagnosis_view(found, &record.details())),
         needs_person_since_ms: needs_person_since.map(|at| at.0),
+        acknowledged_by: None,
+        muted_until_ms: None,
     }
 }
 
@@ -185,7 +187,11 @@ fn describe_decision(
     entry: Option<&Entry>,
     outcome: Option<&Outcome>,
 ) -> String {
-    let Some(entry) = entry else {
+    // The agent's last entry knows nothing of a later obstacle or request.
+    let details = record.diagnosis.as_ref().map(|one| &one.details);
+    let has_news =
+        details.is_some_and(|one| one.blocker.is_some() || one.requested_entry.is_some());
+    let Some(entry) = entry.filter(|one| !(has_news && one.state.over)) else {
         return plain::describe_decision(record).unwrap_or_default();
     };
     // An approval can outweigh a broken rule.
@@ -196,8 +202,8 @@ fn describe_decision(
     let why = match (outcome, broken) {
         (Some(outcome), _) => outcome.why(),
         _ if !entry.asked_because.is_empty() => &entry.asked_because,
-        (None, Some(broken)) => &broken.reason,
-        (None, None) => &entry.outcome,
+        (None, Some(broken)) if !broken.is_warning || entry.outcome.is_empty() => &broken.reason,
+        (None, _) => &entry.outcome,
     };
     let why = if why.is_empty() {
         String::new()

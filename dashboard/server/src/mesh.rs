@@ -8,7 +8,9 @@ use picket_core::ids::RequestId;
 use picket_core::manifest::AgentManifest;
 use picket_core::policy::{PolicyVersion, PolicyView};
 use picket_core::ports::{PortError, PortResult, TopicValue};
+use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::secret::Secret;
+use picket_core::steering::Notes;
 use picket_store::{StoreRequest, StoreResponse};
 use std::time::Duration;
 
@@ -24,9 +26,16 @@ pub trait Mesh: Send + Sync {
     /// Returns the saved versions, oldest first.
     fn policy_versions(&self) -> Call<'_, Vec<PolicyVersion>>;
     fn agents(&self) -> Call<'_, Vec<AgentManifest>>;
+    fn incident_notes(&self) -> Call<'_, Notes>;
     /// Sends a command as the user whose token this is. Without a token, it acts as the configured
     /// person, and MUST refuse if sign-in is on.
     fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer>;
+    /// Returns what would become of the same user's request now.
+    fn check_request(
+        &self,
+        token: Option<Secret>,
+        request: ActionRequest,
+    ) -> Call<'_, RequestCheck>;
     /// Has the coordinator check the role of the same user, and returns the value for the bus.
     fn sign_acceptance<'a>(
         &'a self,

@@ -1,4 +1,4 @@
-//! Writes the patch of a finding as a YAML diff.
+//! Writes the patch of a finding as a YAML diff, and shortens the patch of a commit.
 
 use serde_json::Value;
 
@@ -53,6 +53,25 @@ fn write(fields: &Value, indent: &str, lines: &mut Vec<String>) {
             _ => lines.push(format!("+ {indent}{name}: {value}")),
         }
     }
+}
+
+/// Keeps the names of the files and their changed lines, which a card has room for.
+pub fn changed_lines(unified: &str) -> String {
+    let (mut lines, mut kept) = (unified.lines().peekable(), Vec::new());
+    while let Some(line) = lines.next() {
+        if let Some(old) = line.strip_prefix("--- ")
+            && let Some(new) = lines.next_if(|next| next.starts_with("+++ "))
+        {
+            kept.push(
+                new.strip_prefix("+++ b/")
+                    .or(old.strip_prefix("a/"))
+                    .unwrap_or(old),
+            );
+        } else if !line.starts_with([' ', '@', '\\']) {
+            kept.push(line);
+        }
+    }
+    kept.join("\n")
 }
 
 #[cfg(test)]

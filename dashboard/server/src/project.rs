@@ -276,13 +276,15 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
         )
     });
     let agents = serde_json::to_string(&safety.agents).unwrap_or_default();
+    let steering = view.status().map(|status| &status.steering);
     let versions = Versions {
         incidents: version_of((
             incidents,
             curves,
             entries,
             view.blind_spots.len(),
-            &active_ids,
+            policy,
+            serde_json::to_string(&steering).ok(),
         )),
         entries,
         findings: version_of(findings),

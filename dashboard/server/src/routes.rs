@@ -2,8 +2,9 @@
 
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
-    access, agents, ask, audit, clusters, entries, findings, incidents, overview, policy,
-    post_mortem, restrictions, savings, security, service_policy,
+    access, agents, ask, audit, clusters, entries, findings, incidents, mutes, overview, policy,
+    post_mortem, request_options, requests, restrictions, savings, security, service_policy,
+    steering,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -58,6 +59,18 @@ fn api_routes() -> Router {
         .serve(api::INCIDENTS, incidents::list)
         .serve(api::INCIDENT, incidents::show)
         .serve(api::JUDGE, incidents::judge)
+        .serve(api::ACKNOWLEDGE, steering::acknowledge)
+        .serve(api::NOTE, steering::note)
+        .serve(api::ASK_AGAIN, steering::ask_again)
+        .serve(api::MUTES, mutes::list)
+        .serve(api::MUTE, mutes::add)
+        .serve(api::UNMUTE, mutes::end)
+        .serve(api::SERVICE_CONTROLS, steering::of_service)
+        .serve(api::REQUEST_ACTION, requests::send)
+        .serve(api::REVIEW_ACTION, requests::review)
+        .serve(api::QUERY_ACTION, requests::relay_query)
+        .serve(api::REQUEST_SWITCH, request_options::show_switch)
+        .serve(api::ALLOW_REQUESTS, request_options::set_switch)
         .serve(api::POST_MORTEM, post_mortem::export)
         .serve(api::CONFIRM_POST_MORTEM, post_mortem::confirm)
         .serve(api::TOOLS, ask::list_tools)

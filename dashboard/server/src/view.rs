@@ -2,6 +2,7 @@
 //! none can forget a filter.
 
 use crate::inventory::Inventory;
+use crate::pages::entries::made_at;
 use crate::project::PolledState;
 use crate::wire::{Entry, Incident};
 use crate::{diff, entry_view, in_force, incident_view};
@@ -15,6 +16,7 @@ use picket_core::ledger::EntryState;
 use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Adjudication;
 use picket_core::parts::{Part, merged_blind_spots};
+use picket_core::steering::{IncidentRef, Mute, Remark};
 use picket_core::time::Timestamp;
 use picket_store::{NameMask, OwnPart, restrict_incident, services_named_in};
 use std::sync::Arc;
@@ -36,6 +38,21 @@ pub struct View {
 
 pub fn incident_target(record: &IncidentRecord) -> Target {
     Target::service(&record.incident.service).of_agent(record.incident.agent)
+}
+
+pub fn has_lasted_until(record: &IncidentRecord, at: Timestamp) -> bool {
+    record.incident.status == IncidentStatus::Open || at <= record.incident.updated_at
+}
+
+/// A person can also ask for an action on one of the incident's workloads without naming it.
+pub fn belongs_to(entry: &LedgerEntry, record: &IncidentRecord) -> bool {
+    let (incident, at) = (&record.incident, made_at(entry));
+    entry.proposal.incident == incident.id
+        || (entry.proposal.is_requested()
+            && !incident.is_episode()
+            && incident.services.contains(&entry.work.action().service)
+            && incident.onset <= at
+            && has_lasted_until(record, at))
 }
 
 impl View {
@@ -145,13 +162,21 @@ impl View {
     pub fn needs_person_since(&self, record: &IncidentRecord) -> Option<Timestamp> {
         let since = record.needs_person_since?;
         let entry = record.entry.as_ref().and_then(|id| self.live_entry(id));
-        let waits = entry.is_some_and(|entry| {
-            incident_view::needs_operator(&crate::words::entry_state_view(
-                entry.state,
-                entry.helped(),
-            ))
-        });
+        let waits = entry
+            .is_some_and(|entry| incident_view::needs_operator(&entry_view::present_state(entry)));
         (!waits).then_some(since)
+    }
+
+    /// Returns the acknowledgement and the longest mute of an open incident.
+    pub fn response_to(&self, whole: &IncidentRecord) -> (Option<&Remark>, Option<&Mute>) {
+        let (named, onset) = (IncidentRef::from(&whole.incident), whole.incident.onset);
+        match self.status() {
+            Some(status) if whole.incident.status == IncidentStatus::Open => (
+                status.steering.acknowledgement_of(&named, onset),
+                status.steering.mute_of(&named, onset, self.now),
+            ),
+            _ => (None, None),
+        }
     }
 
     /// Returns a person's judgement of this occurrence of the incident, if it is still on the bus.
@@ -216,7 +241,7 @@ impl View {
             .workloads
             .get(service)
             .map(|one| &one.readings);
-        shown.diff = diff::describe_change(&entry, present, &shown.changes);
+        shown.diff = diff::describe_change(&entry, present, record);
         shown.who_else = self.who_else(&entry);
         shown.title = picket_core::words::describe_entry(&entry, record);
         let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
@@ -237,11 +262,12 @@ impl View {
         if self.access.sees(&Target::mesh()) {
             return shown;
         }
-        if record.is_none() {
+        let is_by_agent = !entry.proposal.is_requested();
+        if is_by_agent && record.is_none() {
             // Without the incident, it is unknown which workloads the sentence names.
             shown.sentence.clear();
         }
-        if let Some(whole) = record.filter(|whole| !self.owns(whole)) {
+        if let Some(whole) = record.filter(|whole| is_by_agent && !self.owns(whole)) {
             // The agent's sentence is about the other team's workload.
             let part = OwnPart::of(whole, &self.access);
             let told = part.map(|part| incident_view::to_part_view(&part, None, None));
@@ -256,6 +282,8 @@ impl View {
             &mut shown.outcome,
             &mut shown.report,
             &mut shown.patch,
+            &mut shown.patch_lines,
+            &mut shown.patch_note,
         ];
         for text in reasons.chain(texts) {
             *text = mask.apply(text);
@@ -269,12 +297,16 @@ impl View {
         let needs_two = |n: u8| policy.is_some_and(|all| all.two_person_severities.contains(&n));
         match &entry.first_approved_by {
             _ if entry.state != EntryState::AwaitingApproval => String::new(),
+            _ if entry.pull_request().is_some() => String::new(),
             Some(first) => format!("{first} has approved. A second person must agree."),
             None if needs_two(severity) => {
                 format!("Severity {severity} needs two people's approval.")
             }
             None if entry.proposal.cause == MITIGATION && needs_two(2) => {
                 "A mitigation needs two people's approval.".to_owned()
+            }
+            None if entry.proposal.is_requested() && needs_two(2) => {
+                "A requested action needs two people's approval.".to_owned()
             }
             None => String::new(),
         }
@@ -299,6 +331,16 @@ impl View {
         let entry = entry
             .or(stored)
             .filter(|entry| self.access.sees_entry(entry));
+        let is_open = record.incident.status == IncidentStatus::Open;
+        let requested = self.polled.entries.iter().filter(|one| {
+            is_open
+                && one.proposal.is_requested()
+                && one.parent.is_none()
+                && belongs_to(one, record)
+        });
+        let entry = requested
+            .chain(entry)
+            .max_by_key(|one| (!one.state.is_terminal(), made_at(one)));
         let shown_entry = entry.map(|entry| self.entry_of_incident(entry, Some(record)));
         let outcome = entry.and_then(|entry| entry.outcome.as_ref());
         let mut shown = match restrict_incident(record, &self.access) {
@@ -308,6 +350,9 @@ impl View {
                 incident_view::to_part_view(&part, shown_entry.as_ref(), outcome)
             }
         };
+        let (acknowledgement, mute) = self.response_to(record);
+        shown.acknowledged_by = acknowledgement.map(|one| one.by.clone());
+        shown.muted_until_ms = mute.map(|one| one.until.0);
         let service = entry.map_or(&record.incident.service, |one| &one.work.action().service);
         let mask = self.mask(service, Some(record));
         let words = &mut shown.words;

@@ -8,6 +8,7 @@ mod fake;
 mod new_installation;
 mod pages;
 mod roles;
+mod steering;
 mod teams;
 
 use fake::{RunningDashboard, samples};

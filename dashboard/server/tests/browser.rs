@@ -60,6 +60,22 @@ async fn every_page_is_usable_without_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium, node"]
+async fn person_acknowledges_mutes_and_requests() {
+    let running = fake::start_dashboard().await;
+    let record = samples::incident_with_abstention("inc-1", "search");
+    samples::publish_incident(&running.bus, &record).await;
+    run_script(
+        "steering.mjs",
+        &running,
+        OsStr::new("steered"),
+        ("PICKET_WORKLOADS", "0"),
+    )
+    .await;
+    running.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn every_page_is_usable_with_a_large_fleet() {
     let running = fake::start_dashboard().await;
     fleet::publish(&running).await;

@@ -49,6 +49,10 @@ pub fn button_with_key(
     .into_any()
 }
 
+pub fn disabled_button(label: &str) -> AnyView {
+    view! { <button type="button" disabled=true>{label.to_owned()}</button> }.into_any()
+}
+
 /// A button that puts `text` on the clipboard.
 pub fn copy_button(label: &str, text: &str) -> AnyView {
     let text = text.to_owned();
@@ -152,7 +156,7 @@ pub fn fieldset(legend: &str, is_disabled: bool, children: Vec<AnyView>) -> AnyV
         .into_any()
 }
 
-/// A field for the text of a program.
+/// A field for several lines.
 pub fn editor(
     label: &str,
     example: &'static str,

@@ -1,9 +1,9 @@
 //! The confirmation dialog. Before a command is sent, it shows what will change and on whose behalf.
 
 use crate::app::app;
-use crate::controls::{Options, button, checkbox, input, select};
+use crate::controls::{Options, button, checkbox, editor, input, select};
 use crate::http::{self, Request, parse};
-use crate::widgets::{block, diff, facts, live, nothing, paragraph, patch, problem};
+use crate::widgets::{block, bullets, diff, facts, live, nothing, paragraph, patch, problem};
 use leptos::html;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -19,6 +19,10 @@ const NOTICE_DURATION: Duration = Duration::from_secs(8);
 pub enum Field {
     Text(&'static str),
     RequiredText(&'static str),
+    /// A required text of several lines.
+    LongText(&'static str),
+    /// A required text with its initial value.
+    Filled(&'static str, String),
     /// A day such as `2027-03-31`, with its initial value.
     Day(&'static str, String),
     /// Its answer is empty unless it is checked.
@@ -28,6 +32,8 @@ pub enum Field {
 
 /// Builds the request from the answers to the fields, in their order.
 type Compose = Arc<dyn Fn(&[String]) -> Request + Send + Sync>;
+
+type NextQuestion = fn(&str) -> Result<Question, String>;
 
 /// A command that awaits confirmation. It holds what the user saw when the dialog opened.
 #[derive(Clone)]
@@ -40,13 +46,18 @@ pub struct Question {
     /// What the user must know before confirming.
     pub warning: String,
     pub facts: Vec<(&'static str, String)>,
+    /// Lists, each with its class and heading. An empty one is left out.
+    pub lists: Vec<(&'static str, &'static str, Vec<String>)>,
     pub fields: Vec<Field>,
+    /// Empty if there is nothing to confirm.
     pub verb: &'static str,
     /// The class of the button that confirms.
     pub class: &'static str,
     /// Receives the body of the answer.
     pub answer: Option<RwSignal<String>>,
     pub compose: Compose,
+    /// Set if the request only reads. It builds the next question from the answer.
+    pub next: Option<NextQuestion>,
 }
 
 impl Question {
@@ -63,11 +74,13 @@ impl Question {
             patch: String::new(),
             warning: String::new(),
             facts: Vec::new(),
+            lists: Vec::new(),
             fields: Vec::new(),
             verb,
             class: "primary",
             answer: None,
             compose: Arc::new(compose),
+            next: None,
         }
     }
 
@@ -127,6 +140,14 @@ pub async fn carry_out(request: Request) -> Result<String, String> {
     Ok(text)
 }
 
+/// A button for a command that needs no confirmation.
+pub fn command_button(label: &str, url: String) -> AnyView {
+    button("", label, move || {
+        let request = Request::post(&url, &command_body(""));
+        spawn_local(async { _ = carry_out(request).await.map_err(announce) });
+    })
+}
+
 /// Shows a notice for a few seconds.
 pub fn announce(text: String) {
     app().notice.set(text.clone());
@@ -168,15 +189,27 @@ fn form(question: Question) -> AnyView {
     let person = app().me.with_untracked(|me| me.name.clone());
     let (verb, class) = (question.verb, question.class);
     let confirm = live(move || {
+        if verb.is_empty() {
+            return nothing();
+        }
         let label = if is_sending.get() { "Sending…" } else { verb };
         view! { <button id="confirm" type="submit" class=class>{label}</button> }.into_any()
     });
     let cancel = button("", "Cancel", || app().question.set(None));
+    let lists = question.lists.iter().filter(|list| !list.2.is_empty());
+    let lists = lists.map(|(class, heading, texts)| {
+        block(class, vec![paragraph("strong", heading), bullets(texts)])
+    });
+    let signature = match verb.is_empty() || question.next.is_some() {
+        true => String::new(),
+        false => format!("Recorded as {person}."),
+    };
     let content = vec![
         paragraph("", question.explanation),
         diff(&question.diff),
         patch(&question.patch),
         facts(question.facts.clone()),
+        block("stack", lists.collect()),
         paragraph("note asks", &question.warning),
         block(
             "stack",
@@ -184,7 +217,7 @@ fn form(question: Question) -> AnyView {
                 .map(|(index, field)| control(field, index, answers))
                 .collect(),
         ),
-        paragraph("small quiet", &format!("Recorded as {person}.")),
+        paragraph("small quiet", &signature),
         live(move || problem(&error.get())),
         block("answers", vec![cancel, confirm]),
     ];
@@ -199,19 +232,25 @@ fn form(question: Question) -> AnyView {
             return;
         }
         let (request, answer) = ((question.compose)(&answers), question.answer);
+        let next = question.next;
         is_sending.set(true);
         error.set(String::new());
         spawn_local(async move {
-            let result = carry_out(request).await;
+            let result = match next {
+                Some(_) => request.send().await,
+                None => carry_out(request).await,
+            };
             // The user may have closed this dialog meanwhile, and opened another.
             let is_open = is_sending.try_set(false).is_none();
             match result {
                 Ok(text) => {
                     if let Some(answer) = answer {
-                        answer.set(text);
+                        answer.set(text.clone());
                     }
-                    if is_open {
-                        app().question.set(None);
+                    match next.map(|next| next(&text)).transpose() {
+                        _ if !is_open => {}
+                        Ok(following) => app().question.set(following),
+                        Err(why) => error.set(why),
                     }
                 }
                 Err(why) if is_open => error.set(why),
@@ -230,9 +269,11 @@ fn form(question: Question) -> AnyView {
 
 fn initial_answer(field: &Field) -> String {
     match field {
-        Field::Day(_, day) => day.clone(),
+        Field::Day(_, value) | Field::Filled(_, value) => value.clone(),
         Field::Selection(_, options) => options.first().cloned().unwrap_or_default().0,
-        Field::Text(_) | Field::RequiredText(_) | Field::Checkbox(_) => String::new(),
+        Field::Text(_) | Field::RequiredText(_) | Field::LongText(_) | Field::Checkbox(_) => {
+            String::new()
+        }
     }
 }
 
@@ -242,7 +283,12 @@ fn unanswered(fields: &[Field], answers: &[String]) -> Option<&'static str> {
         .iter()
         .zip(answers)
         .find_map(|(field, answer)| match field {
-            Field::RequiredText(label) | Field::Day(label, _) if answer.trim().is_empty() => {
+            Field::RequiredText(label)
+            | Field::LongText(label)
+            | Field::Filled(label, _)
+            | Field::Day(label, _)
+                if answer.trim().is_empty() =>
+            {
                 Some(*label)
             }
             _ => None,
@@ -253,7 +299,10 @@ fn control(field: &Field, index: usize, answers: StoredValue<Vec<String>>) -> An
     let set = move |answer: String| answers.update_value(|answers| answers[index] = answer);
     let initial = initial_answer(field);
     match field {
-        Field::Text(label) | Field::RequiredText(label) => input("text", label, "", &initial, set),
+        Field::Text(label) | Field::RequiredText(label) | Field::Filled(label, _) => {
+            input("text", label, "", &initial, set)
+        }
+        Field::LongText(label) => editor(label, "", &initial, Box::new(set)),
         Field::Day(label, _) => input("date", label, "", &initial, set),
         Field::Selection(label, options) => select(label, options.clone(), &initial, set),
         Field::Checkbox(label) => checkbox(label, false, move |is_checked| {

@@ -6,8 +6,8 @@ use crate::controls::{button, button_with_key, options};
 use crate::dialog::{Field, Question, command_body, with_reason};
 use crate::http::Request;
 use crate::widgets::{
-    block, capitalized, card, details, diff, item, link, list, live, nothing, patch, place, prose,
-    severity_badge, span, state_badge,
+    block, capitalized, card, details, diff, item, link, list, live, nothing, paragraph, patch,
+    place, prose, severity_badge, span, state_badge,
 };
 use leptos::prelude::*;
 use picket_dashboard_api::approvals::Story;
@@ -80,9 +80,16 @@ fn ask(verb: &Verb, entry: &Entry) {
     question.facts = vec![("Workload", place(&entry.service))];
     if verb.id == "approve" {
         question.patch.clone_from(&entry.patch);
+        let origin = match &entry.requested_by {
+            Some(by) => {
+                question.explanation = "If all limits are met, Picket runs this action once.";
+                ("Requested by", by.clone())
+            }
+            None => ("Confidence", percent(entry.confidence)),
+        };
         question.facts.extend([
             ("Reason", entry.sentence.clone()),
-            ("Confidence", percent(entry.confidence)),
+            origin,
             (
                 "Disruption",
                 format!("At most {pods} unavailable at a time"),
@@ -95,6 +102,9 @@ fn ask(verb: &Verb, entry: &Entry) {
                 .facts
                 .push(("Undo", reversibility(entry).to_owned())),
         }
+    }
+    if verb.id == "deny" && entry.requested_by.is_some() {
+        question.explanation = "Picket will not run this action.";
     }
     question.fields.extend(verb.field.clone());
     question.ask();
@@ -115,12 +125,17 @@ pub fn buttons(entry: &Entry) -> AnyView {
         buttons.push(button("", "Resolve…", move || ask_to_resolve(&entry)));
     }
     if let Some(url) = &entry.pull_request {
-        buttons.push(link("button", url, "Open the pull request"));
+        let class = if waits(entry) {
+            "button primary"
+        } else {
+            "button"
+        };
+        buttons.insert(0, link(class, url, "Open the pull request"));
     }
     if !entry.obstacle.is_empty() {
         let reason = format!("Cannot be approved now: {}", entry.obstacle);
         buttons.insert(0, span("note mark asks obstacle", &reason));
-    } else if waits(entry) {
+    } else if waits(entry) && entry.pull_request.is_none() {
         let class = if entry.reversibility == "none" {
             "small mark asks"
         } else {
@@ -184,8 +199,14 @@ pub fn standing(entry: &Entry) -> Vec<AnyView> {
     let saving = entry
         .saving_usd
         .map(|usd| format!("Saves {}", monthly(usd)));
+    let requester = entry
+        .requested_by
+        .as_ref()
+        .filter(|_| entry.parent.is_none());
+    let requester = requester.map(|by| format!("Requested by {by}"));
     vec![
         state_badge(&entry.state),
+        span("small quiet", &requester.unwrap_or_default()),
         span("tag good", &saving.unwrap_or_default()),
         time_left("expires in", entry.deadline_ms.filter(|_| waits(entry))),
     ]
@@ -193,18 +214,31 @@ pub fn standing(entry: &Entry) -> Vec<AnyView> {
 
 /// Shows why an action waits, or what has become of it.
 pub fn progress(entry: &Entry) -> AnyView {
+    let (note, reason) = (&entry.patch_note, &entry.asked_because);
+    // The note beside the patch says it already.
+    let is_told =
+        !note.is_empty() && (entry.pull_request.is_some() || reason.ends_with(note.as_str()));
     match waits(entry) {
-        true => prose("small quiet optional", &capitalized(&entry.asked_because)),
+        true if is_told => nothing(),
+        true => prose("small quiet optional", &capitalized(reason)),
+        // It says who has merged the pull request.
+        false if entry.outcome.is_empty() => paragraph("", reason),
         false => prose("", &capitalized(&entry.outcome)),
     }
 }
 
 /// Shows the lines that an action changes: those in git, or else the fields.
 pub fn change(entry: &Entry) -> AnyView {
-    match entry.patch.as_str() {
-        "" => diff(&entry.diff),
-        lines => patch(lines),
-    }
+    let note = prose("small", &entry.patch_note);
+    let parts = match entry.patch_lines.as_str() {
+        "" => vec![diff(&entry.diff), note],
+        lines => vec![
+            patch(lines),
+            note,
+            details("The whole patch", vec![patch(&entry.patch)]),
+        ],
+    };
+    block("tight", parts)
 }
 
 pub fn heading(entry: &Entry) -> AnyView {
@@ -236,12 +270,50 @@ pub fn notes(incident: &Incident) -> AnyView {
     )
 }
 
+/// An incident's notes are about its agent's repair.
+fn notes_on(entry: &Entry, incident: Option<&Incident>) -> AnyView {
+    match entry.requested_by {
+        Some(_) => paragraph("small", &entry.sentence),
+        None => incident.map_or_else(nothing, notes),
+    }
+}
+
+/// Shows an action on the page of its incident or service.
+pub fn action_card(entry: &Entry, incident: Option<&Incident>) -> AnyView {
+    // A phone has no room for the change above the buttons. The dialog shows it again.
+    let parts = vec![
+        heading(entry),
+        block("line", standing(entry)),
+        if waits(entry) {
+            notes_on(entry, incident)
+        } else {
+            nothing()
+        },
+        buttons(entry),
+        change(entry),
+        progress(entry),
+        rules_in_brief(&entry.rules),
+    ];
+    card(
+        if waits(entry) { "panel waits" } else { "panel" },
+        &entry.id,
+        parts,
+    )
+}
+
+/// Shows nothing if a person asked for the action without an incident.
+pub fn incident_link(class: &'static str, entry: &Entry, text: &str) -> AnyView {
+    match entry.incident.as_str() {
+        "" => nothing(),
+        id => link(class, &Page::Incident(id.to_owned()).href(), text),
+    }
+}
+
 /// Shows an action that waits for a person, with all that the decision needs.
 pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
     let story = stories
         .iter()
         .find(|story| story.incident.id == entry.incident);
-    let href = Page::Incident(entry.incident.clone()).href();
     let mut origin = standing(entry);
     origin.insert(
         0,
@@ -250,10 +322,10 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
     origin.insert(2, span("small quiet", &place(&entry.service)));
     let reason = match story.map(|story| &story.incident) {
         Some(incident) => vec![
-            link("strong problem", &href, &incident.words.title),
+            incident_link("strong problem", entry, &incident.words.title),
             impact(incident),
             prose("cause", &incident.words.explanation),
-            notes(incident),
+            notes_on(entry, Some(incident)),
         ],
         None => vec![prose("cause", &entry.sentence)],
     };
@@ -275,7 +347,7 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
     let proof = vec![
         change(entry),
         progress(entry),
-        link("small quiet", &href, "Evidence"),
+        incident_link("small quiet", entry, "Evidence"),
     ];
     let columns = vec![
         block("stack", decision),
@@ -309,6 +381,8 @@ pub fn rules(rules: &[Rule]) -> AnyView {
         .map(|rule| {
             let verdict = if rule.holds {
                 span("mark passed", "passed")
+            } else if rule.is_warning {
+                span("mark asks", "caution")
             } else {
                 span("mark bad", "failed")
             };

@@ -18,6 +18,7 @@ mod keys;
 mod live;
 mod pages;
 mod remote;
+mod request;
 mod restriction;
 mod router;
 mod shell;

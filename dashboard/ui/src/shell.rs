@@ -13,7 +13,7 @@ use leptos::task::spawn_local;
 use picket_dashboard_presentation::address::Page;
 
 /// The pages, each with its title and the key that opens it after `g`.
-pub const SECTIONS: [(Page, &str, &str); 13] = [
+pub const SECTIONS: [(Page, &str, &str); 14] = [
     (Page::Overview, "Overview", "o"),
     (Page::Incidents, "Incidents", "i"),
     (Page::Approvals, "Approvals", "p"),
@@ -24,6 +24,7 @@ pub const SECTIONS: [(Page, &str, &str); 13] = [
     (Page::Services, "Services", "s"),
     (Page::Agents, "Agents and policy", "a"),
     (Page::Freezes, "Freezes and caps", "z"),
+    (Page::Mutes, "Mutes", "m"),
     (Page::Actions, "Actions", "l"),
     (Page::Audit, "Audit", "u"),
     (Page::Access, "Access", "x"),

@@ -86,8 +86,15 @@ pub fn phase_sentence(agent: &Agent) -> String {
     } else {
         ""
     };
-    let (phase, since) = (capitalized(&agent.phase), moment(agent.since_ms));
-    let sentence = format!("In {phase} since {since}{how}: {}", agent.because);
+    // An agent whose phase has never changed has neither a time nor a reason.
+    let mut sentence = format!("In {}", capitalized(&agent.phase));
+    if agent.since_ms > 0 {
+        sentence = format!("{sentence} since {}", moment(agent.since_ms));
+    }
+    sentence.push_str(how);
+    if !agent.because.is_empty() {
+        sentence = format!("{sentence}: {}", agent.because);
+    }
     if agent.assist_in.is_empty() {
         return sentence;
     }

@@ -12,7 +12,7 @@ use picket_core::finding_record::FindingRecord;
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ledger::EntryState;
+use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::limits::Violation;
 use picket_core::outcome::{Adjudication, Outcome};
 use picket_core::pod_inspection::PodEvidence;
@@ -49,6 +49,11 @@ pub struct Decision {
     pub violations: Vec<Violation>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approved_by: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_by: Option<String>,
+    /// What shadowed or cancelled the entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Obstacle>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
     /// A change that users made manually when Picket did not act.
@@ -88,6 +93,8 @@ impl Decision {
             asked: entry.asked.as_deref().cloned(),
             violations: entry.violations.clone(),
             approved_by: entry.approver(),
+            requested_by: entry.requested_by.clone(),
+            obstacle: entry.obstacle,
             outcome: entry.outcome.clone(),
             by_others: entry.by_others.as_deref().cloned(),
             history: entry.history.clone(),

@@ -51,6 +51,8 @@ const UNREDACTED_KEYS: &[&str] = &[
     "controls",
     "subject",
     "approved_by",
+    "requested_by",
+    "requested_entry",
     "by",
     "blast_radius",
     "document",

@@ -32,6 +32,15 @@ fn describe(event: &AuditEvent) -> String {
         "undo" => "Asked to undo",
         "resolve" => "Resolved",
         "adjudicate" => "Judged",
+        "acknowledge" => "Acknowledged",
+        "note" => "Added a note to",
+        "ask_again" => "Asked for a new proposal in",
+        "mute" => "Muted pages with",
+        "unmute" => "Ended the mute",
+        "request_action" => "Requested",
+        "open_pull_request" => "Opened the pull request of",
+        "merge_pull_request" => "Merged the pull request of",
+        "close_pull_request" => "Gave up the pull request of",
         "stop" => "Set STOP",
         "resume" => "Released STOP",
         "set_policy" => "Changed the policy",
@@ -51,6 +60,10 @@ fn describe(event: &AuditEvent) -> String {
         what => format!("{what} {}", event.subject),
     };
     text.truncate(text.trim_end().len());
+    // A request's comment names its action.
+    if !event.action.is_empty() && event.kind != "request_action" {
+        text = format!("{text} ({})", event.action);
+    }
     if !event.comment.is_empty() {
         text = format!("{text}: {}", event.comment);
     }
@@ -67,6 +80,7 @@ fn to_row(event: AuditEvent) -> AuditRow {
         Some(("user", _)) => "sign-in",
         Some(("service", _)) => "service token",
         Some(("chat", _)) => "chat",
+        Some(("git", _)) => "git",
         _ => "",
     };
     AuditRow {

@@ -4,10 +4,11 @@ use super::ask::describe_investigation;
 use super::clusters::Nodes;
 use super::entries::{WHOLE_LEDGER, from_decision, made_at};
 use super::lists::{self, StoredList};
+use super::steering;
 use crate::caller::Caller;
 use crate::commands::{done, submit};
 use crate::failure::{Failure, Reply};
-use crate::view::{View, incident_target};
+use crate::view::{View, belongs_to, incident_target};
 use crate::wire::{CommandResult, Incident};
 use crate::{diff, measures, words};
 use axum::Json;
@@ -176,9 +177,7 @@ async fn entries_of(
     let all = stored.into_iter().map(from_decision).chain(older);
     let own = all
         .chain(view.polled.entries.iter().cloned())
-        .filter(|entry| {
-            entry.proposal.incident == record.incident.id && view.access.sees_entry(entry)
-        });
+        .filter(|entry| belongs_to(entry, record) && view.access.sees_entry(entry));
     let by_time: BTreeMap<_, _> = own
         .map(|entry| ((made_at(&entry), entry.id.clone()), entry))
         .collect();
@@ -205,12 +204,14 @@ pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<IncidentDetai
         entries = entries_of(&caller, &view, &record, decisions).await;
         causes = known_causes(&caller).await;
     }
+    let steering = steering::of_incident(&caller, &view, &record, &entries).await;
     let choice = |cause: Cause| Choice {
         id: cause.to_string(),
         words: words::cause_label(cause),
     };
     let detail = describe(&view, &record, parts, &entries, notice);
     Ok(Json(IncidentDetail {
+        steering,
         causes: causes.into_iter().map(choice).collect(),
         ..detail.ok_or_else(|| Failure::not_found("incident"))?
     }))
@@ -306,6 +307,7 @@ fn describe(
         post_mortem_confirmed: parts.post_mortem.map(|one| (one.by, one.at.0)),
         can_confirm_post_mortem: may_judge,
         causes: Vec::new(),
+        steering: Default::default(),
         seen_before,
         notice,
     })
@@ -434,7 +436,7 @@ fn marks(shown: &IncidentRecord, recorded: &IncidentCurves, entries: &[LedgerEnt
             at_ms: change.at.0,
             kind: MarkKind::Change,
             service,
-            words: suspect.sentence(shown.incident.onset),
+            words: change.to_string(),
             suspect: Some(SuspectChange {
                 why: suspect.why.clone(),
                 diff: change.fields.iter().map(diff::describe_field).collect(),

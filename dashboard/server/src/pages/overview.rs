@@ -71,6 +71,9 @@ fn entries_in(view: &View, cluster: &str) -> Vec<Entry> {
 async fn stories(caller: &Caller, view: &View, entries: &[Entry]) -> Vec<Story> {
     let (mut all, until) = (Vec::new(), tokio::time::Instant::now() + STORIES_TIME);
     for Entry { incident: id, .. } in entries {
+        if id.is_empty() {
+            continue;
+        }
         let told = tokio::time::timeout_at(until, incidents::story(caller, view, id)).await;
         all.extend(told.ok().flatten().or_else(|| {
             let incident = view.incident(view.polled.incidents.get(id)?, None)?;
@@ -86,7 +89,7 @@ async fn stories(caller: &Caller, view: &View, entries: &[Entry]) -> Vec<Story> 
 fn to_judge(view: &View, ended: &[&Entry]) -> Option<Incident> {
     let applied = ended
         .iter()
-        .filter(|one| !one.report.is_empty() && one.parent.is_none());
+        .filter(|one| !one.report.is_empty() && one.parent.is_none() && one.requested_by.is_none());
     let mut records = applied.filter_map(|one| view.whole_incident(&one.incident));
     let record = records.find(|record| {
         !record.is_from_api()

@@ -290,6 +290,14 @@ fn describe_preview(found: rules::Preview, days: u32) -> Preview {
     }
 }
 
+pub fn not_saved(error: SaveError) -> Failure {
+    let status = match error {
+        SaveError::Comment => StatusCode::BAD_REQUEST,
+        SaveError::ReadOnly(_) | SaveError::Outdated { .. } => StatusCode::CONFLICT,
+    };
+    Failure::new(status, format!("Not saved: {error}."))
+}
+
 pub async fn save(
     caller: Caller,
     Path(name): Path<String>,
@@ -307,13 +315,7 @@ pub async fn save(
     let next = draft
         .in_force
         .next_version(draft.policy, act.version, &act.comment);
-    let next = next.map_err(|error| {
-        let status = match error {
-            SaveError::Comment => StatusCode::BAD_REQUEST,
-            SaveError::ReadOnly(_) | SaveError::Outdated { .. } => StatusCode::CONFLICT,
-        };
-        Failure::new(status, format!("Not saved: {error}."))
-    })?;
+    let next = next.map_err(not_saved)?;
     submit(
         &caller,
         "policy",

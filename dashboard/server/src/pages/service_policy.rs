@@ -1,22 +1,20 @@
 //! The policy in force for one service, and where each value comes from.
 
-use super::lists;
 use super::policy::shown_for;
 use super::policy_form::name_of;
 use crate::caller::Caller;
-use crate::failure::{Failure, Reply};
+use crate::failure::Reply;
 use crate::in_force;
 use axum::Json;
 use axum::extract::Query;
 use picket_core::access::Target;
-use picket_core::ids::ServiceId;
 use picket_core::policy::{Origin, ValueInForce};
 use picket_dashboard_api::restrictions::{self as api, AgentValues, ServicePolicy};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
 pub struct Chosen {
-    service: String,
+    pub service: String,
 }
 
 fn describe(one: &ValueInForce) -> api::ValueInForce {
@@ -32,11 +30,7 @@ fn describe(one: &ValueInForce) -> api::ValueInForce {
 }
 
 pub async fn show(caller: Caller, Query(chosen): Query<Chosen>) -> Reply<ServicePolicy> {
-    let service = ServiceId::try_from(chosen.service)
-        .map_err(|_| lists::unknown_value("service", "CLUSTER/NAMESPACE/NAME"))?;
-    if !caller.access.sees(&Target::service(&service)) {
-        return Err(Failure::not_found("service"));
-    }
+    let service = caller.service(&chosen.service)?;
     let mesh = &caller.server.mesh;
     let (whole, mut manifests) = tokio::try_join!(mesh.policy_view(), mesh.agents())?;
     manifests.retain(|one| {

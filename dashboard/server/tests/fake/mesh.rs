@@ -1,13 +1,14 @@
 //! The dashboard's surroundings. The real state machine keeps roles and the policy, and the store is
 //! real. The ledger is a fake, so that a test can put entries into any state.
 
-use super::{now, scripted_coordinator};
+use super::{now, samples, scripted_coordinator};
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use futures::future::BoxFuture;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::access::{RolesView, User, UserKind};
+use picket_core::action_query::{ActionAnswer, ActionQuery};
 use picket_core::config::StoreSettings;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
 use picket_core::finding_record::{FindingAcceptance, FindingRecord};
@@ -16,7 +17,10 @@ use picket_core::manifest::AgentManifest;
 use picket_core::parts::PartState;
 use picket_core::policy::{PolicyVersion, PolicyView};
 use picket_core::ports::{Bus as _, Coordinator as _, PortError, TopicValue};
+use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::secret::Secret;
+use picket_core::steering::Notes;
+use picket_core::topics;
 use picket_dashboard_server::{Call, Mesh};
 use picket_sign_in::api::Session;
 use picket_sign_in::client::{SessionError, SignIn};
@@ -52,6 +56,13 @@ pub fn user(name: &str) -> Principal {
         UserKind::Person
     };
     User::new(kind, name).into()
+}
+
+fn sender(token: Option<Secret>) -> Principal {
+    token.map_or_else(
+        || Principal::Human("kim".to_owned()),
+        |token| user(token.expose()),
+    )
 }
 
 impl FakeMesh {
@@ -92,6 +103,11 @@ impl FakeMesh {
         handle.submit(id.into(), command).await.unwrap()
     }
 
+    /// The state machine knows no workloads here, so it gets only the requests that must be refused.
+    fn allows_requests(&self) -> bool {
+        self.rules.clone_state().policy().allow_requests
+    }
+
     pub fn take_sent(&self) -> Vec<(Principal, Command)> {
         std::mem::take(&mut *self.sent.lock().unwrap())
     }
@@ -104,6 +120,7 @@ impl Mesh for FakeMesh {
             let mut status = self.ledger.status().await?;
             status.policy_version = rules.policy_version;
             status.restrictions_version = rules.restrictions_version;
+            status.steering = rules.steering;
             Ok(status)
         })
     }
@@ -131,10 +148,7 @@ impl Mesh for FakeMesh {
     }
 
     fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer> {
-        let who = token.map_or_else(
-            || Principal::Human("kim".to_owned()),
-            |token| user(token.expose()),
-        );
+        let who = sender(token);
         self.sent
             .lock()
             .unwrap()
@@ -145,9 +159,35 @@ impl Mesh for FakeMesh {
                 | Command::Resume { .. }
                 | Command::Approve { .. }
                 | Command::Deny { .. } => self.ledger.submit(id, command).await,
+                Command::RequestAction { request, .. } if self.allows_requests() => {
+                    self.ledger
+                        .put(samples::requested_entry(&request, who.to_string()));
+                    Ok(Answer::Done)
+                }
                 _ => Ok(self.submit_as(who, id.as_str(), command).await),
             }
         })
+    }
+
+    fn incident_notes(&self) -> Call<'_, Notes> {
+        let state = self.rules.clone_state();
+        let notes = state.notes_for(&state.access_of(&Principal::Dashboard));
+        Box::pin(ready(Ok(notes)))
+    }
+
+    fn check_request(
+        &self,
+        token: Option<Secret>,
+        request: ActionRequest,
+    ) -> Call<'_, RequestCheck> {
+        let check = match self.allows_requests() {
+            true => RequestCheck::default(),
+            false => self
+                .rules
+                .clone_state()
+                .check_request(&sender(token), &request, None),
+        };
+        Box::pin(ready(Ok(check)))
     }
 
     fn sign_acceptance<'a>(
@@ -183,6 +223,15 @@ impl Mesh for FakeMesh {
     }
 
     fn put<'a>(&'a self, topic: &'a str, value: Vec<u8>) -> Call<'a, ()> {
+        if topic.starts_with(topics::ACTION_QUERY.prefix) {
+            let query: ActionQuery = serde_json::from_slice(&value).unwrap();
+            let answer: ActionAnswer = Ok(samples::review(&query));
+            let (topic, value) = (
+                topics::ACTION_ANSWER.at(query.key()).name,
+                serde_json::to_vec(&answer).unwrap(),
+            );
+            return Box::pin(async move { self.bus.put(&topic, value).await });
+        }
         Box::pin(self.bus.put(topic, value))
     }
 

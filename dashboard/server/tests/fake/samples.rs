@@ -3,6 +3,7 @@
 use super::{fencing_token, namespace_scope, now};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::{Action, Remediation};
+use picket_core::action_query::{ActionQuery, ActionReview, WantedAction};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
@@ -15,6 +16,7 @@ use picket_core::investigation::{Conclusion, Investigation, InvestigationEnd, In
 use picket_core::ledger::EntryState;
 use picket_core::ports::Bus as _;
 use picket_core::proposal::{Proposal, Work};
+use picket_core::requested::ActionRequest;
 use picket_core::severity::Severity;
 use std::collections::BTreeMap;
 
@@ -256,6 +258,43 @@ fn sample_action(service: &ServiceId) -> Action {
             container: service.name.clone(),
             limit_bytes: 768 << 20,
         },
+    }
+}
+
+/// What the SRE agent answers. It wrongly takes a rollback for a restart.
+pub fn review(query: &ActionQuery) -> ActionReview {
+    let remediation = match query.wanted {
+        WantedAction::Scale { replicas } => Remediation::Scale {
+            replicas: replicas.unwrap_or(4),
+            from: 3,
+        },
+        _ => Remediation::RolloutRestart,
+    };
+    ActionReview {
+        action: Action {
+            service: query.service.clone(),
+            remediation,
+        },
+        changes: Vec::new(),
+        objections: vec![
+            "its pods are idle".to_owned(),
+            "vault-ledger runs the Job payroll".to_owned(),
+        ],
+        costs: vec!["New pods start with empty caches".to_owned()],
+        incident: None,
+        parties: vec![ServiceId::new("east", "treasury", "vault-ledger")],
+    }
+}
+
+pub fn requested_entry(request: &ActionRequest, by: String) -> LedgerEntry {
+    let record = undiagnosed_incident("", "");
+    LedgerEntry {
+        work: Work::Do {
+            action: request.action.clone(),
+        },
+        proposal: request.to_proposal(now()),
+        requested_by: Some(by),
+        ..entry_for_incident("act-900", &record, EntryState::Observing, Severity::Three)
     }
 }
 

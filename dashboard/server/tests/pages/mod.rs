@@ -301,10 +301,7 @@ async fn a_suspect_is_a_mark_with_its_difference_and_way_back() {
         .unwrap()
         .marks
         .remove(0);
-    assert!(
-        mark.words
-            .starts_with("2 min before, helm changed ResourceQuota small")
-    );
+    assert!(mark.words.starts_with("helm changed ResourceQuota small"));
     let change = &mark.suspect.unwrap().diff[0];
     assert_eq!(
         [&change.field, &change.before, &change.after],

@@ -19,7 +19,11 @@ const USERS: [(&str, routes::Role); 4] = [
     ("viewer", routes::Role::Viewer),
 ];
 /// A service token cannot use these, whatever its role.
-const FOR_PEOPLE: [Route; 8] = [
+const FOR_PEOPLE: [Route; 12] = [
+    routes::ASK_AGAIN,
+    routes::REQUEST_ACTION,
+    routes::REVIEW_ACTION,
+    routes::QUERY_ACTION,
     routes::CONFIRM_POST_MORTEM,
     routes::APPROVE,
     routes::DENY,
@@ -108,12 +112,27 @@ async fn add_cap(running: &RunningDashboard, name: &str) -> String {
     view.restrictions.pop().unwrap().id
 }
 
+/// The same for a mute.
+async fn add_mute(running: &RunningDashboard, name: &str) -> String {
+    let place = json!({ "namespaces": "shop", "workloads": name });
+    let step = json!({ "step": "mute", "pages": { "workloads": place }, "duration_ms": 600_000, "why": "a test" });
+    let step = serde_json::from_value(step).unwrap();
+    let (id, command) = (format!("mute-for-{name}"), Command::Steer { step });
+    assert_eq!(
+        running.mesh.submit_as(user("operator"), &id, command).await,
+        Answer::Done
+    );
+    let mut status = running.mesh.rules.clone_state().status();
+    status.steering.mutes.pop().unwrap().id
+}
+
 /// Sends a request that is valid for the route. Of a stream, it returns the first event.
 async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) -> (u16, String) {
     let version = running.mesh.rules.clone_state().policy().version;
-    let path = match *route == routes::END_RESTRICTION {
-        true => route.of(&add_cap(running, name).await),
-        false => path_of(route, team),
+    let path = match *route {
+        routes::END_RESTRICTION => route.of(&add_cap(running, name).await),
+        routes::UNMUTE => route.of(&add_mute(running, name).await),
+        _ => path_of(route, team),
     };
     let path = format!("{path}?from={version}&to={version}&service=east/shop/cart");
     if [routes::EVENTS, routes::LIVE].contains(route) {
@@ -132,7 +151,7 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
     let entry = running.coordinator.entry(&format!("act-{team}"));
     let cap = json!({ "namespace": "shop", "at_most": "assist" });
     let switches = json!({ "loosen_policy": false, "grant_role": false, "raise_phase": false });
-    let body = json!({
+    let mut body = json!({
         "request_id": format!("request-of-{name}"), "digest": entry.digest, "why": "a test",
         "resolution": "settled", "correct": true, "phase": "observe",
         "until_ms": fake::now().0 + 60_000, "version": version, "comment": "a test",
@@ -140,6 +159,10 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
         "cap": cap,
         "ids": [format!("f-{team}")], "question": "cart", "text": "a test", "binding": { "subject": "user:new", "role": "viewer" },
     });
+    body["service"] = json!("east/shop/cart");
+    body["duration"] = json!("1h");
+    body["kind"] = json!("restart");
+    body["wanted"] = json!({ "kind": "restart" });
     post_as(running, name, &path, &body).await
 }
 

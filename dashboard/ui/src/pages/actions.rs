@@ -1,7 +1,9 @@
 //! All actions, and one of them.
 
 use crate::controls::options;
-use crate::entry::{buttons, change, progress, reversibility, rules, standing, time_left};
+use crate::entry::{
+    buttons, change, incident_link, progress, reversibility, rules, standing, time_left,
+};
 use crate::filters::{
     agent_filter, empty_text, filter, list_query, page_end, period_filter, search_box,
 };
@@ -155,11 +157,7 @@ fn story(entry: Entry) -> AnyView {
     } else {
         panel("The limits that were checked", vec![rules(&entry.rules)])
     };
-    let evidence = link(
-        "",
-        &Page::Incident(entry.incident.clone()).href(),
-        "Open the incident",
-    );
+    let evidence = incident_link("", &entry, "Open the incident");
     let parts = vec![
         block(
             "tight",
@@ -187,10 +185,13 @@ fn record(entry: &Entry) -> AnyView {
         .map(|(scope, token)| format!("{scope} {token}"));
     facts(vec![
         ("Agent", entry.agent.clone()),
-        (
-            "Cause",
-            format!("{}, {}", entry.cause, percent(entry.confidence)),
-        ),
+        match &entry.requested_by {
+            Some(by) => ("Requested by", by.clone()),
+            None => (
+                "Cause",
+                format!("{}, {}", entry.cause, percent(entry.confidence)),
+            ),
+        },
         ("Approved by", entry.approved_by.clone().unwrap_or_default()),
         ("Report", entry.report.clone()),
         ("Saving", entry.saving_usd.map(monthly).unwrap_or_default()),

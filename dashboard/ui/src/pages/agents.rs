@@ -1,6 +1,8 @@
 //! All agents side by side, and the guarantees that the coordinator checks.
 
 use crate::app::app;
+use crate::remote::{Refresh, remote};
+use crate::request;
 use crate::stop::restoration;
 use crate::strip::{PHASES, phase_in_force};
 use crate::table::table;
@@ -8,6 +10,7 @@ use crate::widgets::{
     block, capitalized, details, link, live, nothing, panel, paragraph, span, title,
 };
 use leptos::prelude::*;
+use picket_dashboard_api::routes;
 use picket_dashboard_api::wire::{Agent, Gate, InvariantCount, Safety};
 use picket_dashboard_presentation::address::{AgentTab, Page};
 use picket_dashboard_presentation::figures::{count, number, percent};
@@ -21,7 +24,13 @@ const GAUGE: Scale = Scale {
 
 pub fn page() -> Vec<AnyView> {
     let content = live(|| app().status.with(|status| content(&status.safety)));
-    vec![title("", "Agents and policy"), content]
+    let url = || routes::REQUEST_SWITCH.path.to_owned();
+    let switch = remote(url, Refresh::Agents, request::switch);
+    vec![
+        title("", "Agents and policy"),
+        content,
+        panel("Actions on request", vec![switch]),
+    ]
 }
 
 fn content(safety: &Safety) -> AnyView {
@@ -162,6 +171,9 @@ pub fn outlook(agent: &Agent) -> String {
     };
     let goal = match agent.is_reversible_only {
         true => "actions that cannot be undone, too".to_owned(),
+        false if next == PHASES[1] && !agent.assist_in.is_empty() => {
+            "its phase without a grant".to_owned()
+        }
         false => capitalized(next),
     };
     match (agent.gate.right_answers_needed, agent.gate.missing.first()) {

@@ -125,6 +125,15 @@ fn results(page: ListPage<AuditRow>) -> AnyView {
         };
         let subject = if row.subject.starts_with("act-") {
             link("", &Page::Action(row.subject.clone()).href(), &row.subject)
+        } else if ["inc-", "api-"]
+            .into_iter()
+            .any(|start| row.subject.starts_with(start))
+        {
+            link(
+                "",
+                &Page::Incident(row.subject.clone()).href(),
+                &row.subject,
+            )
         } else {
             span("", &row.subject)
         };

@@ -71,6 +71,17 @@ fn title_link(incident: &Incident) -> AnyView {
     )
 }
 
+fn state(incident: &Incident) -> AnyView {
+    let mut marks = Vec::from_iter(
+        incident
+            .acknowledged_by
+            .as_ref()
+            .map(|by| format!("✓ {by}")),
+    );
+    marks.extend(incident.muted_until_ms.map(|_| "muted".to_owned()));
+    captioned(state_badge(&incident.state), &marks.join(" · "))
+}
+
 fn incident_row(incident: &Incident) -> Row {
     let cells = vec![
         by_text(
@@ -82,7 +93,7 @@ fn incident_row(incident: &Incident) -> Row {
             captioned(title_link(incident), &incident.decision),
         ),
         text_cell("quiet", &place(&incident.service)),
-        by_text(&incident.state.words, state_badge(&incident.state)),
+        by_text(&incident.state.words, state(incident)),
         by_number(
             Some(incident.opened_at_ms as f64),
             ago(incident.opened_at_ms),
@@ -99,7 +110,7 @@ pub fn brief_table(incidents: &[Incident]) -> AnyView {
                 block("clipped", vec![title_link(incident)]),
                 &place(&incident.service),
             ),
-            state_badge(&incident.state),
+            state(incident),
             ago(incident.opened_at_ms),
         ]
     });

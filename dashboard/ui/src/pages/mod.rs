@@ -12,6 +12,7 @@ mod clusters;
 mod findings;
 mod incident;
 mod incidents;
+mod mutes;
 mod overview;
 mod policy;
 mod post_mortem;
@@ -37,6 +38,7 @@ pub fn show(page: Page) -> AnyView {
         Page::Agents => agents::page(),
         Page::Agent(name, tab) => agent::page(name, tab),
         Page::Freezes => policy::freezes::page(),
+        Page::Mutes => mutes::page(),
         Page::Clusters => clusters::page(),
         Page::Audit => audit::page(),
         Page::Access => access::page(),

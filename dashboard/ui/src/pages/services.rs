@@ -1,10 +1,12 @@
 //! The dependency graph of a cluster, with a table of the same services.
 
-use super::policy;
+use super::{mutes, policy};
 use crate::app::app;
+use crate::entry::action_card;
 use crate::filters::search_box;
 use crate::graph::{calls, picture, service_href, urgency};
 use crate::remote::{Refresh, remote};
+use crate::request;
 use crate::router::filtered;
 use crate::table::{by_number, by_text, number_cell, sortable, table, text_cell};
 use crate::widgets::{
@@ -13,6 +15,7 @@ use crate::widgets::{
 use leptos::prelude::*;
 use picket_dashboard_api::routes;
 use picket_dashboard_api::services::{Edge, Graph, Node};
+use picket_dashboard_api::steering::ServiceControls;
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{count, number};
 use picket_dashboard_presentation::grouping::SERVICES_SHOWN_MAX;
@@ -55,9 +58,9 @@ pub fn page() -> Vec<AnyView> {
                 "No cluster has reported yet. Its services appear here once its observer runs.",
             );
         }
-        // The policy loads by itself, so it stands between the parts that each answer redraws.
+        // These load by themselves, so they stand between the parts that each answer redraws.
         let current = RwSignal::new(None::<Graph>);
-        let in_force = policy::service::in_force(&cluster);
+        let own_panels = controls_and_policy(&cluster);
         let render = move |mut graph: Graph| {
             let chosen = mark_chosen(&mut graph);
             let view = chosen.map_or_else(nothing, |index| service(&graph, index));
@@ -70,7 +73,7 @@ pub fn page() -> Vec<AnyView> {
                 Refresh::Periodically,
                 render,
             ),
-            in_force,
+            own_panels,
             live(move || current.get().map_or_else(nothing, results)),
         ];
         block("stack", parts)
@@ -83,6 +86,53 @@ pub fn page() -> Vec<AnyView> {
         ),
         content,
     ]
+}
+
+fn controls_and_policy(cluster: &str) -> AnyView {
+    let (start, chosen) = (
+        format!("{cluster}/"),
+        Memo::new(|_| app().parameter("service")),
+    );
+    live(move || {
+        let id = chosen.get();
+        // A host outside the cluster has no namespace, and no policy.
+        if !id.starts_with(&start) || id.contains("//") {
+            return nothing();
+        }
+        let url = format!(
+            "{}?service={}",
+            routes::SERVICE_CONTROLS.path,
+            routes::encode(&id)
+        );
+        let workload = RwSignal::new(id.clone());
+        let render = move |found: ServiceControls| controls(&found, workload);
+        block(
+            "stack",
+            vec![
+                remote(move || url.clone(), Refresh::Incidents, render),
+                policy::service::in_force(&id),
+            ],
+        )
+    })
+}
+
+fn controls(found: &ServiceControls, workload: RwSignal<String>) -> AnyView {
+    let mut pages = vec![mutes::rows(&found.mutes, "No mute covers this service.")];
+    if found.can_mute {
+        pages.push(block(
+            "answers",
+            vec![mutes::add_button(&found.service, "")],
+        ));
+    }
+    let parts = vec![
+        request::buttons(&found.requests, "", workload),
+        found
+            .requested
+            .as_ref()
+            .map_or_else(nothing, |entry| action_card(entry, None)),
+        panel("Mutes", pages),
+    ];
+    block("columns", parts)
 }
 
 /// Marks the blast radius of the service that the address names, and returns its index.

@@ -25,6 +25,9 @@ pub struct AuditEvent {
     pub target: Target,
     /// The user's comment, or the action that the record is about.
     pub comment: String,
+    /// For a command on an entry: what that entry does.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub action: String,
     /// For a command: `done`, `waiting` or `refused`.
     pub result: String,
     /// Left out for a caller who does not see the whole cluster, because it can name any workload.
@@ -55,8 +58,9 @@ pub async fn list_events(
         let (mut events, mut subjects) = (Vec::new(), Vec::new());
         for row in rows {
             let event = parse_event(&row.body)?;
-            if let StoredEvent::Actuator(copy) = &event {
-                subjects.push(text_cell(&copy.record.entry.subject));
+            match &event {
+                StoredEvent::Actuator(copy) => subjects.push(text_cell(&copy.record.entry.subject)),
+                StoredEvent::User(one) => subjects.push(text_cell(&one.subject)),
             }
             events.push((row, event));
         }
@@ -64,7 +68,7 @@ pub async fn list_events(
         for (row, event) in events {
             let event = match event {
                 StoredEvent::Actuator(copy) => of_actuator(copy, &decisions, &query.access),
-                StoredEvent::User(activity) => of_user(activity, &query.access),
+                StoredEvent::User(activity) => of_user(activity, &decisions, &query.access),
             };
             scan.offer(row, |_| Ok(event.filter(|event| is_selected(event, query))))?;
         }
@@ -79,26 +83,42 @@ fn is_selected(event: &AuditEvent, query: &PageQuery) -> bool {
             kind,
             subject,
             comment,
+            action,
             result,
             detail,
             ..
         } = event;
         let detail = Some(detail).filter(|detail| !detail.is_null());
         let detail = detail.map(Value::to_string).unwrap_or_default();
-        format!("{actor} {kind} {subject} {comment} {result} {detail}")
+        format!("{actor} {kind} {subject} {comment} {action} {result} {detail}")
     };
     query.fits(&event.target)
         && (query.state.is_empty() || query.state == event.kind)
         && (query.search.is_empty() || query.is_mentioned_in(&text()))
 }
 
+fn describe_work(decision: &Decision) -> String {
+    let action = decision.proposal.action.sentence();
+    match &decision.undoes {
+        Some(undone) => format!("restore the state before {undone}, which was to {action}"),
+        None => action,
+    }
+}
+
 /// STOP concerns everyone, so everyone sees who set and released it.
-fn of_user(activity: Activity, access: &Access) -> Option<AuditEvent> {
+fn of_user(activity: Activity, decisions: &[Decision], access: &Access) -> Option<AuditEvent> {
     let is_stop = matches!(activity.kind.as_str(), "stop" | "resume") && access.role().is_some();
-    // No target expresses a freeze of several namespaces, which its author must still find.
-    let is_own_restriction = matches!(activity.kind.as_str(), "restrict" | "end_restriction")
-        && activity.result != "refused"
+    // No target expresses a freeze or mute of several namespaces, which its author must still find.
+    let is_own_restriction = matches!(
+        activity.kind.as_str(),
+        "restrict" | "end_restriction" | "mute" | "unmute"
+    ) && activity.result != "refused"
         && activity.by == access.who;
+    let decision = decisions.iter().find(|one| {
+        one.id.as_str() == activity.subject
+            && one.made_at <= activity.at
+            && access.sees(&one.target())
+    });
     (is_stop || is_own_restriction || access.sees(&activity.target)).then(|| AuditEvent {
         at: activity.at,
         actor: activity.by,
@@ -106,6 +126,7 @@ fn of_user(activity: Activity, access: &Access) -> Option<AuditEvent> {
         subject: activity.subject,
         target: activity.target,
         comment: activity.comment,
+        action: decision.map(describe_work).unwrap_or_default(),
         result: activity.result,
         detail: Value::Null,
         seq: activity.number,
@@ -137,20 +158,14 @@ fn of_actuator(
     } else {
         Value::Null
     };
-    let comment = decision.map(|decision| {
-        let action = decision.proposal.action.sentence();
-        match &decision.undoes {
-            Some(undone) => format!("restore the state before {undone}, which was to {action}"),
-            None => action,
-        }
-    });
     is_shown.then(|| AuditEvent {
         at: entry.at,
         actor: entry.actor,
         kind: entry.kind,
         subject: entry.subject,
         target: decision.map_or(whole, Decision::target),
-        comment: comment.unwrap_or_default(),
+        comment: decision.map(describe_work).unwrap_or_default(),
+        action: String::new(),
         result: String::new(),
         detail,
         seq: copy.record.seq,

@@ -1,29 +1,29 @@
 //! One incident: what is broken, the repair, and then what proves it.
 
 mod evidence;
+mod response;
 mod timeline;
 
 use super::{ask, post_mortem};
-use crate::app::app;
+use crate::app::{allows, app};
 use crate::chart::{chart, time_scale};
 use crate::controls::{button, copy_button, options_of, or_none};
-use crate::dialog::{Field, Question, announce, carry_out};
-use crate::entry::{
-    buttons, change, heading, impact, notes, progress, rules_in_brief, standing, waits,
-};
+use crate::dialog::{Field, Question, announce, carry_out, command_button};
+use crate::entry::{action_card, impact, notes, waits};
 use crate::graph::picture;
 use crate::http::{Request, request_id};
 use crate::remote::{Refresh, remote};
+use crate::request;
 use crate::time::moment;
 use crate::widgets::{
-    block, card, code_lines, details, link, nothing, panel, paragraph, place, prose,
-    severity_badge, span, state_badge, title,
+    block, code_lines, details, link, nothing, panel, paragraph, place, prose, severity_badge,
+    span, state_badge, title,
 };
 use leptos::prelude::{AnyView, RwSignal};
 use leptos::task::spawn_local;
 use picket_dashboard_api::incidents::{Curve, IncidentDetail, JudgeRequest, MarkKind};
 use picket_dashboard_api::routes;
-use picket_dashboard_api::wire::{Entry, Incident};
+use picket_dashboard_api::wire::Incident;
 use picket_dashboard_presentation::address::{AgentTab, Page};
 
 /// Further curves are shown on request.
@@ -31,14 +31,19 @@ const CURVES_SHOWN_MAX: usize = 2;
 
 pub fn page(id: String) -> Vec<AnyView> {
     let (url, opened) = (routes::INCIDENT.of(&id), RwSignal::new(String::new()));
-    let render = move |detail: IncidentDetail| story(detail, opened);
+    let workload = RwSignal::new(String::new());
+    let render = move |detail: IncidentDetail| story(detail, opened, workload);
     vec![
         remote(move || url.clone(), Refresh::Incidents, render),
         post_mortem::form(id, opened),
     ]
 }
 
-fn story(detail: IncidentDetail, opened: post_mortem::Opened) -> AnyView {
+fn story(
+    detail: IncidentDetail,
+    opened: post_mortem::Opened,
+    workload: RwSignal<String>,
+) -> AnyView {
     let incident = &detail.incident;
     let top = vec![
         origin(incident),
@@ -46,14 +51,24 @@ fn story(detail: IncidentDetail, opened: post_mortem::Opened) -> AnyView {
         impact(incident),
         prose("cause", &incident.words.explanation),
     ];
-    let mut repairs = vec![next_step(&detail)];
-    repairs.extend(
-        detail
-            .entries
-            .iter()
-            .rev()
-            .map(|entry| repair(entry, incident)),
-    );
+    let cards = |is_over: bool| {
+        let entries = detail.entries.iter().rev();
+        let entries = entries.filter(|entry| entry.state.over == is_over);
+        block(
+            "stack",
+            entries
+                .map(|entry| action_card(entry, Some(incident)))
+                .collect(),
+        )
+    };
+    let mut repairs = vec![
+        next_step(&detail),
+        cards(false),
+        response::response(&detail),
+        request::buttons(&detail.steering.requests, &incident.id, workload),
+    ];
+    // While the harm goes on, what a person can do matters more than what has ended.
+    repairs.insert(if incident.open { repairs.len() } else { 2 }, cards(true));
     repairs.push(judgement(&detail));
     let proof = vec![
         curves(&detail),
@@ -95,37 +110,30 @@ fn origin(incident: &Incident) -> AnyView {
     block("line", parts)
 }
 
-fn repair(entry: &Entry, incident: &Incident) -> AnyView {
-    // A phone has no room for the change above the buttons. The dialog shows it again.
-    let parts = vec![
-        heading(entry),
-        block("line", standing(entry)),
-        if waits(entry) {
-            notes(incident)
-        } else {
-            nothing()
-        },
-        buttons(entry),
-        change(entry),
-        progress(entry),
-        rules_in_brief(&entry.rules),
-    ];
-    card(
-        if waits(entry) { "panel waits" } else { "panel" },
-        &entry.id,
-        parts,
-    )
-}
-
 /// Says what a person can do while Picket has no repair under way.
 fn next_step(detail: &IncidentDetail) -> AnyView {
     let (incident, words) = (&detail.incident, &detail.incident.words);
-    let has_advice =
-        !words.next_step.is_empty() || !words.next_command.is_empty() || !words.notes.is_empty();
+    let (obstacle, can_ask) = (
+        &detail.steering.obstacle,
+        allows(&detail.steering.can, "ask-again"),
+    );
+    let has_advice = can_ask
+        || !words.next_step.is_empty()
+        || !words.next_command.is_empty()
+        || !words.notes.is_empty();
     if !incident.open || !has_advice || detail.entries.iter().any(|entry| !entry.state.over) {
         return nothing();
     }
     let mut parts = vec![prose("", &words.next_step)];
+    if !obstacle.is_empty() {
+        parts.insert(
+            0,
+            paragraph(
+                "note mark asks",
+                &format!("The repair is not offered: {obstacle}."),
+            ),
+        );
+    }
     if !words.next_command.is_empty() {
         parts.push(code_lines(vec![("", words.next_command.clone())]));
         parts.push(block(
@@ -134,6 +142,10 @@ fn next_step(detail: &IncidentDetail) -> AnyView {
         ));
     }
     parts.push(notes(incident));
+    if can_ask {
+        let again = command_button("Propose again", routes::ASK_AGAIN.of(&incident.id));
+        parts.push(block("answers", vec![again]));
+    }
     panel("What to do next", parts)
 }
 

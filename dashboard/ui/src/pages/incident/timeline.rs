@@ -34,11 +34,11 @@ pub fn timeline(detail: &IncidentDetail) -> AnyView {
     }
     for entry in detail.entries.iter().filter(|entry| entry.parent.is_none()) {
         if let Some((at_ms, _)) = entry.history.first() {
-            let agent = app().agent_title(&entry.agent);
-            events.push(event(
-                *at_ms,
-                &format!("The {agent} agent proposed: {}", entry.title),
-            ));
+            let who = match &entry.requested_by {
+                Some(by) => format!("{by} requested"),
+                None => format!("The {} agent proposed", app().agent_title(&entry.agent)),
+            };
+            events.push(event(*at_ms, &format!("{who}: {}", entry.title)));
         }
         if let Some((at_ms, state)) = entry.history.last().filter(|(_, state)| state.over) {
             events.push(event(
@@ -47,9 +47,17 @@ pub fn timeline(detail: &IncidentDetail) -> AnyView {
             ));
         }
     }
+    for remark in &detail.steering.remarks {
+        let content = block(
+            "tight",
+            vec![span("", &remark.words), paragraph("passage", &remark.text)],
+        );
+        events.push((remark.at_ms, item(vec![timestamp(remark.at_ms), content])));
+    }
     events.sort_by_key(|(at_ms, _)| *at_ms);
     let rows = events.into_iter().map(|(_, row)| row).collect();
-    panel("Timeline", vec![list("timeline", rows, "")])
+    let notice = paragraph("small quiet", &detail.steering.notice);
+    panel("Timeline", vec![list("timeline", rows, ""), notice])
 }
 
 fn describe(mark: &Mark) -> AnyView {

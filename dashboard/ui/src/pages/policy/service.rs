@@ -4,33 +4,22 @@ use crate::app::app;
 use crate::remote::{Refresh, remote};
 use crate::restriction;
 use crate::table::table;
-use crate::widgets::{block, capitalized, details, link, live, nothing, panel, paragraph, span};
+use crate::widgets::{block, capitalized, details, link, panel, paragraph, span};
 use leptos::prelude::*;
 use picket_dashboard_api::restrictions::{ServicePolicy, ValueInForce};
 use picket_dashboard_api::routes::{self, encode};
 use picket_dashboard_presentation::address::{AgentTab, Page};
 
-pub fn in_force(cluster: &str) -> AnyView {
-    let (start, chosen) = (
-        format!("{cluster}/"),
-        Memo::new(|_| app().parameter("service")),
+pub fn in_force(service: &str) -> AnyView {
+    let url = format!(
+        "{}?service={}",
+        routes::SERVICE_POLICY.path,
+        encode(service)
     );
-    live(move || {
-        let service = chosen.get();
-        // A host outside the cluster has no namespace, and no policy.
-        if !service.starts_with(&start) || service.contains("//") {
-            return nothing();
-        }
-        let url = format!(
-            "{}?service={}",
-            routes::SERVICE_POLICY.path,
-            encode(&service)
-        );
-        panel(
-            "Policy in force",
-            vec![remote(move || url.clone(), Refresh::Agents, values)],
-        )
-    })
+    panel(
+        "Policy in force",
+        vec![remote(move || url.clone(), Refresh::Agents, values)],
+    )
 }
 
 fn cells(one: &ValueInForce) -> Vec<AnyView> {

@@ -1,0 +1,115 @@
+//! Where a person can ask for an action, and the policy's switch that allows it.
+
+use super::policy::not_saved;
+use crate::caller::Caller;
+use crate::commands::{reason_or, submit};
+use crate::failure::Reply;
+use crate::view::View;
+use crate::wire::CommandResult;
+use axum::Json;
+use picket_core::access::{Permission, Target};
+use picket_core::action::{Action, Remediation};
+use picket_core::blocker::Blocker;
+use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::policy::Policy;
+use picket_dashboard_api::steering::{RequestOptions, RequestSwitch, RequestTarget, SwitchRequest};
+use std::collections::BTreeSet;
+
+const fn permission_to_set(allow: bool) -> Permission {
+    if allow {
+        Permission::LoosenPolicy
+    } else {
+        Permission::TightenPolicy
+    }
+}
+
+fn switch(view: &View) -> RequestSwitch {
+    let Some(policy) = view.polled.policy.as_deref().map(|known| &known.policy) else {
+        return RequestSwitch {
+            sentence: "Picket takes no request until the coordinator answers.".to_owned(),
+            ..RequestSwitch::default()
+        };
+    };
+    let is_on = policy.allow_requests;
+    RequestSwitch {
+        is_on,
+        sentence: match (is_on, &policy.file) {
+            (true, _) => "Operators can restart, roll back and scale their workloads.".to_owned(),
+            (false, None) => "Requests are off until an admin allows them.".to_owned(),
+            (false, Some(file)) => {
+                format!("Requests are off until an admin sets `allow_requests: true` in {file}.")
+            }
+        },
+        can_change: policy.file.is_none()
+            && view.access.may(permission_to_set(!is_on), &Target::mesh()),
+        version: policy.version,
+    }
+}
+
+/// A cap or a freeze may spare one kind of action. The review then refuses the others.
+fn obstacle(view: &View, service: &ServiceId) -> Option<String> {
+    let (status, policy) = (view.status()?, view.polled.policy.as_deref()?);
+    let find = |remediation| {
+        let action = Action {
+            service: service.clone(),
+            remediation,
+        };
+        Blocker::find(AgentKind::Sre, &action, status, policy)
+    };
+    find(Remediation::Rollback { to_revision: 1 })?;
+    find(Remediation::Scale {
+        replicas: 2,
+        from: 1,
+    })?;
+    let blocker = find(Remediation::RolloutRestart)?;
+    Some(format!(
+        "Not now: {blocker}. Picket takes requests once {}.",
+        blocker.way_out()
+    ))
+}
+
+pub fn describe(view: &View, services: &[&ServiceId]) -> RequestOptions {
+    let (mut targets, mut seen) = (Vec::new(), BTreeSet::new());
+    for &service in services {
+        let target = Target::service(service).of_agent(AgentKind::Sre);
+        // Nodes and outside hosts have no namespace.
+        if !service.namespace.is_empty()
+            && view.access.may(Permission::RequestAction, &target)
+            && seen.insert(service)
+        {
+            let known = view.inventory.workloads.get(service);
+            targets.push(RequestTarget {
+                service: service.to_string(),
+                replicas: known
+                    .and_then(|one| one.facts.as_ref())
+                    .map(|facts| facts.desired),
+                obstacle: obstacle(view, service).unwrap_or_default(),
+            });
+        }
+    }
+    RequestOptions {
+        switch: switch(view),
+        targets,
+    }
+}
+
+pub async fn show_switch(caller: Caller) -> Reply<RequestSwitch> {
+    Ok(Json(switch(&caller.view())))
+}
+
+pub async fn set_switch(caller: Caller, Json(act): Json<SwitchRequest>) -> Reply<CommandResult> {
+    caller.require(permission_to_set(act.allow), &Target::mesh())?;
+    let in_force = caller.server.mesh.policy_view().await?.policy;
+    let draft = Policy {
+        allow_requests: act.allow,
+        ..in_force.clone()
+    };
+    let verb = if act.allow { "allow" } else { "forbid" };
+    let comment = format!(
+        "{verb} actions on request ({})",
+        reason_or(&act.why, "no reason given")
+    );
+    let next = in_force.next_version(draft, act.version, &comment);
+    let command = next.map_err(not_saved)?.into_command(&in_force);
+    submit(&caller, "allow-requests", &act.request_id, command).await
+}

@@ -1,0 +1,254 @@
+//! Reviews an action that a person considers, and passes the request to the coordinator.
+
+use super::{incidents, lists};
+use crate::caller::Caller;
+use crate::commands::{done, reason_or, submit};
+use crate::diff;
+use crate::failure::{Failure, Reply};
+use crate::mesh::{Mesh, with_timeout};
+use crate::view::View;
+use crate::wire::CommandResult;
+use axum::Json;
+use picket_core::access::{Permission, Target};
+use picket_core::action::{Action, Remediation, Reversibility};
+use picket_core::action_query::{ActionAnswer, ActionQuery, ActionReview, WantedAction};
+use picket_core::ids::AgentKind;
+use picket_core::limits::Violation;
+use picket_core::ports::{PortResult, Readings, TopicValue};
+use picket_core::requested::{ActionRequest, RequestCheck};
+use picket_core::topics;
+use picket_dashboard_api::steering as api;
+use picket_store::{NameMask, sees_service};
+use std::time::Duration;
+
+/// The agent answers in its next step, which a diagnosis can delay.
+const ANSWER_TIME: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const CHECK_TIME: Duration = Duration::from_secs(10);
+const NO_ANSWER: &str =
+    "the SRE agent did not answer, so Picket cannot review this; try again, or run `picket doctor`";
+const HIDDEN_OBJECTION: &str =
+    "the state of another team's workload speaks against it; an admin can see why";
+
+fn to_query(caller: &Caller, act: &api::ActionRequest) -> Result<ActionQuery, Failure> {
+    let (to_revision, replicas) = (act.to_revision, act.replicas);
+    Ok(ActionQuery {
+        service: caller.service(&act.service)?,
+        wanted: match act.kind.as_str() {
+            "restart" => WantedAction::Restart,
+            "rollback" => WantedAction::Rollback { to_revision },
+            "scale" if replicas > Some(0) => WantedAction::Scale { replicas },
+            "scale" => {
+                return Err(lists::unknown_value(
+                    "replicas",
+                    "a whole number of at least 1",
+                ));
+            }
+            _ => return Err(lists::unknown_value("kind", "restart, rollback or scale")),
+        },
+        incident: (!act.incident.is_empty()).then(|| act.incident.as_str().into()),
+    })
+}
+
+/// The bus checks no role, and the coordinator knows no incidents.
+async fn authorize(caller: &Caller, query: &ActionQuery) -> Result<(), Failure> {
+    let target = Target::service(&query.service).of_agent(AgentKind::Sre);
+    caller.require(Permission::RequestAction, &target)?;
+    let view = caller.view();
+    if let Some(id) = &query.incident
+        && !view.polled.incidents.contains_key(id.as_str())
+    {
+        incidents::find(caller, &view, id.as_str()).await?;
+    }
+    Ok(())
+}
+
+async fn await_answer(mesh: &dyn Mesh, query: &ActionQuery) -> PortResult<TopicValue> {
+    let (asked, answered) = (
+        topics::ACTION_QUERY.at(query.key()).name,
+        topics::ACTION_ANSWER.at(query.key()).name,
+    );
+    let earlier = mesh.latest(&answered, 0).await?.pop();
+    let since = earlier.map_or(0, |value| value.revision);
+    mesh.put(&asked, serde_json::to_vec(query).unwrap_or_default())
+        .await?;
+    loop {
+        if let Some(value) = mesh.latest(&answered, since).await?.pop() {
+            return Ok(value);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// An agent must not get a person to ask for an action of its own choice.
+fn is_as_asked(query: &ActionQuery, action: &Action) -> bool {
+    action.service == query.service
+        && match (query.wanted, &action.remediation) {
+            (WantedAction::Restart, Remediation::RolloutRestart) => true,
+            (
+                WantedAction::Rollback { to_revision: asked },
+                Remediation::Rollback { to_revision },
+            ) => asked.is_none_or(|number| number == *to_revision),
+            (WantedAction::Scale { replicas: asked }, Remediation::Scale { replicas, .. }) => {
+                asked.is_none_or(|number| number == *replicas)
+            }
+            _ => false,
+        }
+}
+
+fn hide_others(view: &View, mut review: ActionReview) -> ActionReview {
+    let mask = NameMask::new(
+        &view.access,
+        review.parties.iter().chain([&review.action.service]),
+    );
+    for objection in &mut review.objections {
+        // It can also name that workload's Jobs and hosts.
+        if mask.apply(objection) != *objection {
+            HIDDEN_OBJECTION.clone_into(objection);
+        }
+    }
+    review.objections.dedup();
+    for cost in &mut review.costs {
+        *cost = mask.apply(cost);
+    }
+    review.parties.retain(|one| sees_service(&view.access, one));
+    review
+        .incident
+        .take_if(|id| !view.polled.incidents.contains_key(id.as_str()));
+    review
+}
+
+/// Returns `None` if no SRE agent answers in time.
+async fn ask_agent(caller: &Caller, query: &ActionQuery) -> Result<Option<ActionAnswer>, Failure> {
+    authorize(caller, query).await?;
+    let answer = await_answer(&*caller.server.mesh, query);
+    let Ok(answer) = tokio::time::timeout(ANSWER_TIME, answer).await else {
+        return Ok(None);
+    };
+    let answer = serde_json::from_slice::<ActionAnswer>(&answer?.value);
+    Ok(Some(match answer {
+        Ok(Ok(review)) if is_as_asked(query, &review.action) => {
+            Ok(hide_others(&caller.view(), review))
+        }
+        Ok(Err(why)) => Err(why),
+        _ => Err("the SRE agent's answer does not fit the request; check its log".to_owned()),
+    }))
+}
+
+pub async fn relay_query(
+    caller: Caller,
+    Json(query): Json<ActionQuery>,
+) -> Reply<Option<ActionAnswer>> {
+    ask_agent(&caller, &query).await.map(Json)
+}
+
+fn describe(
+    mut request: api::ActionRequest,
+    review: ActionReview,
+    check: &RequestCheck,
+) -> api::ActionReview {
+    let reasons = |all: &[Violation]| Vec::from_iter(all.iter().map(|one| one.reason.clone()));
+    let mut changes = diff::plan(&review.action.remediation, &Readings::default());
+    request.stop_epoch = check.stop_epoch;
+    match review.action.remediation {
+        Remediation::Rollback { to_revision } => {
+            request.to_revision = Some(to_revision);
+            if !review.changes.is_empty() {
+                changes = review.changes.iter().map(diff::describe_field).collect();
+            }
+        }
+        Remediation::Scale { from, .. } => request.from = Some(from),
+        _ => {}
+    }
+    let mut consequences = review.costs;
+    consequences.extend(
+        check
+            .waits_for
+            .iter()
+            .map(|one| format!("It must wait: {}", one.reason)),
+    );
+    for (applies, text) in [
+        (
+            review.action.kind().reversibility() == Reversibility::None,
+            "This action cannot be undone",
+        ),
+        (
+            check.needs_second_approver,
+            "A second person must approve it",
+        ),
+        (
+            check.needs_preview,
+            "If git or Helm owns the workload, the change waits for an approval or a merge",
+        ),
+    ] {
+        consequences.extend(applies.then(|| text.to_owned()));
+    }
+    api::ActionReview {
+        request,
+        diff: changes,
+        refusals: reasons(&check.refusals),
+        objections: [review.objections, reasons(&check.objections)].concat(),
+        consequences,
+    }
+}
+
+pub async fn review(
+    caller: Caller,
+    Json(mut act): Json<api::ActionRequest>,
+) -> Reply<api::ActionReview> {
+    let query = to_query(&caller, &act)?;
+    let answer = ask_agent(&caller, &query).await?;
+    let found = match answer.unwrap_or_else(|| Err(NO_ANSWER.to_owned())) {
+        Ok(found) => found,
+        Err(why) => {
+            return Ok(Json(api::ActionReview {
+                request: act,
+                refusals: vec![why],
+                ..api::ActionReview::default()
+            }));
+        }
+    };
+    // The store keeps an action only with the incident that it names.
+    let incident = query.incident.or_else(|| found.incident.clone());
+    act.incident = incident
+        .as_ref()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let request = ActionRequest {
+        action: found.action.clone(),
+        incident,
+        why: String::new(),
+    };
+    let check = caller
+        .server
+        .mesh
+        .check_request(caller.token.clone(), request);
+    let check = with_timeout("the coordinator", CHECK_TIME, check).await?;
+    Ok(Json(describe(act, found, &check)))
+}
+
+pub async fn send(caller: Caller, Json(act): Json<api::ActionRequest>) -> Reply<CommandResult> {
+    let query = to_query(&caller, &act)?;
+    authorize(&caller, &query).await?;
+    let remediation = match query.wanted {
+        WantedAction::Restart => Some(Remediation::RolloutRestart),
+        WantedAction::Rollback { to_revision } => {
+            to_revision.map(|to_revision| Remediation::Rollback { to_revision })
+        }
+        WantedAction::Scale { replicas } => replicas
+            .zip(act.from)
+            .map(|(replicas, from)| Remediation::Scale { replicas, from }),
+    };
+    let unreviewed = "A rollback needs `to_revision`, and scaling needs `from`. A review has both.";
+    let request = ActionRequest {
+        action: Action {
+            service: query.service,
+            remediation: remediation.ok_or_else(|| Failure::bad_request(unreviewed))?,
+        },
+        incident: query.incident,
+        why: reason_or(&act.why, ""),
+    };
+    let command = request.into_command(act.stop_epoch);
+    let reply = submit(&caller, "request-action", &act.request_id, command).await;
+    reply.map(|_| done("Picket has your request. The action's card shows its progress."))
+}

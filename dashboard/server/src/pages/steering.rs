@@ -1,0 +1,200 @@
+//! What people can do about an incident or a service, and their remarks on an incident.
+
+use super::entries::made_at;
+use super::overview::allowed;
+use super::service_policy::Chosen;
+use super::{incidents, mutes, request_options};
+use crate::caller::Caller;
+use crate::commands::{done, submit};
+use crate::failure::{Failure, Reply};
+use crate::mesh::with_timeout;
+use crate::view::{View, has_lasted_until, incident_target};
+use crate::wire::{CommandRequest, CommandResult};
+use axum::Json;
+use axum::extract::{Path, Query};
+use axum::http::StatusCode;
+use picket_core::access::{Permission, Target, is_same_person};
+use picket_core::coordination::LedgerEntry;
+use picket_core::diagnosis::Diagnosis;
+use picket_core::ids::AgentKind;
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::steering::{IncidentRef, Remark, SteeringStep};
+use picket_core::time::Timestamp;
+use picket_dashboard_api::steering::{self as api, NoteRequest, ServiceControls, Steering};
+use std::time::Duration;
+
+/// An incident's page must not wait long for its notes.
+const NOTES_TIME: Duration = Duration::from_secs(2);
+
+/// Returns the notes on all incidents, and why some that are newer than `onset` may be missing.
+async fn read_notes(caller: &Caller, view: &View, onset: Timestamp) -> (Vec<Remark>, &'static str) {
+    const UNREAD: &str =
+        "The coordinator does not answer, so notes are missing. The audit has them.";
+    if view
+        .status()
+        .is_some_and(|status| status.steering.notes_version == 0)
+    {
+        return (Vec::new(), "");
+    }
+    if view.polled.coordinator.is_old {
+        return (Vec::new(), UNREAD);
+    }
+    match with_timeout(
+        "the coordinator",
+        NOTES_TIME,
+        caller.server.mesh.incident_notes(),
+    )
+    .await
+    {
+        Ok(notes) if notes.dropped_until >= Some(onset) => (
+            notes.kept,
+            "Older notes may be missing. The audit has them.",
+        ),
+        Ok(notes) => (notes.kept, ""),
+        Err(_) => (Vec::new(), UNREAD),
+    }
+}
+
+fn remarks(view: &View, record: &IncidentRecord, notes: &[Remark]) -> Vec<api::Remark> {
+    let (incident, named) = (&record.incident, IncidentRef::from(&record.incident));
+    let mut lists = vec![(notes, "added a note")];
+    if let Some(status) = view.status() {
+        lists.push((status.steering.acknowledgements.as_slice(), "took charge"));
+        lists.push((
+            status.steering.asked_again.as_slice(),
+            "asked for a new proposal",
+        ));
+    }
+    let mut shown = Vec::new();
+    for (all, what) in lists {
+        // An incident that is over must not collect the remarks on its workload's later ones.
+        let own = all.iter().filter(|one| {
+            one.is_about(&named, incident.onset)
+                && (one.incident.id == incident.id || has_lasted_until(record, one.at))
+        });
+        shown.extend(own.map(|one| api::Remark {
+            at_ms: one.at.0,
+            words: format!("{} {what}", one.by),
+            text: one.text.clone(),
+        }));
+    }
+    shown
+}
+
+/// `record` is the whole incident. A team that sees only a part can only ask for actions.
+pub async fn of_incident(
+    caller: &Caller,
+    view: &View,
+    record: &IncidentRecord,
+    entries: &[LedgerEntry],
+) -> Steering {
+    let (incident, diagnosis) = (&record.incident, record.diagnosis.as_ref());
+    let is_open = incident.status == IncidentStatus::Open;
+    let is_urgent = is_open && !incident.is_episode();
+    let mut shown = Steering::default();
+    if is_urgent {
+        let mut services = Vec::from_iter(diagnosis.and_then(Diagnosis::place));
+        services.push(&incident.service);
+        services.extend(&incident.services);
+        shown.requests = request_options::describe(view, &services);
+    }
+    if !view.owns(record) {
+        return shown;
+    }
+    let (notes, notice) = read_notes(caller, view, incident.onset).await;
+    let may = |permission| view.access.may(permission, &incident_target(record));
+    let (acknowledgement, mute) = view.response_to(record);
+    let is_in_charge = acknowledgement.is_some_and(|one| is_same_person(&one.by, &view.access.who));
+    let has_repair = diagnosis.is_some_and(|one| one.verdict.remedy().is_some());
+    let blocker = diagnosis
+        .and_then(|one| one.details.blocker.as_ref())
+        .filter(|_| is_open && has_repair);
+    // A blocked repair returns by itself.
+    let has_given_up = is_open
+        && blocker.is_none()
+        && (has_repair || record.entry.is_some())
+        && entries.iter().all(|one| one.state.is_terminal());
+    Steering {
+        obstacle: blocker.map(ToString::to_string).unwrap_or_default(),
+        remarks: remarks(view, record, &notes),
+        notice: notice.to_owned(),
+        mute: mute.map(|one| mutes::describe(view, one)),
+        can: allowed([
+            (
+                "acknowledge",
+                is_urgent && !is_in_charge && may(Permission::Respond),
+            ),
+            ("note", may(Permission::Respond)),
+            ("mute", is_urgent && may(Permission::Acknowledge)),
+            ("ask-again", has_given_up && may(Permission::Judge)),
+        ]),
+        requests: shown.requests,
+    }
+}
+
+pub async fn of_service(caller: Caller, Query(chosen): Query<Chosen>) -> Reply<ServiceControls> {
+    let (service, view) = (caller.service(&chosen.service)?, caller.view());
+    let requested = view.polled.entries.iter().filter(|one| {
+        one.proposal.is_requested() && one.parent.is_none() && one.work.action().service == service
+    });
+    let target = Target::service(&service).of_agent(AgentKind::Sre);
+    Ok(Json(ServiceControls {
+        service: chosen.service,
+        requests: request_options::describe(&view, &[&service]),
+        requested: requested
+            .max_by_key(|one| made_at(one))
+            .map(|one| view.entry(one)),
+        mutes: mutes::of_service(&view, &service),
+        can_mute: view.access.may(Permission::Acknowledge, &target),
+    }))
+}
+
+async fn find(
+    caller: &Caller,
+    id: &str,
+    permission: Permission,
+) -> Result<IncidentRecord, Failure> {
+    let (record, ..) = incidents::find(caller, &caller.view(), id).await?;
+    caller.require(permission, &incident_target(&record))?;
+    Ok(record)
+}
+
+pub async fn acknowledge(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    let record = find(&caller, &id, Permission::Respond).await?;
+    let incident = IncidentRef::from(&record.incident);
+    let step = SteeringStep::Acknowledge { incident };
+    submit(&caller, "acknowledge", &act.request_id, step.into()).await
+}
+
+pub async fn note(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(act): Json<NoteRequest>,
+) -> Reply<CommandResult> {
+    let record = find(&caller, &id, Permission::Respond).await?;
+    let (incident, text) = (IncidentRef::from(&record.incident), act.text);
+    let step = SteeringStep::Note { incident, text };
+    submit(&caller, "note", &act.request_id, step.into()).await
+}
+
+pub async fn ask_again(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    let record = find(&caller, &id, Permission::Judge).await?;
+    if record.is_from_api() || record.incident.status != IncidentStatus::Open {
+        let message = "No agent works on this incident, so none can propose a repair.";
+        return Err(Failure::new(StatusCode::CONFLICT, message));
+    }
+    let incident = IncidentRef::from(&record.incident);
+    let step = SteeringStep::AskAgain { incident };
+    let reply = submit(&caller, "ask-again", &act.request_id, step.into()).await;
+    reply
+        .map(|_| done("The agent looks again, and proposes a repair if the evidence supports one."))
+}
