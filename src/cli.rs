@@ -5,7 +5,7 @@ use crate::commands::local_mesh::DEFAULT_USER;
 use crate::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, gitops,
     hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, policy, reference,
-    replay, role, route, savings, shadow, support_bundle, top, uninstall,
+    replay, request, role, route, savings, shadow, support_bundle, top, uninstall,
 };
 use crate::commands::{scan, up};
 use crate::process::lab::{self, LabCommand};
@@ -146,7 +146,7 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// List, inspect, silence and adjudicate incidents.
+    /// List, inspect, acknowledge, mute and judge incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
     /// Answer a question from measures, logs, changes, incidents and runbooks.
@@ -159,6 +159,8 @@ enum Command {
     Finding(finding::FindingCommand),
     #[command(flatten)]
     Act(act::ActCommand),
+    #[command(flatten)]
+    Request(request::RequestCommand),
     /// Start, list and end holds, during which actions on a workload need approval.
     #[command(subcommand)]
     Hold(hold::HoldCommand),
@@ -274,6 +276,7 @@ impl Command {
             | Self::Ask(_)
             | Self::Finding(_)
             | Self::Act(_)
+            | Self::Request(_)
             | Self::Hold(_)
             | Self::Quarantine(_)
             | Self::Pki(_)
@@ -379,6 +382,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Ask(options) => ask::run(&wiring()?, &options).await?,
         Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
+        Command::Request(command) => request::run(&wiring()?, command).await?,
         Command::Hold(command) => hold::run_hold(&wiring()?, command).await?,
         Command::Quarantine(command) => hold::run_quarantine(&wiring()?, command).await?,
         Command::Pki(command) => pki::run(&command).await?,

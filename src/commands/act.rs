@@ -4,6 +4,7 @@
 use super::user_client;
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
+use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command, Decision, LedgerEntry, Resolution, StopView};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -32,7 +33,8 @@ pub enum ActCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Deny an action. Agents do not propose it again during the incident.
+    /// Deny an action. Agents do not propose it again during the incident, unless you run `picket
+    /// incident ask-again`.
     Deny {
         /// Id of the ledger entry.
         id: String,
@@ -100,9 +102,12 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                     let model = super::role::on_one_line(model);
                     println!("A language model ({model}) named this cause.");
                 }
+                if let Some(person) = &entry.requested_by {
+                    println!("Requested by {}.", super::role::on_one_line(person));
+                }
                 println!(
                     "{}\n{}\ndigest {}",
-                    entry.proposal.sentence,
+                    super::role::on_one_line(&entry.proposal.sentence),
                     entry.work.action().sentence(),
                     entry.digest
                 );
@@ -204,15 +209,20 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         _ => println!("{message}"),
     }
     if let Some(entry) = approved {
-        println!("{}", wait_for_start(wiring, &entry).await?);
+        let result = wait_for_entry(&user_client(wiring)?, &entry, describe_result).await;
+        let late = "the action has no result yet; follow it with `picket incident ls`";
+        println!("{}", result.as_deref().unwrap_or(late));
     }
     Ok(())
 }
 
-/// Waits until an approved action starts or ends, and returns a description. The agent and the
-/// actuator check the action again after the approval, and may still reject it.
-async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String> {
-    let client = user_client(wiring)?;
+/// Waits until `read` finds a result in an approved action. The agent and the actuator check the
+/// action again after the approval, and may still reject it.
+pub(super) async fn wait_for_entry<T>(
+    client: &CoordinatorClient,
+    id: &EntryId,
+    read: fn(&LedgerEntry) -> Option<T>,
+) -> Option<T> {
     let until = tokio::time::Instant::now() + ACTION_START_TIMEOUT;
     while tokio::time::Instant::now() < until {
         // Ignore errors, because the approval is already recorded and the coordinator may be
@@ -221,16 +231,12 @@ async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String>
             .entries(FINISHED_ENTRIES_MAX)
             .await
             .unwrap_or_default();
-        if let Some(message) = entries
-            .iter()
-            .find(|entry| entry.id == *id)
-            .and_then(describe_result)
-        {
-            return Ok(message);
+        if let Some(result) = entries.iter().find(|entry| entry.id == *id).and_then(read) {
+            return Some(result);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok("the action has no result yet; follow it with `picket incident ls`".to_owned())
+    None
 }
 
 /// Describes the result of an approved action. Returns `None` while the actuator is still executing

@@ -1,6 +1,6 @@
 //! `picket incident ls | show | silence | accept | judge`.
 
-use super::table;
+use super::{mute, steering, table};
 use crate::commands::login::session::Login;
 use crate::commands::records::{RecordQuery, RecordSource};
 use crate::roles::dashboard::relay;
@@ -58,7 +58,12 @@ pub enum IncidentCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Confirm a proposed Alertmanager silence for an incident's alerts.
+    #[command(flatten)]
+    Steer(steering::SteeringCommand),
+    #[command(flatten)]
+    Muting(mute::MuteCommand),
+    /// Confirm a proposed Alertmanager silence for an incident's alerts. To hold back Picket's own
+    /// pages, use `mute`.
     Silence {
         /// Id of the incident.
         id: String,
@@ -134,7 +139,9 @@ pub(crate) fn parse_reason(text: &str) -> Result<String, String> {
         .ok_or_else(|| format!("give a reason on one line of 1 to {REASON_CHARS_MAX} characters"))
 }
 
-async fn read_incidents_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
+pub(super) async fn read_incidents_from_bus(
+    wiring: &Wiring,
+) -> anyhow::Result<Vec<IncidentRecord>> {
     let source = RecordSource::connect(wiring).await?;
     let query = RecordQuery::Incidents { id: None };
     let mut records = source.read(query).await?.incidents;
@@ -161,7 +168,7 @@ async fn read_incidents_from_store(
 
 /// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the
 /// store, which keeps it longer.
-async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
+pub(super) async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
     if let Some(found) = read_incidents_from_bus(wiring)
         .await?
         .into_iter()
@@ -221,12 +228,17 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 .iter()
                 .any(|r| r.incident.is_episode() && is_open(r));
             records.retain(|record| !record.incident.is_episode());
+            let status = match records.iter().any(is_open) {
+                true => steering::read_status(wiring).await,
+                false => None,
+            };
             let row = |r: &IncidentRecord| {
-                let state = state_label(r);
+                let marks = status.as_ref().filter(|_| is_open(r));
+                let marks = marks.map(|status| steering::describe_marks(status, &r.incident));
                 [
                     r.incident.id.to_string(),
                     r.incident.severity.to_string(),
-                    state.to_owned(),
+                    format!("{}{}", state_label(r), marks.unwrap_or_default()),
                     r.incident.service.to_string(),
                     IncidentWords::of(r).title,
                     describe_decision(r).unwrap_or_default(),
@@ -249,20 +261,26 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             }
             Ok(())
         }
-        IncidentCommand::Show { id, json: true } => {
-            super::print_json(&find_incident(wiring, id).await?)
-        }
-        IncidentCommand::Show { id, json: false } => {
-            print_incident(&find_incident(wiring, id).await?);
+        IncidentCommand::Show { id, json } => {
+            let shown = steering::Responses::read(wiring, find_incident(wiring, id).await?).await;
+            if *json {
+                return super::print_json(&shown);
+            }
+            print_incident(&shown);
             Ok(())
         }
+        IncidentCommand::Steer(command) => steering::run(wiring, command).await,
+        IncidentCommand::Muting(command) => mute::run(wiring, command).await,
         IncidentCommand::Silence { id, json } => super::silence::run(wiring, id, *json).await,
         IncidentCommand::Accept { id, why, json } => {
             let record = accept(wiring, id, why).await?;
             if *json {
                 return super::print_json(&record);
             }
-            println!("{id} accepted; it opens again if pods still fail or an alert still fires");
+            println!(
+                "{id} accepted; it opens and pages again if pods still fail or an alert still fires"
+            );
+            println!("`picket incident mute` holds back the pages of a fault that lasts");
             Ok(())
         }
         IncidentCommand::Judge {
@@ -420,7 +438,8 @@ async fn publish_adjudication(wiring: &Wiring, mut grade: Adjudication) -> anyho
     Ok(topics::GRADE.at(&grade.incident).put(&bus, &grade).await?)
 }
 
-fn print_incident(record: &IncidentRecord) {
+fn print_incident(shown: &steering::Responses) {
+    let record = &shown.record;
     let incident = &record.incident;
     println!(
         "{} {} {}: {}",
@@ -430,6 +449,7 @@ fn print_incident(record: &IncidentRecord) {
         state_label(record)
     );
     print_words(record);
+    shown.print();
     if let Some(diagnosis) = &record.diagnosis {
         println!("\ndetails:");
         let details = record.details();
@@ -461,7 +481,11 @@ fn print_incident(record: &IncidentRecord) {
         table::print(["PROBABILITY", "CAUSE", "SERVICE"], &rows, "no candidate");
     }
     for suspect in &record.suspects {
-        println!("\nsuspect: {}", suspect.sentence(incident.onset));
+        println!(
+            "\nsuspect: at {}, {}",
+            suspect.change.at.to_rfc3339(),
+            suspect.change
+        );
         let (way_back, to_apply) = describe_way_back(suspect);
         for line in [suspect.why.as_str(), &way_back]
             .into_iter()

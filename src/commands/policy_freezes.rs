@@ -21,7 +21,7 @@ use picket_core::time::Timestamp;
 use serde::Serialize;
 
 #[derive(Clone, Debug, clap::Args)]
-struct SelectorOptions {
+pub(super) struct SelectorOptions {
     /// Only these clusters: names or patterns such as `prod-*`, separated by commas.
     #[arg(long, alias = "clusters", value_delimiter = ',', value_parser = parse_place)]
     cluster: Vec<String>,
@@ -34,7 +34,7 @@ struct SelectorOptions {
 }
 
 impl SelectorOptions {
-    fn selector(&self) -> Selector {
+    pub(super) fn selector(&self) -> Selector {
         Selector {
             clusters: self.cluster.clone(),
             namespaces: self.namespace.clone(),
@@ -93,7 +93,7 @@ fn parse_workload(text: &str) -> Result<String, String> {
 fn parse_name(text: &str, may_have_kind: bool) -> Result<String, String> {
     match picket_core::selector::advice_for(text.trim(), may_have_kind) {
         Some(how) => Err(format!(
-            "it can match no name, so nothing was frozen or capped: {how}"
+            "it can match no name, so nothing was frozen, capped or muted: {how}"
         )),
         None => Ok(text.trim().to_owned()),
     }

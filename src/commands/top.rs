@@ -76,6 +76,7 @@ fn print_overview(overview: &MeshOverview, rows_max: usize) {
         let mark = match (&entry.parent, &entry.proposal.model) {
             (Some(_), _) => "undo: ",
             (None, Some(_)) => "by a model: ",
+            (None, None) if entry.proposal.is_requested() => "on request: ",
             (None, None) => "",
         };
         let action = format!("{mark}{}", entry.work.action().sentence());

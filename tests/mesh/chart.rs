@@ -344,3 +344,11 @@ fn fits_openshift_mixed_nodes_and_a_path() {
         "{config}"
     );
 }
+
+#[test]
+#[ignore = "needs helm"]
+fn a_joined_cluster_links_to_the_hubs_dashboard() {
+    let objects = render(&[JOINED[0], "--set-string=dashboard.url=https://hub.example"]);
+    let config: Value = serde_saphyr::from_str(config_file(&objects, "picket.yaml")).unwrap();
+    assert_eq!(config["sign_in"]["dashboard_url"], "https://hub.example");
+}

@@ -35,6 +35,7 @@ async fn page(run: &SignedInRun, workload: &str) {
         over_at: None,
         sent_by_agent: false,
         has_recovered: false,
+        is_about_action: false,
     };
     page.publish(&run.bus).await.unwrap();
     wait_for_text(run, "data/chatops/told-of-parts.json", workload).await;

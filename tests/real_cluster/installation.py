@@ -15,6 +15,7 @@ import flows
 import manual
 import outside
 import soak
+import steering
 import teams
 import verdict
 import workloads
@@ -298,6 +299,7 @@ TESTS: dict[str, Callable[[Fleet], None]] = {
     "ipv6": clusters.ipv6,
     "upgrade": clusters.upgrade,
     "teams": teams.teams,
+    "steering": steering.steering,
     "flows": flows.flows,
     "soak": soak.soak,
 }

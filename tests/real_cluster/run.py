@@ -163,6 +163,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     parser.add_argument("--pause", action="store_true", help="keep a failed installation running until Ctrl-C")
     parser.add_argument("--keep", action="store_true", help="keep `night` running afterwards, to repeat its faults")
     parser.add_argument("--needs-image", action="store_true", help="only exit with 0 if a test needs PICKET_IMAGE")
+    parser.add_argument("--needs-browser", action="store_true", help="only exit with 0 if a test needs Chromium")
     options = parser.parse_intermixed_args()
     given = runpy.run_path(str(options.faults))["FAULTS"] if options.faults else (*FAULTS, *night_faults.FAULTS)
     faults = {fault.name: fault for fault in given if isinstance(fault, Fault)}
@@ -193,6 +194,8 @@ def main() -> bool:
     scenarios, options = parse_options()
     if options.needs_image:
         return bool(options.installations) and "PICKET_RELEASE" not in os.environ
+    if options.needs_browser:
+        return "steering" in options.installations
     node = Node(options.number)
     node.check()
     if options.check:

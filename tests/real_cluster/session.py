@@ -74,10 +74,12 @@ class Session:
         if self.status()["demonstration"]:
             raise Failure("the hub has a demonstration CA")
 
-    def add_user(self, name: str) -> None:
+    def add_user(self, name: str) -> str:
+        """Returns the password."""
         password = secrets.token_hex(16)
         self.choose_password(password, self.picket("user", "add", name)["link"])
         self.picket("login", URL, "--user", name, stdin=password, user=name)
+        return password
 
     def status(self) -> Json:
         return dict(eventually(lambda: self.get("cli/v1/status"), 60, "the coordinator's status"))

@@ -81,12 +81,15 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
     packages::ensure(packages::PROGRAMS_IN_PODS)?;
     let binary = program_under_test(&["picket", APPLICATION])?;
     let mut run = script("run.py");
-    let asked = script("run.py")
-        .args(arguments)
-        .arg("--needs-image")
-        .status();
-    if asked.context("cannot run python3")?.success() && std::env::var_os(IMAGE_VARIABLE).is_none()
-    {
+    let needs = |flag: &str| {
+        let asked = script("run.py").args(arguments).arg(flag).status();
+        anyhow::Ok(asked.context("cannot run python3")?.success())
+    };
+    if needs("--needs-browser")? {
+        packages::ensure(&[packages::CHROMIUM, packages::NODE, packages::NPM])?;
+        crate::cached_packages::BROWSER.install()?;
+    }
+    if needs("--needs-image")? && std::env::var_os(IMAGE_VARIABLE).is_none() {
         run.env(IMAGE_VARIABLE, image::write(&binary, IMAGE_TAG)?);
     }
     run.args(arguments).env(BINARY_VARIABLE, binary);

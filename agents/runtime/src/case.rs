@@ -445,7 +445,7 @@ impl IncidentCase {
         };
         self.decide(decision::of_entry(entry));
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
-        self.entry_state = Some(entry.state);
+        self.set_entry_state(entry.state);
         self.has_pull_request = entry.pull_request().is_some() && !entry.is_over();
         if entry.outcome.is_some() || entry.state == S::Observing {
             self.record_action(entry);

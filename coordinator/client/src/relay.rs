@@ -15,7 +15,10 @@ impl CoordinatorClient {
     /// `NotFound` if there is no such read; otherwise the same as [`Self::policy`].
     pub async fn read_json(&self, name: &str, query: &[(&str, String)]) -> PortResult<Vec<u8>> {
         let path = format!("/v1/{name}");
-        if !name.bytes().all(|b| b.is_ascii_lowercase() || b == b'/') {
+        if !name
+            .bytes()
+            .all(|b| b.is_ascii_lowercase() || matches!(b, b'/' | b'-'))
+        {
             return Err(PortError::NotFound { what: path });
         }
         let wait = query.iter().find(|(key, _)| *key == "wait_ms");

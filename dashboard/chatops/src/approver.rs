@@ -1,10 +1,11 @@
-//! Submits approvals and denials to the coordinator on behalf of a user.
+//! Submits approvals, denials and acknowledgements to the coordinator on behalf of a user.
 
 use crate::people::ApproverName;
 use picket_core::action::Digest;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::ports::{Coordinator, PortError, PortResult};
+use picket_core::steering::{IncidentRef, SteeringStep};
 use std::collections::BTreeMap;
 
 /// Approves and denies ledger entries on behalf of a user.
@@ -31,6 +32,14 @@ pub trait Approver: Send + Sync + 'static {
         request_id: RequestId,
         entry: EntryId,
         why: String,
+    ) -> impl Future<Output = PortResult<Answer>> + Send;
+
+    /// Records that the user takes care of the incident.
+    fn acknowledge(
+        &self,
+        person: &ApproverName,
+        request_id: RequestId,
+        incident: IncidentRef,
     ) -> impl Future<Output = PortResult<Answer>> + Send;
 }
 
@@ -107,6 +116,18 @@ impl<C: Coordinator + 'static> Approver for ClientsByPerson<C> {
     ) -> PortResult<Answer> {
         self.client_for(person)?
             .submit(request_id, Command::Deny { entry, why })
+            .await
+    }
+
+    async fn acknowledge(
+        &self,
+        person: &ApproverName,
+        request_id: RequestId,
+        incident: IncidentRef,
+    ) -> PortResult<Answer> {
+        let step = SteeringStep::Acknowledge { incident };
+        self.client_for(person)?
+            .submit(request_id, step.into())
             .await
     }
 }

@@ -53,7 +53,10 @@ impl MessageContent {
             MessageSubject::Entry(entry) => Self::for_entry(kind, entry, now),
             MessageSubject::Gone(id) => Self::for_removed_entry(id),
             MessageSubject::Part(update) => Self::for_component(&update.state),
-            MessageSubject::Problem(update) => Self::for_workload_problem(&update.problem),
+            MessageSubject::Problem(update) => match update.muted_until {
+                Some(until) => Self::for_muted_problem(&update.problem, until, now),
+                None => Self::for_workload_problem(&update.problem),
+            },
             MessageSubject::Notice(notice) => Self::for_notice(notice),
         }
     }
@@ -177,6 +180,19 @@ impl MessageContent {
         }
     }
 
+    fn for_muted_problem(problem: &WorkloadProblem, until: Timestamp, now: Timestamp) -> Self {
+        let left = words::format_duration(until.since_ms(now));
+        let title = format!("Muted for {left}: {} is still broken", problem.workload);
+        Self {
+            title: sanitize_line(&title, TITLE_CHARS_MAX),
+            body: "Picket pages again if it is broken when the mute ends. `picket incident mutes` \
+                   shows who has muted it, and why."
+                .to_owned(),
+            facts: vec![("Until", until.to_rfc3339())],
+            ..Self::for_workload_problem(problem)
+        }
+    }
+
     /// Creates the content for an entry that the ledger no longer contains.
     #[must_use]
     pub fn for_removed_entry(id: &EntryId) -> Self {
@@ -218,17 +234,23 @@ fn format_footer(entry: &LedgerEntry) -> String {
         .as_ref()
         .map(|p| format!(", undoes {}", name(p.as_str())))
         .unwrap_or_default();
+    let author = match &entry.requested_by {
+        Some(person) => format!("requested by {}", name(person)),
+        None if entry.proposal.is_requested() => "requested by a person".to_owned(),
+        None => format!("proposed by {}", entry.proposal.agent),
+    };
+    let incident = entry.proposal.named_incident();
+    let incident = incident.map(|id| format!(", incident {}", name(id.as_str())));
     format!(
-        "{}{parent}, proposed by {}, incident {}",
+        "{}{parent}, {author}{}",
         name(entry.id.as_str()),
-        entry.proposal.agent,
-        name(entry.proposal.incident.as_str())
+        incident.unwrap_or_default()
     )
 }
 
 fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageContent {
     let proposal = &entry.proposal;
-    let graver = entry.severity != proposal.severity;
+    let graver = entry.severity != proposal.severity && !proposal.is_requested();
     let severity = if graver {
         format!("{} (the agent says {})", entry.severity, proposal.severity)
     } else {
@@ -253,6 +275,9 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         ("Approval needed because", approval_reason(entry)),
         ("Digest", sanitize_line(&shown, DIGEST_DIGITS_SHOWN)),
     ];
+    if proposal.is_requested() {
+        facts.retain(|(label, _)| !matches!(*label, "Cause" | "Confidence" | "Evidence"));
+    }
     if let Some(model) = &proposal.model {
         let named = format!("the language model {model}");
         facts.insert(
@@ -339,7 +364,7 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
             .iter()
             .map(|by| ("First approved by", sanitize_line(by, NAME_CHARS_MAX))),
     );
-    if let Some(by) = &entry.approved_by {
+    if let Some(by) = &entry.approver() {
         facts.push(("Approved by", sanitize_line(by, NAME_CHARS_MAX)));
         facts.extend(
             last_entered_at(entry, EntryState::Approved)
@@ -438,10 +463,17 @@ fn describe_blast_radius(entry: &LedgerEntry) -> String {
     } else {
         ""
     };
+    // Nobody has counted them for a request.
+    let degraded = match entry.proposal.is_requested() {
+        true => String::new(),
+        false => format!(
+            "; {services} {} degraded",
+            format_count(services, "service")
+        ),
+    };
     format!(
-        "{pods} {} unavailable at a time; {services} {} degraded{callers}",
+        "{pods} {} unavailable at a time{degraded}{callers}",
         format_count(pods, "pod"),
-        format_count(services, "service")
     )
 }
 
@@ -496,6 +528,8 @@ fn approval_reason(entry: &LedgerEntry) -> String {
         )
     } else if let Some(guard) = entry.safeguard() {
         sanitize_line(&guard.reason, FIELD_VALUE_CHARS_MAX)
+    } else if entry.proposal.is_requested() && entry.first_approved_by.is_some() {
+        "this request needs a second person".to_owned()
     } else if entry.severity.number() <= 2 {
         format!("severity is {}", entry.severity.number())
     } else {

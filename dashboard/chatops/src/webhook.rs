@@ -92,7 +92,7 @@ impl WebhookDelivery {
         let (about, resolution) = match subject {
             MessageSubject::Entry(entry) => {
                 event = Some(Event::of_entry(entry));
-                incident = Some(&entry.proposal.incident);
+                incident = entry.proposal.named_incident();
                 if kind == MessageKind::Ask {
                     approvals.push(json!({
                         "id": entry.id,
@@ -103,7 +103,7 @@ impl WebhookDelivery {
                     }));
                 }
                 let outcome = entry.outcome.as_ref().map(|one| one.as_str());
-                let resolution = json!({ "state": entry.state, "outcome": outcome, "approved_by": entry.approved_by });
+                let resolution = json!({ "state": entry.state, "outcome": outcome, "approved_by": entry.approver() });
                 ("action", resolution)
             }
             MessageSubject::Gone(_) => ("action", json!({ "state": "unknown" })),
@@ -120,12 +120,12 @@ impl WebhookDelivery {
                 });
                 incident = (!problem.is_cap()).then_some(&problem.incident);
                 let about = if problem.is_cap() { "cap" } else { "incident" };
-                let state = if problem.has_recovered {
-                    "recovered"
-                } else {
-                    "ended"
+                let resolution = match update.muted_until {
+                    Some(until) => json!({ "state": "muted", "until": until.to_rfc3339() }),
+                    None if problem.has_recovered => json!({ "state": "recovered" }),
+                    None => json!({ "state": "ended" }),
                 };
-                (about, json!({ "state": state }))
+                (about, resolution)
             }
             MessageSubject::Notice(notice) => (notice.kind.as_str(), json!({ "state": "ended" })),
         };

@@ -85,6 +85,7 @@ impl IsolatedPod {
                 over_at: None,
                 sent_by_agent: false,
                 has_recovered: false,
+                is_about_action: true,
             });
         }
         true

@@ -341,6 +341,7 @@ fn page_for_problem(
         over_at: None,
         sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
         has_recovered: false,
+        is_about_action: false,
     })
 }
 

@@ -180,7 +180,7 @@ fn describe_endpoint(cluster: &Cluster) -> String {
     }
 }
 
-async fn check_write_access(cluster: &Cluster) -> CheckResult {
+pub async fn check_write_access(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: rights", cluster.name);
     match with_timeout(async {
         Ok(wiring::build_kubernetes_executor(cluster)?
@@ -215,7 +215,7 @@ async fn check_write_access(cluster: &Cluster) -> CheckResult {
     }
 }
 
-async fn check_fencing(cluster: &Cluster) -> CheckResult {
+pub async fn check_fencing(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: fencing", cluster.name);
     match with_timeout(async {
         Ok(wiring::build_kubernetes_executor(cluster)?

@@ -2,6 +2,7 @@
 //! and how to fix it. It changes nothing.
 
 mod blind_spots;
+mod cluster_roles;
 mod clusters;
 mod gitops;
 mod mesh;
@@ -37,7 +38,9 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<ExitCode> {
     let mut checks = check_all(wiring).await;
     // These calls cost money or minutes, so the support bundle leaves them out.
-    checks.extend(models::check_models(&wiring.config).await);
+    if !cluster_roles::is_apart_from_hub(wiring) {
+        checks.extend(models::check_models(&wiring.config).await);
+    }
     for cluster in &wiring.config.mesh.clusters {
         checks.extend(gitops::check_gitops(wiring, cluster).await);
     }
@@ -61,6 +64,10 @@ pub(super) async fn json_report(wiring: &Wiring) -> serde_json::Value {
 
 async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     let mut checks = vec![mesh::check_configuration(wiring)];
+    if cluster_roles::is_apart_from_hub(wiring) {
+        checks.extend(cluster_roles::check_own_roles(wiring).await);
+        return checks;
+    }
     checks.extend(mesh::check_certificates(wiring));
     checks.extend(mesh::check_coordinators(wiring).await);
     let bus = with_timeout(wiring.connect_bus()).await;

@@ -77,7 +77,11 @@ pub fn connect_to_bus(
     if chat.has_routes() {
         tokio::spawn(pages::watch_namespaces(bus.clone(), chat.surroundings()));
     }
-    let pages = pages::watch_pages(bus, chat.surroundings());
+    let pages = pages::watch_pages(
+        bus,
+        wiring.coordinator_client(process)?,
+        chat.surroundings(),
+    );
     let problems = cap_pages::add_to(pages, wiring.coordinator_client(process)?);
     let chat = chat
         .with_component_health(parts, FAILURE_GRACE_PERIOD)

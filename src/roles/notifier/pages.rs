@@ -104,14 +104,18 @@ impl KnownMutes {
         }
     }
 
-    fn until(&self, page: &ProblemPage) -> Option<Timestamp> {
+    fn current(&self) -> Option<(&Steering, Timestamp)> {
         let (steering, then, read_at) = self.known.as_ref()?;
+        Some((steering, then.plus_ms(read_at.elapsed().as_millis() as i64)))
+    }
+
+    fn until(&self, page: &ProblemPage) -> Option<Timestamp> {
+        let (steering, now) = self.current().filter(|_| !page.is_about_action)?;
         let incident = IncidentRef {
             id: page.incident.clone(),
             service: page.workload.clone(),
             agent: AgentKind::Sre,
         };
-        let now = then.plus_ms(read_at.elapsed().as_millis() as i64);
         Some(steering.mute_of(&incident, page.since, now)?.until)
     }
 }
@@ -119,8 +123,9 @@ impl KnownMutes {
 /// Polls the bus for pages about all clusters, which the chat channels then post. Polling stops
 /// when the returned view is dropped. The view keeps pages that the bus has deleted.
 #[must_use]
-pub fn watch_pages<B: Bus + 'static>(
+pub fn watch_pages<B: Bus + 'static, C: Coordinator + 'static>(
     bus: B,
+    coordinator: C,
     surroundings: watch::Sender<Surroundings>,
 ) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
@@ -131,10 +136,18 @@ pub fn watch_pages<B: Bus + 'static>(
         };
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut mutes = KnownMutes::default();
         while !sender.is_closed() {
             ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
-            if pages.refresh(&bus).await.is_ok() {
+            let is_read = pages.refresh(&bus).await.is_ok();
+            // The channels must know a mute before they get its page.
+            if pages.has_open() {
+                mutes.refresh(&coordinator).await;
+                let current = mutes.current().map(|(all, now)| (all.clone(), now));
+                pages.surroundings.send_modify(|all| all.mutes = current);
+            }
+            if is_read {
                 sender.send_replace(pages.problems());
             }
         }
@@ -225,11 +238,17 @@ impl PublishedPages {
         }
     }
 
+    fn has_open(&self) -> bool {
+        !self.of_agents.is_empty() || self.of_observers.values().any(|one| one.over_at.is_none())
+    }
+
     /// Returns one problem for each workload. It lasts while any page about the workload is open.
     fn problems(&self) -> Vec<WorkloadProblem> {
         // The observer repeats an agent's page for each broken workload of the incident.
         let is_new = |page: &&ProblemPage| {
-            page.over_at.is_some() || !self.of_agents.contains_key(&page.incident)
+            page.over_at.is_some()
+                || page.is_about_action
+                || !self.of_agents.contains_key(&page.incident)
         };
         let observers = self.of_observers.values().filter(is_new);
         let all = self
@@ -237,8 +256,17 @@ impl PublishedPages {
             .values()
             .chain(observers)
             .chain(self.of_agents.values());
-        let newest: BTreeMap<_, _> = all.map(|page| (&page.workload, page)).collect();
-        newest.into_values().cloned().map(page_to_problem).collect()
+        let mut all = Vec::from_iter(all.cloned().map(page_to_problem));
+        // The last one wins, and the mute of one incident must not hide another.
+        let surroundings = self.surroundings.borrow();
+        all.sort_by_cached_key(|one| {
+            (
+                !one.is_over,
+                surroundings.muted_until(one, &one.workload).is_none(),
+            )
+        });
+        let newest = BTreeMap::from_iter(all.into_iter().map(|one| (one.workload.clone(), one)));
+        newest.into_values().collect()
     }
 }
 
@@ -252,6 +280,7 @@ fn page_to_problem(page: ProblemPage) -> WorkloadProblem {
         since,
         over_at,
         has_recovered,
+        is_about_action,
         ..
     } = page;
     WorkloadProblem {
@@ -263,6 +292,7 @@ fn page_to_problem(page: ProblemPage) -> WorkloadProblem {
         since,
         is_over: over_at.is_some(),
         has_recovered,
+        is_about_action,
     }
 }
 
@@ -309,6 +339,7 @@ mod tests {
             over_at: None,
             sent_by_agent: true,
             has_recovered: false,
+            is_about_action: false,
         };
         let topic = format!("{}inc-1", IncidentRecord::PAGE_TOPIC_PREFIX);
         bus.put(&topic, serde_json::to_vec(&page).unwrap())
@@ -349,6 +380,7 @@ mod tests {
             over_at: None,
             sent_by_agent: false,
             has_recovered: false,
+            is_about_action: false,
         };
         let over = ProblemPage {
             over_at: Some(Timestamp(2)),

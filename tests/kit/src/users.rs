@@ -18,6 +18,7 @@ pub(crate) fn answer(ledger: &mut Ledger, (who, request_id, command): Submission
         Command::Approve { entry, .. } | Command::Deny { entry, .. } => {
             decide(ledger, entry, by, &command)
         }
+        Command::Steer { .. } => Answer::Done,
         Command::Stop { .. } => stop(ledger, by),
         Command::Resume { stop_epoch } if *stop_epoch == ledger.status.stop.epoch => {
             ledger.status.stop.set = false;

@@ -1,4 +1,4 @@
-//! Tests the commands for single freezes and caps, as an admin and as two teams.
+//! Tests the commands for single freezes, caps and mutes, as an admin and as two teams.
 
 use super::{NodeProcesses, json_output_of, run_command, stderr_text, stdout_of};
 use crate::run::picket;
@@ -6,7 +6,7 @@ use picket_test_kit::eventually_blocking;
 use serde_json::{Value, json};
 
 #[test]
-fn each_team_ends_only_its_own_freezes_and_caps() {
+fn each_team_ends_only_its_own_freezes_caps_and_mutes() {
     let mut nodes = NodeProcesses::new();
     let config = nodes.write_config(&[1]);
     let issued = picket()
@@ -87,4 +87,17 @@ fn each_team_ends_only_its_own_freezes_and_caps() {
         stdout_of(&config, &["policy", "end", one["id"].as_str().unwrap()]);
     }
     run("admin", "policy ls", true, "no freezes or caps");
+
+    run("pay", "incident mute --why move", false, "required");
+    let mute = "incident mute --namespace pay --why move --json";
+    run("shop", mute, false, "is no operator");
+    let mute: Value =
+        serde_json::from_str(&run("pay", mute, true, "warning: no workload")).unwrap();
+    let unmute = format!("incident unmute {}", mute["id"].as_str().unwrap());
+    run("shop", "incident mutes", true, "nothing is muted");
+    run("shop", &unmute, false, "there is no mute");
+    run("admin", "incident mutes", true, "human:pay");
+    run("pay", &unmute, true, "ended");
+    run("admin", "incident mutes", true, "nothing is muted");
+    run("pay", "restart pay/api --yes", false, "allow_requests");
 }

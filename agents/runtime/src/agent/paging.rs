@@ -93,7 +93,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         }
         let (bus, service) = (&self.ports.bus, &case.incident.service);
-        if has_open_page(bus, &service.cluster, &case.incident.services).await? {
+        if !case.overrides_mute()
+            && has_open_page(bus, &service.cluster, &case.incident.services).await?
+        {
             (case.paged, case.is_posted) = (true, true);
             return Ok(());
         }

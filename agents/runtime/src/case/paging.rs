@@ -155,12 +155,29 @@ impl IncidentCase {
 
     /// Returns true if a mute holds the page back. It holds back none about Picket's own action.
     pub(crate) fn is_page_muted(&self) -> bool {
+        self.muted_until.is_some() && !self.has_action_gone_wrong() && !self.is_offer_open()
+    }
+
+    /// Returns true if the case pages although the other pages about its workload are muted.
+    pub(crate) fn overrides_mute(&self) -> bool {
+        self.muted_until.is_some() && self.has_action_gone_wrong()
+    }
+
+    /// Takes the new state of the entry. A page that a mute holds back does not report its failure.
+    pub(super) fn set_entry_state(&mut self, state: EntryState) {
+        let did_override = self.overrides_mute();
+        self.entry_state = Some(state);
+        if self.overrides_mute() && !did_override {
+            (self.paged, self.is_posted) = (false, false);
+        }
+    }
+
+    fn has_action_gone_wrong(&self) -> bool {
         use EntryState as S;
-        let went_wrong = matches!(
+        matches!(
             self.entry_state,
             Some(S::Inconclusive | S::Indeterminate | S::UndoFailed | S::RolledBack | S::Failed)
-        );
-        self.muted_until.is_some() && !went_wrong && !self.is_offer_open()
+        )
     }
 
     fn may_be_explained_by_metrics(&self) -> bool {
@@ -243,6 +260,7 @@ impl IncidentCase {
             over_at: None,
             sent_by_agent: true,
             has_recovered: false,
+            is_about_action: self.has_action_gone_wrong(),
         }
     }
 }

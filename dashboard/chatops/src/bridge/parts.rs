@@ -3,7 +3,7 @@
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use super::pending::MessageSubject;
-use super::problems::ProblemsView;
+use super::problems::{ProblemUpdate, ProblemsView};
 use super::queue::ChannelQueue;
 use super::sent_log::{SentMessageLog, SentMessageLogFile};
 use crate::routing::routes::{Event, Routes};
@@ -121,30 +121,36 @@ impl HealthNotifier {
                 let receivers = self
                     .routes
                     .receivers(&Event::of_component(state.part.cluster()));
-                self.enqueue(&MessageSubject::Part(Box::new(state.into())), &receivers);
+                let subject = MessageSubject::Part(Box::new(state.into()));
+                for queue in &self.queues {
+                    self.offer(queue, &subject, &receivers);
+                }
             }
             self.enqueue_problems();
         }
     }
 
     fn enqueue_problems(&self) {
-        let problems = (self.problems)();
-        let all = self
-            .routes
-            .receivers_of_problems(&problems, &self.surroundings.borrow());
+        let (problems, surroundings) = ((self.problems)(), self.surroundings.borrow());
+        let all = self.routes.receivers_of_problems(&problems, &surroundings);
         for (problem, receivers) in problems.into_iter().zip(all) {
-            self.enqueue(
-                &MessageSubject::Problem(Box::new(problem.into())),
-                &receivers,
-            );
+            for queue in &self.queues {
+                let until = self
+                    .routes
+                    .muted_until(queue.receiver(), &problem, &surroundings);
+                let update = ProblemUpdate::from(problem.clone()).with_mute(until);
+                self.offer(
+                    queue,
+                    &MessageSubject::Problem(Box::new(update)),
+                    &receivers,
+                );
+            }
         }
     }
 
-    fn enqueue(&self, subject: &MessageSubject, receivers: &BTreeSet<&str>) {
-        for queue in &self.queues {
-            let is_routed = receivers.contains(queue.receiver());
-            // Health messages have no deadline, so any timestamp gives the same result.
-            queue.offer(subject, is_routed, &self.store, Timestamp::default(), 0);
-        }
+    fn offer(&self, queue: &ChannelQueue, subject: &MessageSubject, receivers: &BTreeSet<&str>) {
+        let is_routed = receivers.contains(queue.receiver());
+        // Health messages have no deadline, so any timestamp gives the same result.
+        queue.offer(subject, is_routed, &self.store, Timestamp::default(), 0);
     }
 }

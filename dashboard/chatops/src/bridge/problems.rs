@@ -25,6 +25,8 @@ pub struct WorkloadProblem {
     pub is_over: bool,
     /// True if it is over because Picket saw the workload work again.
     pub has_recovered: bool,
+    /// True if an action of Picket has gone wrong.
+    pub is_about_action: bool,
 }
 
 impl WorkloadProblem {
@@ -48,6 +50,7 @@ impl WorkloadProblem {
             since: cap.map(|cap| cap.since).unwrap_or_default(),
             is_over: cap.is_none_or(|cap| !cap.paging),
             has_recovered: false,
+            is_about_action: true,
         }
     }
 
@@ -69,6 +72,8 @@ pub struct ProblemUpdate {
     pub problem: WorkloadProblem,
     /// The agent of its incident, which the channel looks up.
     pub agent: Option<AgentKind>,
+    /// Set if the page is over only because of a mute.
+    pub muted_until: Option<Timestamp>,
 }
 
 impl From<WorkloadProblem> for ProblemUpdate {
@@ -77,7 +82,19 @@ impl From<WorkloadProblem> for ProblemUpdate {
             id: format!("problem-{}", problem.workload).into(),
             problem,
             agent: None,
+            muted_until: None,
         }
+    }
+}
+
+impl ProblemUpdate {
+    /// A mute closes the page. An open alert would go on escalating, and PagerDuty would add the
+    /// page after the mute to it without notifying anybody.
+    #[must_use]
+    pub fn with_mute(mut self, until: Option<Timestamp>) -> Self {
+        self.problem.is_over |= until.is_some();
+        self.muted_until = until;
+        self
     }
 }
 

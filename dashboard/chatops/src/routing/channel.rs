@@ -171,7 +171,9 @@ impl Channel {
     async fn wait_for_incident(&self, subject: &MessageSubject) {
         let has_incident = match subject {
             MessageSubject::Problem(update) => !update.problem.is_cap(),
-            other => other.entry().is_some(),
+            other => other
+                .entry()
+                .is_some_and(|one| !one.proposal.is_requested()),
         };
         let is_paused = (self.wall)().0 < self.waits_again_at_ms.load(Ordering::Relaxed);
         if !has_incident || is_paused || self.routes.shows_everything(&self.receiver) {

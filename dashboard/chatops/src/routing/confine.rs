@@ -141,7 +141,10 @@ impl<'a> TextFilter<'a> {
     }
 
     fn apply_to_entry(&self, entry: &mut LedgerEntry) {
-        entry.proposal.sentence = self.filter(&entry.proposal.sentence, self.is_own_story);
+        // The author of a request has written its reason for this workload's approvers.
+        if !entry.proposal.is_requested() {
+            entry.proposal.sentence = self.filter(&entry.proposal.sentence, self.is_own_story);
+        }
         for one in &mut entry.violations {
             let may_show = self.knows_names || one.rule == LimitRule::DeniedByHuman;
             let reason = self.filter(&one.reason, may_show);

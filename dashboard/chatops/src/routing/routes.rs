@@ -7,6 +7,7 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
+use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -92,11 +93,7 @@ impl Routes {
         surroundings: &Surroundings,
     ) -> Vec<BTreeSet<&str>> {
         let at = |problem: &WorkloadProblem, place: &ServiceId| {
-            self.receivers(&Event {
-                place: place.clone(),
-                agent: surroundings.agent_of(problem),
-                severity: problem.severity,
-            })
+            self.receivers_at(problem, place, surroundings)
         };
         let mut open = Vec::from_iter(problems.iter().enumerate().filter(|(_, one)| !one.is_over));
         open.sort_by_key(|(_, one)| one.since);
@@ -114,6 +111,42 @@ impl Routes {
             all[index].extend(others.filter(|name| told.insert((&problem.incident, *name))));
         }
         all
+    }
+
+    fn receivers_at(
+        &self,
+        problem: &WorkloadProblem,
+        place: &ServiceId,
+        surroundings: &Surroundings,
+    ) -> BTreeSet<&str> {
+        self.receivers(&Event {
+            place: place.clone(),
+            agent: surroundings.agent_of(problem),
+            severity: problem.severity,
+        })
+    }
+
+    /// Returns until when a mute keeps the problem from a receiver. For a team that gets it only
+    /// because its workloads suffer too, the mutes of those workloads count.
+    #[must_use]
+    pub fn muted_until(
+        &self,
+        receiver: &str,
+        problem: &WorkloadProblem,
+        surroundings: &Surroundings,
+    ) -> Option<Timestamp> {
+        let gets = |place: &ServiceId| {
+            self.receivers_at(problem, place, surroundings)
+                .contains(receiver)
+        };
+        if problem.is_over || gets(&problem.workload) {
+            return surroundings.muted_until(problem, &problem.workload);
+        }
+        let affected = &surroundings.incidents.get(&problem.incident)?.affected;
+        let own = affected.iter().filter(|place| gets(place));
+        // `None` is the least, so one workload without a mute pages.
+        own.map(|place| surroundings.muted_until(problem, place))
+            .min()?
     }
 
     /// Returns true if nothing is kept from the receiver.

@@ -1,9 +1,10 @@
-//! Which workloads each incident involves, and which namespaces exist.
+//! Which workloads each incident involves, which namespaces exist, and what is muted.
 
 use crate::bridge::problems::WorkloadProblem;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::steering::{IncidentRef, Steering};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// about one of them says that its details are left out.
 const INCIDENTS_MAX: usize = 8192;
 
-/// What the bus says about incidents and namespaces.
+/// What the bus says about incidents and namespaces, and the coordinator about mutes.
 #[derive(Clone, Debug, Default)]
 pub struct Surroundings {
     pub incidents: BTreeMap<IncidentId, Parties>,
     /// Each namespace, as a service without a name. `None` until the bus has been read.
     pub namespaces: Option<BTreeSet<ServiceId>>,
+    /// With the coordinator's present time. Nothing is muted until it has answered.
+    pub mutes: Option<(Steering, Timestamp)>,
 }
 
 /// The workloads of an incident. The sets only grow, because a page keeps its first words.
@@ -91,6 +94,21 @@ impl Surroundings {
         if let Some(&middle) = ends.get(ends.len() / 2) {
             (self.incidents).retain(|_, one| one.ended_at.is_none_or(|at| at > middle));
         }
+    }
+
+    /// Returns the end of the mute that keeps an open problem from the team of `place`.
+    #[must_use]
+    pub fn muted_until(&self, problem: &WorkloadProblem, place: &ServiceId) -> Option<Timestamp> {
+        let (steering, now) = self.mutes.as_ref()?;
+        if problem.is_over || problem.is_about_action {
+            return None;
+        }
+        let incident = IncidentRef {
+            id: problem.incident.clone(),
+            service: place.clone(),
+            agent: self.agent_of(problem)?,
+        };
+        Some(steering.mute_of(&incident, problem.since, *now)?.until)
     }
 
     /// Returns the agent of a problem's incident. The observer's pages count as the SRE agent's.

@@ -25,6 +25,9 @@ pub enum ButtonAction {
     /// Silences the alerts of an incident. The button's `value` then contains an incident id
     /// instead of a ledger entry id.
     Silence,
+    /// Acknowledges an incident. In place of an entry's id, the `value` has its
+    /// [`picket_core::steering::IncidentRef`] as JSON.
+    Acknowledge,
 }
 
 impl ButtonAction {
@@ -35,6 +38,7 @@ impl ButtonAction {
             Self::Approve => "approve",
             Self::Deny => "deny",
             Self::Silence => "silence",
+            Self::Acknowledge => "acknowledge",
         }
     }
 
@@ -45,13 +49,14 @@ impl ButtonAction {
             Self::Approve => "picket_approve",
             Self::Deny => "picket_deny",
             Self::Silence => "picket_silence",
+            Self::Acknowledge => "picket_acknowledge",
         }
     }
 
     /// Parses an `action_id`.
     #[must_use]
     pub fn from_action_id(id: &str) -> Option<Self> {
-        [Self::Approve, Self::Deny, Self::Silence]
+        [Self::Approve, Self::Deny, Self::Silence, Self::Acknowledge]
             .into_iter()
             .find(|verb| verb.action_id() == id)
     }

@@ -32,18 +32,21 @@ impl ChannelSender for SlackDelivery {
         stop_epoch: u64,
         post: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
+        let context = MessageContext {
+            key: self.key.as_ref(),
+            dashboard: &self.dashboard,
+            stop_epoch,
+            now: (self.clock)(),
+        };
         let message = match subject {
-            MessageSubject::Entry(entry) => {
-                let context = MessageContext {
-                    key: self.key.as_ref(),
-                    dashboard: &self.dashboard,
-                    stop_epoch,
-                    now: (self.clock)(),
-                };
-                message::entry_message(kind, entry, context)
+            MessageSubject::Entry(entry) => message::entry_message(kind, entry, context),
+            MessageSubject::Problem(update)
+                if let (MessageKind::Page, Some(agent)) = (kind, update.agent) =>
+            {
+                message::page_message(&update.problem, agent, context)
             }
             _ => message::plain_message(
-                &MessageContent::for_subject(kind, subject, (self.clock)()),
+                &MessageContent::for_subject(kind, subject, context.now),
                 self.dashboard.subject_url(subject),
             ),
         };

@@ -7,12 +7,15 @@ use super::button::{ApprovalRequest, ButtonAction, ButtonKey};
 use super::interaction::OPEN_ACTION_ID;
 use crate::answers::silence::SilenceProposal;
 use crate::bridge::decide::MessageKind;
+use crate::bridge::problems::WorkloadProblem;
 use crate::dashboard_link::DashboardLinks;
 use crate::summary::MessageContent;
 use crate::text::{escape_and_truncate, sanitize_line};
 use crate::words;
+use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::EntryId;
+use picket_core::ids::{AgentKind, EntryId};
+use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
@@ -28,6 +31,8 @@ const NOTIFICATION_LENGTH_MAX: usize = 1000;
 /// Lifetime of an approval request if the coordinator gives no deadline. Equal to the default of
 /// `approval_ttl`.
 const DEFAULT_APPROVAL_TTL_MS: i64 = 15 * 60_000;
+/// As long as the bus keeps an incident.
+const ACKNOWLEDGE_TTL_MS: i64 = 7 * 86_400_000;
 
 /// A message to post.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,6 +69,39 @@ pub fn entry_message(
         _ => Vec::new(),
     };
     render_entry_summary(&summary, &entry.id, buttons, context.dashboard)
+}
+
+/// Builds the page about an incident of `agent`, with a button that acknowledges it.
+#[must_use]
+pub fn page_message(
+    problem: &WorkloadProblem,
+    agent: AgentKind,
+    context: MessageContext<'_>,
+) -> SlackMessage {
+    let incident = IncidentRef {
+        id: problem.incident.clone(),
+        service: problem.workload.clone(),
+        agent,
+    };
+    let question = ApprovalRequest {
+        entry: json!(incident).to_string().into(),
+        digest: Digest(String::new()),
+        stop_epoch: 0,
+        expires: context.now.plus_ms(ACKNOWLEDGE_TTL_MS),
+    };
+    let (verb, text) = (
+        ButtonAction::Acknowledge,
+        plain_text_object("Acknowledge", 75),
+    );
+    let value = context.key.and_then(|key| key.sign(verb, &question));
+    let button = value.map(|value| {
+        json!({ "type": "button", "action_id": verb.action_id(), "text": text, "value": value })
+    });
+    render_with_link(
+        &MessageContent::for_workload_problem(problem),
+        Vec::from_iter(button),
+        context.dashboard.incident_url(&problem.incident),
+    )
 }
 
 /// Builds a message without decision buttons, such as a reply in an alert's thread.
@@ -157,6 +195,7 @@ pub fn decided_by_message(
         ButtonAction::Approve => "Approved",
         ButtonAction::Deny => "Denied",
         ButtonAction::Silence => "Silenced",
+        ButtonAction::Acknowledge => "Acknowledged",
     };
     let title = sanitize_line(&format!("{did}: {id}"), HEADER_LENGTH_MAX);
     let facts = vec![("By", by.to_owned())];
@@ -320,4 +359,17 @@ pub fn ephemeral_response_body(text: &str) -> Value {
     );
     let block = json!({ "type": "section", "text": { "type": "plain_text", "emoji": false, "text": text } });
     json!({ "response_type": "ephemeral", "replace_original": false, "text": text, "blocks": [block], "mrkdwn": false, "parse": "none" })
+}
+
+/// Builds the body that tells the whole channel. The page keeps its button, so that another person
+/// can take over.
+#[must_use]
+pub fn acknowledged_response_body(by: &str, incident: &IncidentRef) -> Value {
+    let text = format!(
+        "{by} has acknowledged incident {} of {}.",
+        incident.id, incident.service
+    );
+    let mut body = ephemeral_response_body(&text);
+    body["response_type"] = "in_channel".into();
+    body
 }

@@ -1,4 +1,5 @@
-//! Turns a Slack button click into an approval, denial or silence, and shows the result in Slack.
+//! Turns a Slack button click into an approval, denial, acknowledgement or silence, and shows the
+//! result in Slack.
 
 use super::button::{ButtonAction, ButtonKey};
 use super::client::SlackClient;
@@ -18,6 +19,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
+use picket_core::steering::IncidentRef;
 use picket_core::time::Clock;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -144,7 +146,7 @@ impl<A: Approver> ButtonClickHandler<A> {
             (Ok(person), Ok(press)) if press.verb == ButtonAction::Silence => {
                 self.confirm_silence(&person, &press).await
             }
-            (Ok(person), Ok(press)) => match self.approve_or_deny(&person, &press).await {
+            (Ok(person), Ok(press)) => match self.decide(&person, &press).await {
                 ButtonClickReply::Done => ("done", Some(self.decision_message(&person, &press))),
                 ButtonClickReply::Ephemeral(result, text) => {
                     (result, Some(message::ephemeral_response_body(&text)))
@@ -190,11 +192,7 @@ impl<A: Approver> ButtonClickHandler<A> {
         }
     }
 
-    async fn approve_or_deny(
-        &self,
-        person: &ApproverName,
-        press: &VerifiedButtonClick,
-    ) -> ButtonClickReply {
+    async fn decide(&self, person: &ApproverName, press: &VerifiedButtonClick) -> ButtonClickReply {
         let known = self.lock_click_log().record(press);
         match known {
             ButtonClickStatus::Repeat => return ButtonClickReply::Silent,
@@ -232,6 +230,8 @@ impl<A: Approver> ButtonClickHandler<A> {
                     ),
                 )
             }
+            // Another person may take over later.
+            Ok(_) if press.verb == ButtonAction::Acknowledge => ("done", ButtonClickReply::Done),
             Ok(_) => {
                 self.lock_click_log()
                     .record_decision(press, person.person());
@@ -288,6 +288,10 @@ impl<A: Approver> ButtonClickHandler<A> {
                             )
                             .await
                     }
+                    ButtonAction::Acknowledge => match acknowledged_incident(press) {
+                        Some(incident) => self.approver.acknowledge(person, id, incident).await,
+                        None => Err(PortError::refused("the button", "it names no incident")),
+                    },
                     ButtonAction::Silence => Err(PortError::refused(
                         "the ledger",
                         "a silence is not a ledger entry",
@@ -320,9 +324,12 @@ impl<A: Approver> ButtonClickHandler<A> {
         }
     }
 
-    /// Builds the message that replaces the approval request after the decision.
+    /// Builds the response to an accepted click. A decision replaces its approval request.
     fn decision_message(&self, person: &ApproverName, press: &VerifiedButtonClick) -> Value {
         let (now, by) = ((self.clock)(), self.approver.recorded_name(person));
+        if let Some(incident) = acknowledged_incident(press) {
+            return message::acknowledged_response_body(&by, &incident);
+        }
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {
             return message::decided_by_message(press.verb, &by, &press.entry, &self.dashboard)
                 .to_replacement_body();
@@ -338,7 +345,7 @@ impl<A: Approver> ButtonClickHandler<A> {
                     entry.state = EntryState::Denied;
                     entry.violations = vec![summary::denial_violation(&by)];
                 }
-                ButtonAction::Silence => {}
+                ButtonAction::Silence | ButtonAction::Acknowledge => {}
             }
             entry.history.push((now, entry.state));
         }
@@ -388,11 +395,19 @@ impl<A: Approver> ButtonClickHandler<A> {
     }
 }
 
+fn acknowledged_incident(press: &VerifiedButtonClick) -> Option<IncidentRef> {
+    let named = serde_json::from_str::<IncidentRef>(press.entry.as_str());
+    named
+        .ok()
+        .filter(|_| press.verb == ButtonAction::Acknowledge)
+}
+
 fn already_decided_text(verb: ButtonAction, by: &str) -> String {
     let did = match verb {
         ButtonAction::Approve => "approved",
         ButtonAction::Deny => "denied",
         ButtonAction::Silence => "silenced",
+        ButtonAction::Acknowledge => "acknowledged",
     };
     format!("Already decided by {by}: {did}.")
 }

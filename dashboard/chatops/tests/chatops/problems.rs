@@ -26,6 +26,7 @@ async fn reports_broken_workload_once_then_resolves() {
         since: START_TIME,
         is_over: false,
         has_recovered: false,
+        is_about_action: false,
     };
     let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
     let ledger = ScriptedCoordinator::default();

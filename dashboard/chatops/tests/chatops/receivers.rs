@@ -4,7 +4,7 @@ use super::bridge::{RunningService, settings_with_all_channels};
 use super::entries::{START_TIME, entry_awaiting_approval};
 use super::mock::MockServer;
 use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::bridge::decide::NotificationChannel;
+use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::pending::MessageSubject;
 use picket_chatops::bridge::problems::WorkloadProblem;
 use picket_chatops::routing::channel::ChannelOpener;
@@ -13,9 +13,14 @@ use picket_chatops::routing::routes::{Event, Routes};
 use picket_chatops::routing::surroundings::{Parties, Surroundings};
 use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_chatops::settings::ChatOpsSettings;
-use picket_core::ids::ServiceId;
+use picket_chatops::summary::MessageContent;
+use picket_core::access::Bindings;
+use picket_core::ids::{Principal, ServiceId};
 use picket_core::ledger::EntryState;
+use picket_core::requested::ActionRequest;
+use picket_core::selector::Selector;
 use picket_core::severity::Severity;
+use picket_core::steering::{Mute, MuteRequest, MutedPages, Steering};
 use picket_test_kit::ScriptedCoordinator;
 use std::sync::{Arc, Mutex};
 
@@ -48,6 +53,7 @@ fn shared_incident(fault: &str) -> Surroundings {
         ..Parties::default()
     };
     Surroundings {
+        mutes: None,
         incidents: [("inc-3".into(), parties)].into(),
         namespaces: Some(
             ["east/shop/", "east/batch/", "west/shop/"]
@@ -57,7 +63,7 @@ fn shared_incident(fault: &str) -> Surroundings {
     }
 }
 
-fn problem(workload: &str) -> WorkloadProblem {
+pub fn problem(workload: &str) -> WorkloadProblem {
     WorkloadProblem {
         workload: service(workload),
         incident: "inc-3".into(),
@@ -67,6 +73,7 @@ fn problem(workload: &str) -> WorkloadProblem {
         since: START_TIME,
         is_over: false,
         has_recovered: false,
+        is_about_action: false,
     }
 }
 
@@ -161,6 +168,99 @@ fn a_team_with_its_own_page_gets_no_second_one() {
     let problems = ["east/pay-eu/ledger", "east/shop/cart"].map(problem);
     let all = routes.receivers_of_problems(&problems, &shared_incident("east/shop/cart"));
     assert_eq!(Vec::from_iter(all.into_iter().flatten()), ["pay", "shop"]);
+}
+
+/// Mutes a namespace for a minute from `START_TIME`.
+fn mute(namespace: &str) -> Steering {
+    let request = MuteRequest {
+        pages: MutedPages::Workloads(Selector {
+            namespaces: vec![namespace.to_owned()],
+            ..Selector::default()
+        }),
+        duration_ms: 60_000,
+        why: "a move".to_owned(),
+    };
+    let admin = Bindings::default().access_of(&Principal::Human("kim".to_owned()));
+    Steering {
+        mutes: vec![Mute::new(&admin, &request, START_TIME).unwrap()],
+        ..Steering::default()
+    }
+}
+
+#[test]
+fn a_mute_reaches_neither_another_team_nor_a_failed_action() {
+    let routes = Routes::new(&parse(ROUTES).routes);
+    let (mut page, mut known) = (
+        problem("east/pay-eu/ledger"),
+        shared_incident("east/pay-eu/ledger"),
+    );
+    for (namespace, is_about_action, expected) in [
+        ("pay-eu", false, [true, false]),
+        ("shop", false, [false, true]),
+        ("*", true, [false, false]),
+    ] {
+        (known.mutes, page.is_about_action) =
+            (Some((mute(namespace), START_TIME)), is_about_action);
+        let muted = ["pay", "shop"].map(|team| routes.muted_until(team, &page, &known).is_some());
+        assert_eq!(muted, expected, "{namespace}");
+    }
+}
+
+#[tokio::test]
+async fn a_mute_closes_the_page_and_its_expiry_pages_again() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let (settings, ledger) = (
+        settings_with_all_channels(folder.path(), &mock),
+        ScriptedCoordinator::default(),
+    );
+    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
+    let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks())
+        .await
+        .unwrap();
+    let surroundings = chat.surroundings();
+    let chat = chat.with_workload_problems(Arc::new(|| vec![problem("east/shop/cart")]));
+    let task = tokio::spawn(chat.run(ledger, std::future::pending()));
+    let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
+    for (step, now, event, (method, count), title) in [
+        (1, None, "trigger", ("postMessage", 1), "is broken"),
+        (2, Some(START_TIME), "resolve", ("update", 1), "Muted for"),
+        (
+            3,
+            Some(START_TIME.plus_ms(60_000)),
+            "trigger",
+            ("postMessage", 2),
+            "is broken",
+        ),
+    ] {
+        surroundings.send_modify(|all| all.mutes = now.map(|now| (mute("shop"), now)));
+        assert_eq!(nth("/pagerduty", step).await["event_action"], event);
+        let slack = format!("/api/chat.{method}");
+        for body in [nth(slack.as_str(), count).await, nth("/teams", step).await] {
+            assert!(body.to_string().contains(title), "{body}");
+        }
+    }
+    task.abort();
+}
+
+#[test]
+fn a_team_reads_who_has_requested_an_action_and_why() {
+    let mut entry = entry_awaiting_approval("act-1");
+    let request = ActionRequest {
+        action: entry.work.action().clone(),
+        incident: None,
+        why: "a stale cache".to_owned(),
+    };
+    (entry.proposal, entry.requested_by) =
+        (request.to_proposal(START_TIME), Some("user:kim".to_owned()));
+    let (subject, routes) = (
+        MessageSubject::Entry(Box::new(entry)),
+        Routes::new(&parse(ROUTES).routes),
+    );
+    let subject = confine(subject, "shop", &routes, &Surroundings::default());
+    let shown = MessageContent::for_subject(MessageKind::Ask, &subject, START_TIME);
+    assert_eq!(shown.footer, "act-1, requested by user:kim");
+    assert!(shown.body.contains("a stale cache"), "{shown:?}");
+    assert!(shown.facts.iter().all(|(label, _)| *label != "Confidence"));
 }
 
 #[tokio::test]

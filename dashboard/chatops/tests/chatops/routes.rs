@@ -1,6 +1,7 @@
 //! Tests button clicks over real HTTP: permissions, repeated clicks, and the
 //! responses that people see.
 
+mod acknowledge;
 mod coordinator;
 mod rejections;
 

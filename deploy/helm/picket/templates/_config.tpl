@@ -28,6 +28,8 @@ hub:
   join: {{ quote .Values.join.hub }}
   copies_listen: "[::]:4319"
   copies_from: {{ $full }}-copies.{{ include "picket.namespace" . }}.svc:4319
+sign_in:
+  dashboard_url: {{ quote .Values.dashboard.url }}
 {{- else }}
   dashboard_listen: "[::]:8080"
   separate_roles: [notifier, recorder]

@@ -1,7 +1,7 @@
 //! Asks the SRE agent over the bus what it makes of an action that a person considers. The answer
 //! permits nothing: the person sends the action to the coordinator, which decides.
 
-use crate::action::{Action, Digest};
+use crate::action::{Action, Digest, Remediation};
 use crate::change::FieldChange;
 use crate::ids::{IncidentId, ServiceId};
 use crate::ports::{Bus, PortResult};
@@ -55,6 +55,24 @@ impl ActionQuery {
         )
     }
 
+    /// Returns true if this is the action that was asked about. Answers are unsigned, and an agent
+    /// must not get a person to request an action of its own choice.
+    #[must_use]
+    pub fn is_answered_by(&self, action: &Action) -> bool {
+        let is_same = match (self.wanted, &action.remediation) {
+            (WantedAction::Restart, Remediation::RolloutRestart) => true,
+            (
+                WantedAction::Rollback { to_revision: asked },
+                Remediation::Rollback { to_revision },
+            ) => asked.is_none_or(|asked| asked == *to_revision),
+            (WantedAction::Scale { replicas: asked }, Remediation::Scale { replicas, from }) => {
+                asked.map_or(replicas > from, |asked| asked == *replicas)
+            }
+            _ => false,
+        };
+        is_same && action.service == self.service
+    }
+
     /// Sends the query, and returns the revision to pass to [`Self::answer`].
     ///
     /// # Errors
@@ -80,5 +98,34 @@ impl ActionQuery {
             .at(self.key())
             .get_new(bus, &mut revision)
             .await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_agent_cannot_choose_another_action() {
+        let scale = |replicas| Remediation::Scale { replicas, from: 3 };
+        for (replicas, name, remediation, expected) in [
+            (Some(2), "cart", scale(2), true),
+            (None, "cart", scale(4), true),
+            (None, "cart", scale(2), false),
+            (Some(2), "cart", scale(4), false),
+            (Some(2), "db", scale(2), false),
+            (Some(2), "cart", Remediation::RolloutRestart, false),
+        ] {
+            let query = ActionQuery {
+                service: ServiceId::new("east", "shop", "cart"),
+                wanted: WantedAction::Scale { replicas },
+                incident: None,
+            };
+            let action = Action {
+                service: ServiceId::new("east", "shop", name),
+                remediation,
+            };
+            assert_eq!(query.is_answered_by(&action), expected, "{action:?}");
+        }
     }
 }

@@ -32,6 +32,9 @@ pub struct ProblemPage {
     /// True if the page ended because Picket saw the workload work again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_recovered: bool,
+    /// True if an action of Picket has gone wrong. No mute holds such a page back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_about_action: bool,
 }
 
 impl ProblemPage {

@@ -34,10 +34,16 @@ impl HubDescription {
     /// # Errors
     /// Returns an error if the CA cannot be read.
     pub fn of(wiring: &Wiring) -> anyhow::Result<Self> {
+        // The cluster's pull requests link to the dashboard.
+        let mut helm_arguments = match wiring.config.sign_in.dashboard_url.as_str() {
+            "" => Vec::new(),
+            url => vec!["--set-string".to_owned(), format!("dashboard.url={url}")],
+        };
+        helm_arguments.extend_from_slice(&wiring.config.hub.helm_arguments);
         Ok(Self {
             address: wiring.config.hub.address.clone(),
             ca_id: pki::cluster_id(&wiring.read_ca_pem()?)?,
-            helm_arguments: wiring.config.hub.helm_arguments.clone(),
+            helm_arguments,
         })
     }
 

@@ -4,6 +4,7 @@
 use super::IncidentRef;
 use crate::access::{Access, AccessScope, Permission, Target};
 use crate::action::Digest;
+use crate::ids::ServiceId;
 use crate::limits::{LimitRule, Violation, Wording};
 use crate::selector::Selector;
 use crate::time::Timestamp;
@@ -57,6 +58,8 @@ pub struct Mute {
 }
 
 impl Mute {
+    pub const ID_PREFIX: &'static str = "mute-";
+
     /// Returns what the coordinator stores if this user sends the request.
     ///
     /// # Errors
@@ -79,7 +82,7 @@ impl Mute {
         };
         let digest = Digest::of(&serde_json::to_vec(&(&scopes, pages)).unwrap_or_default());
         Ok(Self {
-            id: format!("mute-{:.16}", digest.0),
+            id: format!("{}{:.16}", Self::ID_PREFIX, digest.0),
             pages: pages.clone(),
             scopes,
             by: access.who.clone(),
@@ -90,7 +93,20 @@ impl Mute {
         })
     }
 
-    pub(super) fn covers(&self, incident: &IncidentRef, onset: Timestamp) -> bool {
+    /// Returns true if the workload lies within its scopes, for any agent.
+    #[must_use]
+    pub fn reaches(&self, service: &ServiceId) -> bool {
+        self.scopes.iter().any(|scope| {
+            scope.covers(&Target {
+                agent: scope.agents.first().copied(),
+                ..Target::service(service)
+            })
+        })
+    }
+
+    /// Returns true if it applies to this incident, whose harm began at `onset`.
+    #[must_use]
+    pub fn covers(&self, incident: &IncidentRef, onset: Timestamp) -> bool {
         let is_named = match &self.pages {
             MutedPages::Incident(own) => own.goes_on_as(self.since, incident, onset),
             MutedPages::Workloads(selector) => selector.matches(&incident.service),

@@ -1,0 +1,266 @@
+//! `picket incident ack | note | ask-again`, and what people have done about an incident.
+
+use super::doctor::with_timeout;
+use super::incident::find_incident;
+use super::role::on_one_line;
+use super::{print_json, submit_with_client, user_client};
+use crate::setup::wiring::Wiring;
+use anyhow::{bail, ensure};
+use picket_coordinator_client::CoordinatorClient;
+use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry};
+use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::ports::{Coordinator as _, PortError};
+use picket_core::steering::{IncidentRef, Mute, Notes, Remark, SteeringStep};
+use picket_core::words::describe_state;
+use serde::Serialize;
+
+/// More than the ledger keeps.
+const ALL_ENTRIES: usize = 10_000;
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct IncidentOptions {
+    /// Id of the incident.
+    id: String,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum SteeringCommand {
+    /// Tell the others that you take care of an incident. This holds back no page and no repair.
+    #[command(alias = "acknowledge")]
+    Ack(IncidentOptions),
+    /// Add a note to an incident, also after it has ended.
+    Note {
+        #[command(flatten)]
+        options: IncidentOptions,
+        /// The note, or `-` to read it from standard input.
+        #[arg(required = true)]
+        text: Vec<String>,
+    },
+    /// Lift an incident's denials, and ask its agent for a new proposal.
+    #[command(alias = "propose-again")]
+    AskAgain(IncidentOptions),
+}
+
+pub(super) async fn run(wiring: &Wiring, command: &SteeringCommand) -> anyhow::Result<()> {
+    use SteeringCommand::{Ack, AskAgain, Note};
+    let (Ack(options) | Note { options, .. } | AskAgain(options)) = command;
+    let id = options.id.as_str();
+    let record = match command {
+        Note { .. } => find_incident(wiring, id).await?,
+        _ => find_open_incident(wiring, id).await?,
+    };
+    let incident = IncidentRef::from(&record.incident);
+    let (step, done) = match command {
+        Ack(_) => (
+            SteeringStep::Acknowledge { incident },
+            format!("{id} is acknowledged"),
+        ),
+        Note { text, .. } => {
+            let text = match text.join(" ").as_str() {
+                "-" => std::io::read_to_string(std::io::stdin())?
+                    .trim_end()
+                    .to_owned(),
+                words => words.to_owned(),
+            };
+            (
+                SteeringStep::Note { incident, text },
+                format!("the note is added to {id}"),
+            )
+        }
+        AskAgain(_) => (
+            SteeringStep::AskAgain { incident },
+            describe_asking(&record)?,
+        ),
+    };
+    let answer = submit(&user_client(wiring)?, step).await?;
+    if options.json {
+        return print_json(&answer);
+    }
+    println!("{done}");
+    Ok(())
+}
+
+fn describe_asking(record: &IncidentRecord) -> anyhow::Result<String> {
+    let id = &record.incident.id;
+    ensure!(
+        !record.is_from_api(),
+        "no agent has a repair for {id}; you can ask for `picket restart`, `rollback` or `scale`"
+    );
+    let details = record.details();
+    Ok(match &details.blocker {
+        Some(blocker) => format!(
+            "asked, but {blocker}: Picket tries again when {}",
+            blocker.way_out()
+        ),
+        None => format!("asked; `picket incident show {id}` shows what the agent decides"),
+    })
+}
+
+pub(super) async fn find_open_incident(
+    wiring: &Wiring,
+    id: &str,
+) -> anyhow::Result<IncidentRecord> {
+    let record = find_incident(wiring, id).await?;
+    match (record.incident.status, &record.incident.merged_into) {
+        (IncidentStatus::Open, _) => Ok(record),
+        (_, Some(other)) => bail!("{id} goes on as {other}; name that incident"),
+        (_, None) => bail!("{id} is resolved already"),
+    }
+}
+
+pub(super) async fn submit(
+    client: &CoordinatorClient,
+    step: SteeringStep,
+) -> anyhow::Result<Answer> {
+    let answer = submit_with_client(client, step.into()).await;
+    // An earlier release answers only that it cannot parse the command.
+    if let Err(error) = &answer
+        && matches!(
+            error.downcast_ref::<PortError>(),
+            Some(PortError::Refused { .. })
+        )
+        && matches!(client.notes().await, Err(PortError::NotFound { .. }))
+    {
+        bail!("the coordinator runs an earlier release; this works once it is upgraded");
+    }
+    answer
+}
+
+/// Incidents must stay readable while the coordinator is down.
+async fn read_or_note<T>(read: impl Future<Output = anyhow::Result<T>>) -> Option<T> {
+    let answer = with_timeout(read).await;
+    answer
+        .inspect_err(|why| eprintln!("note: cannot tell what people have done: {why}"))
+        .ok()
+}
+
+pub(super) async fn read_status(wiring: &Wiring) -> Option<CoordinatorStatus> {
+    read_or_note(async { Ok(user_client(wiring)?.status().await?) }).await
+}
+
+/// Returns what follows an incident's state in a list.
+pub(super) fn describe_marks(status: &CoordinatorStatus, incident: &Incident) -> String {
+    let (named, mut marks) = (IncidentRef::from(incident), String::new());
+    if let Some(one) = status.steering.acknowledgement_of(&named, incident.onset) {
+        marks = format!(", acknowledged by {}", on_one_line(&one.by));
+    }
+    if status
+        .steering
+        .mute_of(&named, incident.onset, status.now)
+        .is_some()
+    {
+        marks += ", muted";
+    }
+    marks
+}
+
+/// An incident with what people have done about it.
+#[derive(Serialize)]
+pub(super) struct Responses {
+    #[serde(flatten)]
+    pub record: IncidentRecord,
+    /// `None` if the coordinator does not answer.
+    steering: Option<Steps>,
+}
+
+#[derive(Serialize)]
+struct Steps {
+    acknowledgement: Option<Remark>,
+    mute: Option<Mute>,
+    notes: Vec<Remark>,
+    may_lack_notes: bool,
+    requests: Vec<LedgerEntry>,
+}
+
+impl Steps {
+    async fn read(wiring: &Wiring, incident: &Incident) -> anyhow::Result<Self> {
+        let (client, named, onset) = (
+            user_client(wiring)?,
+            IncidentRef::from(incident),
+            incident.onset,
+        );
+        let status = client.status().await?;
+        let mut notes = match status.steering.notes_version {
+            0 => Notes::default(),
+            _ => client.notes().await?,
+        };
+        let is_open = incident.status == IncidentStatus::Open;
+        // What people wrote after its end may be about the workload's next incident.
+        let is_own = |one: &Remark| {
+            one.is_about(&named, onset)
+                && (is_open || one.incident.id == incident.id || one.at <= incident.updated_at)
+        };
+        notes.kept.retain(is_own);
+        let mut acknowledgements = status.steering.acknowledgements.iter().cloned();
+        let mut requests = client.entries(ALL_ENTRIES).await?;
+        requests.retain(|one| {
+            one.proposal.is_requested()
+                && one.parent.is_none()
+                && one.proposal.incident == incident.id
+        });
+        Ok(Self {
+            acknowledgement: acknowledgements.rfind(is_own),
+            mute: status
+                .steering
+                .mute_of(&named, onset, status.now)
+                .filter(|_| is_open)
+                .cloned(),
+            may_lack_notes: notes.dropped_until >= Some(onset),
+            notes: notes.kept,
+            requests,
+        })
+    }
+}
+
+impl Responses {
+    pub async fn read(wiring: &Wiring, record: IncidentRecord) -> Self {
+        let steering = read_or_note(Steps::read(wiring, &record.incident)).await;
+        Self { record, steering }
+    }
+
+    pub fn print(&self) {
+        let Some(steps) = &self.steering else {
+            return;
+        };
+        let signed = |one: &Remark| format!("by {} at {}", one.by, one.at.to_rfc3339());
+        let mut lines = Vec::new();
+        if let Some(one) = &steps.acknowledgement {
+            lines.push(format!("acknowledged: {}", signed(one)));
+        }
+        if let Some(one) = &steps.mute {
+            lines.push(format!(
+                "muted: by {} until {}: {}",
+                one.by,
+                one.until.to_rfc3339(),
+                one.why
+            ));
+        }
+        for one in &steps.requests {
+            let by = one.requested_by.as_deref().unwrap_or_default();
+            let (action, state) = (one.work.action().sentence(), describe_state(one.state));
+            lines.push(format!("request: {} by {by}, {action}: {state}", one.id));
+            if let Some(grade) = &one.outcome {
+                lines.push(format!(
+                    "  {}: {}",
+                    grade.as_str().replace('_', " "),
+                    grade.why()
+                ));
+            }
+            lines.extend(one.why_not_done().map(|why| format!("  {why}")));
+        }
+        if steps.may_lack_notes {
+            lines.push("older notes may be only in the dashboard's audit".to_owned());
+        }
+        for one in &steps.notes {
+            lines.push(format!("note: {}", signed(one)));
+            lines.extend(one.text.lines().map(|line| format!("  {line}")));
+        }
+        for line in lines {
+            println!("{}", on_one_line(&line));
+        }
+    }
+}
