@@ -35,6 +35,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::incident::IncidentStatus;
 use picket_core::parts::Part;
+use picket_core::playbook::Playbooks;
 use picket_core::policy::{Policy, PolicyView};
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, HealthReporter as _};
 use picket_core::scope::FencingToken;
@@ -211,6 +212,7 @@ async fn run_together(
     let mut marker = BusMarker::new(topics::AGENTS.at("marker").name);
     let mut term = Term::begin(&bus, live_kinds);
     let (mut fleet, mut policy, mut read_at) = (Vec::new(), None, None::<Instant>);
+    let mut playbooks = Playbooks::default();
     let mut policy_versions = None::<(u64, Option<u64>)>;
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
@@ -219,6 +221,7 @@ async fn run_together(
         let must_read = read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL);
         if must_read {
             let status = coordinator.status().await?;
+            playbooks.clone_from(&status.playbooks);
             let versions = Some((status.policy_version, status.restrictions_version));
             let is_current =
                 |known: &PolicyView| known.knows_selectors && versions == policy_versions;
@@ -247,6 +250,7 @@ async fn run_together(
         if let Some(view) = policy.as_ref().filter(|_| must_read || has_changed) {
             agents.apply_policy(&view.policy);
             agents.set_policy_view(view);
+            agents.set_playbooks(&playbooks);
             let priced = prices.step(&bus, &term.clusters, fleet.first(), wiring.clock.now());
             for (cluster, prices, jumps) in priced.await {
                 agents.supply(&cluster, prices);

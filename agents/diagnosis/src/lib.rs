@@ -28,6 +28,7 @@ mod literal;
 pub mod mitigation;
 pub mod model;
 mod passages;
+pub mod playbook;
 pub mod rank;
 mod reach;
 pub mod reason;

@@ -4,6 +4,7 @@ mod ledger;
 mod obstacles;
 mod paging;
 mod planning;
+mod playbooks;
 mod requested;
 mod suspects;
 
@@ -35,7 +36,7 @@ use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::words::IncidentWords;
 use picket_detection::IncidentEvent;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// After this much real time, a cluster's other incidents wait for the next step, so that a storm
 /// in one cluster does not hold up the rest.
@@ -122,7 +123,9 @@ pub(crate) struct Agent<B, C, D, P, N> {
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
     earlier_events: EarlierEvents,
-    request_pages: requested::RequestPages,
+    action_pages: paging::ActionPages,
+    /// The suspensions of playbooks whose pages were queued.
+    suspensions: BTreeSet<String>,
     /// The agent's autonomy phases when the coordinator's status was last read.
     phase: PhaseState,
     nonce: u64,
@@ -149,7 +152,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
             earlier_events: EarlierEvents::default(),
-            request_pages: requested::RequestPages::default(),
+            action_pages: paging::ActionPages::default(),
+            suspensions: BTreeSet::new(),
             phase: PhaseState::default(),
             nonce,
         }
@@ -216,11 +220,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         entries: &[LedgerEntry],
         round: StepInputs<'_>,
     ) -> PortResult<()> {
+        // This comes first, so that the page about a failed run knows of the suspension.
+        let followed = self.follow_playbooks(round).await;
         self.follow_ledger(entries, round).await?;
         let view = round.status.phases.get(&self.profile.kind);
         self.phase = view.map(|view| view.state.clone()).unwrap_or_default();
         // One incident's error must not delay the others.
-        let mut result = self.follow_people(round).await;
+        let mut result = followed.and(self.follow_people(round).await);
         let mut spent_ms = BTreeMap::<ClusterName, f64>::new();
         for id in self.incidents_due_for_diagnosis(round.now) {
             let Some(case) = self.cases.get(&id) else {
@@ -309,6 +315,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             {
                 NextStep::Abstain("the newest report shows no harm".into())
             }
+            step if diagnosis.details.playbook.is_some() => step,
             NextStep::Propose(action)
                 if !is_step(&action)
                     && !is_mitigation
@@ -329,6 +336,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         case.record_diagnosis(diagnosis, &step, now);
         if let NextStep::Propose(action) = step {
             case.blockage.awaited = None;
+            if let Some(digest) = case.offered_playbook().map(|one| one.digest.clone()) {
+                case.playbooks.turn = Some(digest);
+            }
             match self.reason_to_wait(id, &action, round) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
@@ -454,7 +464,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut severity = known.map_or(case.incident.severity, |known| {
             proposal_severity((known.proposal_severity)(&case.incident), &action, readings)
         });
-        if is_offer && known.is_some() {
+        let playbook = diagnosis.details.playbook.clone();
+        if (is_offer && known.is_some()) || (playbook.is_some() && case.plan_needs_approval) {
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
         }
@@ -470,7 +481,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             incident: id.clone(),
             cause,
             severity,
-            confidence: diagnosis.confidence,
+            confidence: if playbook.is_some() {
+                1.0
+            } else {
+                diagnosis.confidence
+            },
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
             symptoms: retain_symptoms_known_to_old_nodes(cause, case.incident.symptoms()),
@@ -479,6 +494,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             monthly_saving_usd: saving,
             sentence,
             model: case.proposing_model(),
+            playbook,
         };
         let early = view
             .and_then(ClusterView::facts)

@@ -6,6 +6,7 @@ mod investigation;
 mod lookup;
 mod merging;
 mod paging;
+mod playbook;
 mod relapse;
 mod request;
 mod steps;
@@ -31,6 +32,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Outcome;
+use picket_core::playbook::PLAYBOOK;
 use picket_core::ports::Readings;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
@@ -158,6 +160,7 @@ pub struct IncidentCase {
     pub(super) models: investigation::ModelWork,
     pub(super) blockage: blocked::Blockage,
     pub(super) request: Option<request::FollowedRequest>,
+    pub(super) playbooks: playbook::PlaybookWork,
 }
 
 impl IncidentCase {
@@ -204,12 +207,14 @@ impl IncidentCase {
             models: investigation::ModelWork::default(),
             blockage: blocked::Blockage::default(),
             request: None,
+            playbooks: playbook::PlaybookWork::default(),
         }
     }
 
     /// Ends the incident. It keeps the cause that was found, although its evidence has faded.
     pub(super) fn resolve(&mut self, mut incident: Incident) {
         incident.severity = incident.severity.more_severe(self.incident.severity);
+        self.note_ended_alerts(&incident);
         self.incident = incident;
         if let Some((diagnosis, decision)) = self.found.take() {
             (self.diagnosis, self.decision) = (Some(diagnosis), decision);
@@ -382,7 +387,7 @@ impl IncidentCase {
         if let Some(step) = self.models.step_after_denial(diagnosis) {
             return step;
         }
-        if own(cause).is_none() && cause != MITIGATION {
+        if own(cause).is_none() && cause != MITIGATION && cause != PLAYBOOK {
             return NextStep::Abstain(if cause.is_built_in() {
                 format!("{cause} is handled by the {} agent", cause.agent()).into()
             } else {
@@ -390,6 +395,7 @@ impl IncidentCase {
             });
         }
         let was_useless = !is_step(action)
+            && cause != PLAYBOOK
             && self
                 .useless
                 .iter()
@@ -504,6 +510,7 @@ impl IncidentCase {
             | S::Undoing => self.mark_waiting_for_ledger(),
         }
         self.follow_step(entry, now);
+        self.follow_playbook_entry(entry);
     }
 
     /// Records that an action was carried out. An offered cause is from then on the diagnosis.
@@ -516,6 +523,7 @@ impl IncidentCase {
         if let Some(diagnosis) = &mut self.diagnosis
             && let Some((cause, action)) = diagnosis.verdict.remedy()
             && cause != MITIGATION
+            && cause != PLAYBOOK
         {
             diagnosis.verdict = Verdict::Cause {
                 cause,
@@ -548,6 +556,7 @@ impl IncidentCase {
         diagnosis.evidence.extend(history);
         diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
         diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
+        diagnosis.details.ended_alerts = self.playbooks.ended_alerts.clone();
         Some(diagnosis)
     }
 

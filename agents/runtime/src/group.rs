@@ -2,6 +2,7 @@
 
 mod curves;
 mod findings;
+mod playbooks;
 mod queries;
 mod restart;
 
@@ -57,6 +58,7 @@ pub struct AgentGroup<B, C, D, P, N> {
     taken_over: Vec<LedgerEntry>,
     status_read_at: Timestamp,
     policy: PolicyView,
+    has_playbooks: bool,
     /// The revision of the last query about an action that was read.
     query_revision: u64,
 }
@@ -101,6 +103,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             taken_over: Vec::new(),
             status_read_at: Timestamp::default(),
             policy: PolicyView::default(),
+            has_playbooks: false,
             query_revision: 0,
         }
     }
@@ -212,6 +215,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         } else {
             None
         };
+        if let Some(status) = &status {
+            self.set_playbooks(&status.playbooks);
+        }
         let failed = self.detect_incidents(&mut quiet, now).await;
         let failed = failed.err().unwrap_or_default();
         let first_error = failed.values().next().cloned();
@@ -251,7 +257,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
             result = result.and(agent.page_for_harm(&self.clusters, now).await);
-            result = result.and(agent.page_for_requests(now).await);
+            result = result.and(agent.page_for_actions(now).await);
             result = result.and(agent.publish_investigations().await);
             agent.remove_expired_cases(now);
         }
@@ -275,7 +281,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         for entry in entries {
             quiet.remove(&entry.work.action().service.cluster);
         }
-        for (_, case) in self.cases().filter(|(_, case)| case.is_due(now)) {
+        // An attestation changes no ledger entry.
+        let looks = self.has_playbooks && self.is_status_due(now);
+        let is_due = |case: &IncidentCase| {
+            case.is_due(now) || (looks && case.is_open() && !case.incident.is_episode())
+        };
+        for (_, case) in self.cases().filter(|(_, case)| is_due(case)) {
             quiet.remove(&case.incident.service.cluster);
         }
         quiet

@@ -24,6 +24,7 @@ mod ledger_symptoms;
 mod left_open;
 mod objects_mirror;
 mod plan;
+mod playbooks;
 mod requests;
 mod rollouts;
 mod settings;

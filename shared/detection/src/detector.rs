@@ -9,6 +9,7 @@ pub(crate) mod limits;
 pub(crate) mod published_weeks;
 mod recovery;
 mod services;
+mod triggers;
 mod undone;
 
 pub use clues::NodeLoad;
@@ -255,6 +256,7 @@ impl Detector {
         if std::mem::take(&mut self.alerts.is_full) {
             self.limits.record(Limit::Alerts, now, "");
         }
+        self.alerts.place_awaited(&self.directory);
         self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
         self.active
             .extend(self.alerts.anomalies(now, &self.services));

@@ -54,6 +54,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.targets
             .extend(of_cluster.map(|service| (service.clone(), echo)));
         self.pace_watches(now).await;
+        self.read_playbooks(now).await;
         let rolling_out = self.actions_rolling_out(&open).await;
         let read = self
             .reader
@@ -82,6 +83,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             services.insert(id.clone(), self.add_graph_and_telemetry(&id, facts));
             readings.insert(id, sizes);
         }
+        self.attest_triggers(&mut services, &readings, now);
         self.foreign_changes.forget_deleted(seen_at);
         let cluster = self.settings.cluster.clone();
         let mut facts = ClusterFacts {

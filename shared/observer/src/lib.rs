@@ -26,6 +26,7 @@ mod revision_health;
 mod security_rules;
 mod settings;
 mod suffering;
+mod triggers;
 mod watching;
 
 pub use objects::ObjectPublisher;
@@ -116,6 +117,7 @@ pub struct Observer<B, C, R> {
     suspects: BTreeMap<EntryId, SuspectPod>,
     isolated: IsolatedPods,
     fired_rules: FiredRules,
+    triggers: triggers::TriggerInputs,
     grades: Vec<(EntryId, Outcome)>,
     foreign_changes: ExternalChangeTracker,
     /// The last report of the cluster's state that the coordinator accepted.
@@ -183,6 +185,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             suspects: BTreeMap::new(),
             isolated: IsolatedPods::default(),
             fired_rules: FiredRules::default(),
+            triggers: triggers::TriggerInputs::default(),
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
             posted: None,

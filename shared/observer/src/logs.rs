@@ -61,6 +61,7 @@ impl<B: Bus, C, R> Observer<B, C, R> {
                 logs.note_failure(&one.service, error.to_string());
             }
         }
+        self.triggers.keep_logs(results, now);
     }
 
     fn start_reading_logs(&mut self, now: Timestamp) {

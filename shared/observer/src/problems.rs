@@ -95,6 +95,10 @@ impl ProblemIncidents {
         })
     }
 
+    pub fn service_of_incident(&self, id: &IncidentId) -> Option<&ServiceId> {
+        self.agents.service_of(id)
+    }
+
     pub fn anomalies_of_agents(&self) -> impl Iterator<Item = &Anomaly> {
         self.agents.measured_anomalies()
     }

@@ -190,6 +190,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         for entry in entries {
             self.apply_entry(entry);
         }
+        self.follow_watched_triggers(now);
         // Actions are graded by metrics from the time after them, which may arrive late.
         let seen = self.detector.metrics_complete_until(now);
         let window_ms = self.settings.monitor_window_ms;
@@ -325,6 +326,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 is_requested: entry.proposal.is_requested(),
                 symptoms: self.symptoms_to_end(entry, &before.target),
                 sufferers: None,
+                trigger: None,
                 applied_at: now,
                 before,
                 after: Vec::new(),
@@ -332,6 +334,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             if watch.is_repair() {
                 self.find_sufferers(service, &mut watch);
             }
+            watch.trigger = self.trigger_to_end(entry, &watch);
             self.watches
                 .insert(entry.id.clone(), (service.clone(), watch));
         }

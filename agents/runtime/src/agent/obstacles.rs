@@ -73,6 +73,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
+        case.note_playbook_denial(violations, round.now);
         let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
         case.decide(CaseDecision::Denied {
             by: by.to_owned(),

@@ -14,6 +14,14 @@ use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::collections::BTreeMap;
 
+/// The pages about requested actions and suspended playbooks.
+#[derive(Default)]
+pub(super) struct ActionPages {
+    /// The key and the text of each, by the name under which the bus marks it as sent.
+    pub unsent: BTreeMap<String, (String, String)>,
+    retry_at: Timestamp,
+}
+
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
 {
@@ -24,7 +32,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 && case.is_measured()
                 && let Some(view) = clusters.get(&case.incident.service.cluster)
             {
-                case.incident = view.current(&case.incident);
+                let current = view.current(&case.incident);
+                case.note_ended_alerts(&current);
+                case.incident = current;
             }
         }
     }
@@ -113,6 +123,24 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             self.ports.notifier.notify(&key, &case.page_text()).await?;
             case.paged = true;
             self.mark_paged_or_muted(id).await?;
+        }
+        Ok(())
+    }
+
+    /// These pages need no incident, and no mute stops them.
+    pub(crate) async fn page_for_actions(&mut self, now: Timestamp) -> PortResult<()> {
+        let (pages, bus) = (&mut self.action_pages, &self.ports.bus);
+        if pages.unsent.is_empty() || now < pages.retry_at {
+            return Ok(());
+        }
+        pages.retry_at = now.plus_ms(self.settings.again_ms);
+        while let Some((id, (key, text))) = pages.unsent.first_key_value() {
+            let mark = topics::PAGED.at(id).name;
+            if bus.get(&mark, 0).await?.is_none() {
+                self.ports.notifier.notify(key, text).await?;
+                bus.put(&mark, b"{}".to_vec()).await?;
+            }
+            pages.unsent.pop_first();
         }
         Ok(())
     }

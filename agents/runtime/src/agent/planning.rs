@@ -80,6 +80,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
         add_costs(&mut diagnosis, &context);
+        self.apply_playbook(case, &mut diagnosis, (&incident, &context), now);
         add_figures(&mut diagnosis, &incident, &context);
         let api_facts = |service: &ServiceId| view.readings(service)?.api_facts();
         diagnosis.details.api = api_facts(&incident.service).map(Box::new);
@@ -100,7 +101,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         diagnosis.details.previous_revision = previous;
         let previous = previous.map(|number| format!("the previous revision is {number}"));
         add_facts(&mut diagnosis, 'r', previous);
-        let remedy = diagnosis.verdict.remedy();
+        let is_playbook = diagnosis.details.playbook.is_some();
+        let remedy = diagnosis.verdict.remedy().filter(|_| !is_playbook);
         let doubt =
             remedy.and_then(|(cause, action)| approval_reason(failure.as_ref()?, cause, action));
         let plan = remedy.and_then(|(_, action)| {
@@ -114,7 +116,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             diagnosis.add_approval_reason(why);
         }
         add_whereabouts(&mut diagnosis, &incident, &context, api_facts);
-        let needs_approval = doubt.is_some() || plan.is_some_and(|p| p.needs_approval);
+        let needs_approval = doubt.is_some()
+            || plan.is_some_and(|p| p.needs_approval)
+            || (is_playbook && !diagnosis.details.approval_reasons.is_empty());
         Ok(Some((diagnosis, needs_approval)))
     }
 

@@ -7,7 +7,7 @@ use crate::cluster::ClusterView;
 use picket_core::action_query::{ActionAnswer, ActionQuery};
 use picket_core::calibration::Reliability;
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::{AgentKind, EntryId, ServiceId};
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::mitigation::MitigationScope;
 use picket_core::ports::{
@@ -15,16 +15,7 @@ use picket_core::ports::{
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_core::topics;
 use picket_diagnosis::mitigation::{review_request, size_request};
-use std::collections::BTreeMap;
-
-#[derive(Default)]
-pub(super) struct RequestPages {
-    /// The key and the text for each entry that needs a person.
-    unsent: BTreeMap<EntryId, (String, String)>,
-    retry_at: Timestamp,
-}
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
@@ -99,11 +90,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 entry.severity,
                 describe_request(entry)
             );
-            self.request_pages
+            self.action_pages
                 .unsent
-                .insert(id.clone(), (format!("{id}|{service}"), text));
+                .insert(id.to_string(), (format!("{id}|{service}"), text));
         } else {
-            self.request_pages.unsent.remove(id);
+            self.action_pages.unsent.remove(id.as_str());
         }
         let mut changed = Vec::new();
         for (incident, case) in &mut self.cases {
@@ -113,24 +104,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
         for incident in changed {
             self.publish_case(&incident).await?;
-        }
-        Ok(())
-    }
-
-    /// These pages need no incident, and no mute stops them.
-    pub(crate) async fn page_for_requests(&mut self, now: Timestamp) -> PortResult<()> {
-        let (pages, bus) = (&mut self.request_pages, &self.ports.bus);
-        if pages.unsent.is_empty() || now < pages.retry_at {
-            return Ok(());
-        }
-        pages.retry_at = now.plus_ms(self.settings.again_ms);
-        while let Some((id, (key, text))) = pages.unsent.first_key_value() {
-            let mark = topics::PAGED.at(id).name;
-            if bus.get(&mark, 0).await?.is_none() {
-                self.ports.notifier.notify(key, text).await?;
-                bus.put(&mark, b"{}".to_vec()).await?;
-            }
-            pages.unsent.pop_first();
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ impl IncidentCase {
     /// Takes the incident's new state. What was tried on a victim says nothing about the cause.
     pub(crate) fn follow(&mut self, incident: Incident, now: Timestamp) {
         let has_moved = incident.service != self.incident.service;
+        self.note_ended_alerts(&incident);
         self.incident = incident;
         if has_moved && self.is_about_victim() {
             self.tried.clear();

@@ -8,6 +8,7 @@ use picket_core::case_decision::CaseDecision;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
 use picket_core::pages::ProblemPage;
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::{IncidentWords, describe_decision, describe_repair};
 
@@ -34,6 +35,12 @@ impl IncidentCase {
         page_after_ms: i64,
         interval_ms: i64,
     ) -> bool {
+        if self.playbooks.matches.suspension.is_some() {
+            return self.is_open();
+        }
+        if self.is_left_to_playbook(now) {
+            return false;
+        }
         let stuck_ms = now.since_ms(self.since.max(self.waited_at));
         let stuck = match (self.stage, self.wait) {
             _ if self.repetition().is_some() => true,
@@ -150,6 +157,7 @@ impl IncidentCase {
             Some(S::Inconclusive | S::Indeterminate | S::UndoFailed)
         );
         self.repetition().is_none()
+            && self.playbooks.matches.suspension.is_none()
             && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
     }
 
@@ -172,7 +180,7 @@ impl IncidentCase {
         }
     }
 
-    fn has_action_gone_wrong(&self) -> bool {
+    pub(super) fn has_action_gone_wrong(&self) -> bool {
         use EntryState as S;
         matches!(
             self.entry_state,
@@ -229,6 +237,13 @@ impl IncidentCase {
             }
             _ => words.text(),
         }];
+        parts.extend(
+            self.playbooks
+                .matches
+                .suspension
+                .iter()
+                .map(|text| format!("{text}.")),
+        );
         let facts = words.facts.iter().take(PAGE_FACTS_MAX);
         parts.extend(facts.map(|fact| format!("{fact}.")));
         parts.extend(repair.map(|repair| format!("Repair: {repair}.")));
@@ -250,17 +265,22 @@ impl IncidentCase {
     /// Returns the page for chat and PagerDuty.
     pub(crate) fn page(&self) -> ProblemPage {
         let (incident, (summary, next)) = (&self.incident, self.summary());
+        let is_suspended = self.playbooks.matches.suspension.is_some();
         ProblemPage {
             workload: incident.service.clone(),
             incident: incident.id.clone(),
-            severity: incident.severity,
+            severity: if is_suspended {
+                incident.severity.more_severe(Severity::Two)
+            } else {
+                incident.severity
+            },
             summary,
             next_step: next.unwrap_or_else(|| "open the incident on the dashboard".to_owned()),
             since: incident.onset,
             over_at: None,
             sent_by_agent: true,
             has_recovered: false,
-            is_about_action: self.has_action_gone_wrong(),
+            is_about_action: self.has_action_gone_wrong() || is_suspended,
         }
     }
 }

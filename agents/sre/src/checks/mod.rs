@@ -2,6 +2,7 @@
 
 picket_agent_runtime::checks! {
     mod duplicate_variable;
+    mod recurring_repair;
     mod resize_pending;
     mod service_dns;
     mod single_replica;

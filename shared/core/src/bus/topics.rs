@@ -77,7 +77,7 @@ topics! {
     /// An agent's page about an incident. It ends with the incident.
     INCIDENT_PAGE: ProblemPage = "incident-page." Other, Agent => Notifier;
     /// Tells the replica that takes an incident over that its page has gone out, or until when it is
-    /// muted. The key can also be the id of a requested action.
+    /// muted. The key can also name a requested action, or the suspension of a playbook.
     PAGED: Unbound = "paged." Other, Agent => Agent;
     /// The deduplication key of the workload's last page that went to `mesh.page_url`. The
     /// hub sends the pages of a joined cluster, so its observer has no access.

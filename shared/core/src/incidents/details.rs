@@ -7,9 +7,10 @@ use crate::change::{ChangedObject, Suspect};
 use crate::cluster_problem::ApiFacts;
 use crate::ids::{EntryId, ServiceId};
 use crate::mitigation::Assessment;
+use crate::playbook::PlaybookRef;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -56,6 +57,12 @@ pub struct Details {
     /// The latest action that a person has requested during the incident.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_entry: Option<EntryId>,
+    /// The playbook whose action is offered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub playbook: Option<Box<PlaybookRef>>,
+    /// The names of the alerts of the incident's service that ended before the incident did.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub ended_alerts: BTreeSet<String>,
 }
 
 impl Details {

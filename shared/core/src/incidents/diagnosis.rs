@@ -7,6 +7,7 @@ use crate::evidence::Evidence;
 use crate::ids::{DocumentId, IncidentId, ServiceId};
 use crate::mitigation::{Assessment, MITIGATION};
 use crate::opinion::ModelOpinion;
+use crate::playbook::PLAYBOOK;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -136,7 +137,7 @@ impl Diagnosis {
         let leads = self
             .verdict
             .remedy()
-            .is_none_or(|(cause, _)| cause == MITIGATION);
+            .is_none_or(|(cause, _)| cause == MITIGATION || cause == PLAYBOOK);
         self.details.assessment.as_deref().filter(|_| leads)
     }
 

@@ -13,12 +13,14 @@ mod sequential;
 mod sufferers;
 #[cfg(test)]
 mod tests;
+mod trigger;
 
 pub use breach::{BreachWatch, FlowNames};
 pub use isolation::IsolationCheck;
 pub use revert::ApiHealth;
 pub use sample::{HealthSample, ServiceHealth};
 pub use sufferers::Sufferers;
+pub use trigger::WatchedTrigger;
 
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
@@ -53,6 +55,8 @@ pub struct WatchedAction {
     pub symptoms: Vec<Symptom>,
     /// `None` unless the action is a repair.
     pub sufferers: Option<Sufferers>,
+    /// What must end for the action to be a success.
+    pub trigger: Option<WatchedTrigger>,
     /// The time at which the action took effect (event time).
     pub applied_at: Timestamp,
     /// The last sample before the action.
@@ -100,9 +104,13 @@ impl WatchedAction {
     /// time for which the action is watched once its pods have started.
     #[must_use]
     pub fn grade(&self, now: Timestamp, window_ms: i64) -> Option<Outcome> {
-        match self.grade_by_health(now, window_ms)? {
-            good @ Outcome::Recovered { .. } => self.doubt_recovery().or(Some(good)),
-            other => Some(other),
+        let measured = match self.grade_by_health(now, window_ms) {
+            good @ Some(Outcome::Recovered { .. }) => self.doubt_recovery().or(good),
+            other => other,
+        };
+        match &self.trigger {
+            Some(watched) => self.grade_by_trigger(watched, measured, now, window_ms),
+            None => measured,
         }
     }
 

@@ -3,6 +3,7 @@
 mod reverts;
 mod rollouts;
 mod sufferers;
+mod triggers;
 
 use super::*;
 use picket_core::ids::ServiceId;
@@ -36,6 +37,7 @@ fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
         undo: false,
         is_requested: false,
         sufferers: None,
+        trigger: None,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
         applied_at: Timestamp(0),
         before: sample_of_target(health(

@@ -76,6 +76,10 @@ impl AgentIncidents {
         anomalies.filter(|anomaly| anomaly.detector != DetectorKind::Direct)
     }
 
+    pub fn service_of(&self, id: &IncidentId) -> Option<&ServiceId> {
+        Some(&self.open.get(id)?.incident.service)
+    }
+
     pub fn exposes(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {
         let mut incidents = self.open.values().map(|record| &record.incident);
         incidents.any(|one| !one.is_mild() && one.exposes(workload, nodes))

@@ -1,6 +1,7 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
 mod models;
+mod playbooks;
 mod steering;
 
 use super::*;
@@ -73,6 +74,7 @@ struct Mesh<'a, D> {
     agents: AgentGroup<InMemoryBus, ScriptedCoordinator, D, &'a Recorder, &'a Recorder>,
     bus: InMemoryBus,
     second: i64,
+    facts: ServiceFacts,
 }
 
 impl<'a> Mesh<'a, EvidenceEngine> {
@@ -105,6 +107,10 @@ impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
             agents: AgentGroup::new([(profile, ports)], settings, 0),
             bus,
             second: 0,
+            facts: ServiceFacts {
+                tier: 2,
+                ..ServiceFacts::default()
+            },
         }
     }
 
@@ -112,14 +118,10 @@ impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
     async fn run_until(&mut self, second: i64, readings: &Readings) -> Option<IncidentRecord> {
         while self.second < second {
             self.second += 5;
-            let known = ServiceFacts {
-                tier: 2,
-                ..ServiceFacts::default()
-            };
             let published = PublishedFacts {
                 facts: ClusterFacts {
                     seq: self.second.unsigned_abs(),
-                    services: [(api(), known)].into(),
+                    services: [(api(), self.facts.clone())].into(),
                     ..ClusterFacts::default()
                 },
                 readings: [(api(), readings.clone())].into(),

@@ -93,6 +93,10 @@ impl WorkloadDirectory {
         self.known.get(workload)
     }
 
+    pub(crate) fn workloads(&self) -> impl Iterator<Item = &ServiceId> {
+        self.known.keys()
+    }
+
     pub(crate) fn in_namespace_of(&self, one: &ServiceId) -> impl Iterator<Item = &WorkloadNames> {
         let later = self
             .known

@@ -5,6 +5,7 @@ mod meaning;
 mod nodes;
 #[cfg(test)]
 mod tests;
+mod triggers;
 
 use crate::detector::ServiceTable;
 use crate::intake::measure::values_of;
@@ -17,6 +18,7 @@ use picket_core::alert::{
 };
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::selector::Selector;
 use picket_core::signal::{LogRecord, Resource, Signal};
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
@@ -28,6 +30,8 @@ const ALERTS_MAX: usize = 10_000;
 /// Alertmanager repeats a firing alert every few hours. An alert that is not repeated for this long
 /// counts as resolved.
 const EXPIRY_MS: i64 = 26 * 3_600_000;
+/// The grade of an action needs the end of its alert for at most this long.
+const RESOLVED_KEPT_MS: i64 = 3_600_000;
 /// A recovered node remains the cause of its workloads' alerts for this long, because they resolve
 /// at different times.
 const RECOVERED_NODE_BLAMED_FOR_MS: i64 = 15 * 60_000;
@@ -57,9 +61,18 @@ struct FiringAlert {
     ended: Option<Timestamp>,
     /// The failed node that caused this alert.
     taken_down_by: Option<ServiceId>,
+    subject: triggers::Subject,
+    /// True if the alert counts only as the trigger of a playbook.
+    is_ignored: bool,
+    /// True if a playbook names the alert.
+    is_awaited: bool,
 }
 
 impl FiringAlert {
+    const fn counts(&self) -> bool {
+        self.is_awaited || !self.is_ignored
+    }
+
     /// Returns false for alerts about disks and certificates, which a node failure does not cause.
     const fn can_result_from_node_failure(&self) -> bool {
         !matches!(
@@ -75,6 +88,10 @@ pub(crate) struct AlertTracker {
     firing: BTreeMap<AlertKey, FiringAlert>,
     /// End times of resolved alerts, used to ignore notifications that arrive late.
     ended: BTreeMap<AlertKey, Timestamp>,
+    /// The alerts that their sender has lately resolved. One that has expired is not among them.
+    resolved: BTreeMap<AlertKey, FiringAlert>,
+    /// The name of each playbook's alert, with its workloads.
+    awaited: Vec<(String, Selector)>,
     heartbeats: BTreeMap<(ClusterName, String), Heartbeat>,
     /// Whether an alert was dropped since the last tick.
     pub is_full: bool,
@@ -110,7 +127,7 @@ impl AlertTracker {
                 time_attribute(log, ENDS_AT_ATTRIBUTE).unwrap_or(log.at),
                 log.at,
             );
-        } else if !log.resource.service.name.is_empty() && !is_ignored(log, name) {
+        } else if !log.resource.service.name.is_empty() {
             self.record_firing_alert(key, log, name, workload_of(&log.resource));
         }
         true
@@ -138,7 +155,13 @@ impl AlertTracker {
                 alert.ended = Some(alert.ended.unwrap_or(at))
             }
             _ => {
-                self.firing.remove(&key);
+                if let Some(mut alert) = self.firing.remove(&key) {
+                    if self.resolved.len() >= ALERTS_MAX {
+                        self.resolved.pop_first();
+                    }
+                    alert.last_seen = at;
+                    self.resolved.insert(key.clone(), alert);
+                }
             }
         }
         if self.ended.len() >= ALERTS_MAX {
@@ -171,7 +194,12 @@ impl AlertTracker {
             return;
         }
         let resource = &log.resource;
-        let symptom = symptom_of(name, resource.service.kind() == Some("Node"));
+        let is_ignored = is_ignored(log, name);
+        let symptom = if is_ignored {
+            Symptom::AlertFiring
+        } else {
+            symptom_of(name, resource.service.kind() == Some("Node"))
+        };
         let object = object_labels(symptom)
             .iter()
             .find_map(|name| label(log, name))
@@ -190,6 +218,9 @@ impl AlertTracker {
             last_seen: log.at,
             ended: None,
             taken_down_by: None,
+            subject: triggers::Subject::of(log),
+            is_ignored,
+            is_awaited: false,
         };
         self.firing.insert(key, alert);
     }
@@ -208,9 +239,13 @@ impl AlertTracker {
             .filter_map(FailedNode::from_alert)
             .collect();
         failed.sort_by_key(|node| node.is_address);
-        nodes::attribute_alerts_to_failed_nodes(self.firing.values_mut(), &failed, services);
+        nodes::attribute_alerts_to_failed_nodes(
+            self.firing.values_mut().filter(|alert| alert.counts()),
+            &failed,
+            services,
+        );
         let mut grouped: BTreeMap<_, Vec<&FiringAlert>> = BTreeMap::new();
-        for alert in self.firing.values() {
+        for alert in self.firing.values().filter(|alert| alert.counts()) {
             let key = (&alert.service, alert.symptom, &alert.object, &alert.name);
             grouped.entry(key).or_default().push(alert);
         }
@@ -250,6 +285,8 @@ impl AlertTracker {
         }) {
             alert.taken_down_by = None;
         }
+        self.resolved
+            .retain(|_, alert| now.since_ms(alert.last_seen) <= RESOLVED_KEPT_MS);
         self.ended
             .retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
         self.heartbeats

@@ -1,5 +1,7 @@
 //! Tests how alerts become incidents.
 
+mod triggers;
+
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
 use picket_core::alert::{
     ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,

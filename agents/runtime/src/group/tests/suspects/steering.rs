@@ -24,14 +24,14 @@ fn entry(id: &str, proposal: &Proposal, state: EntryState) -> LedgerEntry {
     from_value(fields).unwrap()
 }
 
-fn denial(rule: LimitRule) -> Decision {
+pub(super) fn denial(rule: LimitRule) -> Decision {
     Decision::Denied {
         violations: vec![Violation::new(rule, None, "no")],
     }
 }
 
 /// Answers the first proposal with `first`, and asks for the approval of later ones.
-fn deciding(first: Decision) -> Recorder {
+pub(super) fn deciding(first: Decision) -> Recorder {
     let coordinator = ScriptedCoordinator::answering(move |ledger, (.., command)| {
         let Command::Propose { proposal } = command else {
             panic!("unexpected command {command:?}")

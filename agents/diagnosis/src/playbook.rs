@@ -1,0 +1,75 @@
+//! Turns a diagnosis into the offer of a team's playbook. Picket's objections are shown but veto
+//! nothing, because the team knows its workload.
+
+use crate::circumstances::{details_for_approver, reason_to_wait};
+use crate::mitigation::{erases_data, review_request, size_request};
+use picket_core::action::{Action, Remediation};
+use picket_core::action_query::WantedAction;
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::playbook::{PLAYBOOK, PlaybookRef};
+use picket_core::ports::DiagnosisContext;
+
+/// Returns why the action cannot work now, such as an autoscaler that would undo it.
+#[must_use]
+pub fn reason_not_to_run(action: &Action, context: &DiagnosisContext) -> Option<String> {
+    let wanted = match action.remediation {
+        Remediation::Rollback { to_revision } => WantedAction::Rollback {
+            to_revision: Some(to_revision),
+        },
+        Remediation::Scale { replicas, .. } => WantedAction::Scale {
+            replicas: Some(replicas),
+        },
+        _ => WantedAction::Restart,
+    };
+    size_request(&action.service, wanted, context)
+        .err()
+        .or_else(|| reason_to_wait(action, context))
+}
+
+/// Replaces the verdict, and keeps the evidence. `details.approval_reasons` then says why even an
+/// autonomous agent would ask.
+pub fn offer_playbook(
+    diagnosis: &mut Diagnosis,
+    playbook: PlaybookRef,
+    action: Action,
+    objections: Vec<String>,
+    context: &DiagnosisContext,
+) {
+    let mut reasons = details_for_approver(&action, context).approval_reasons;
+    if erases_data(&action, context) {
+        reasons.push("it erases data".to_owned());
+    }
+    let names_others = !objections.is_empty();
+    let mut review = review_request(action.clone(), Some(objections), context);
+    review.objections.retain(|one| !reasons.contains(one));
+    let why = format!(
+        "The playbook {} prescribes this repair for {}",
+        playbook.name, playbook.trigger
+    );
+    diagnosis.sentence = format!("{why}: {}.", action.sentence());
+
+    let details = &mut diagnosis.details;
+    // The costs contain the warnings about this action.
+    (details.warnings, details.stops_all_pods) = (Vec::new(), false);
+    (details.approval_reasons, details.playbook) = (reasons, Some(Box::new(playbook)));
+    details.is_filled = true;
+    let assessment = details.assessment.get_or_insert_default();
+    if names_others && assessment.parties.is_empty() {
+        assessment.parties = review.parties;
+    }
+    (assessment.place, assessment.why) = (action.service.clone(), Some(why));
+    (assessment.costs, assessment.rejected) = (review.costs, Vec::new());
+    let doubts = review.objections.join("; ");
+    assessment.unchecked =
+        Vec::from_iter((!doubts.is_empty()).then(|| format!("It may not help: {doubts}")));
+
+    // The confidence is in a cause, and a playbook claims none.
+    (diagnosis.confidence, diagnosis.documents) = (0.0, Vec::new());
+    diagnosis.verdict = Verdict::Abstained {
+        why: Abstention::Offered {
+            cause: PLAYBOOK,
+            action,
+            by_model: false,
+        },
+    };
+}

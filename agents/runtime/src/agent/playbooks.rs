@@ -1,0 +1,199 @@
+//! The SRE agent's part in the teams' playbooks: it offers them, and pages when one is suspended.
+
+use super::{Agent, StepInputs};
+use crate::case::{IncidentCase, NextStep};
+use crate::playbooks::{Match, Matches, describe_suspension, match_playbooks};
+use picket_core::action::{Action, Digest, Remediation};
+use picket_core::blocker::Blocker;
+use picket_core::coordination::Command;
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::ids::AgentKind;
+use picket_core::incident::Incident;
+use picket_core::phase::Phase;
+use picket_core::playbook::{PLAYBOOK, PlaybookRecord};
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+use picket_core::severity::Severity;
+use picket_core::time::Timestamp;
+use picket_diagnosis::playbook::{offer_playbook, reason_not_to_run};
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    pub(crate) fn runs_playbooks(&self) -> bool {
+        self.profile.kind == AgentKind::Sre && !self.settings.replay
+    }
+
+    pub(super) async fn follow_playbooks(&mut self, round: StepInputs<'_>) -> PortResult<()> {
+        let mut all = Vec::new();
+        for (id, case) in &self.cases {
+            if round.status.playbooks.listed.is_empty() {
+                all.push((id.clone(), Matches::default()));
+            } else if self.runs_playbooks()
+                && case.is_open()
+                && !case.incident.is_episode()
+                && let Some(view) = round.clusters.get(&case.incident.service.cluster)
+                && let Some(facts) = view.facts()
+            {
+                let is_denied = |action: &Action| {
+                    self.denials
+                        .is_denied_for(&case.incident, PLAYBOOK, action, |other| {
+                            self.cases.contains_key(other)
+                        })
+                };
+                let mut matches = match_playbooks(
+                    &view.current(&case.incident),
+                    facts,
+                    round.status,
+                    is_denied,
+                    round.now,
+                );
+                if let Some(next) = &mut matches.next {
+                    // Until the attestation gives the action its values, a restart stands in for it.
+                    let action = next.action.clone().unwrap_or_else(|| Action {
+                        service: next.service.clone(),
+                        remediation: Remediation::RolloutRestart,
+                    });
+                    next.is_unattended &= !view.is_observer_silent(round.now)
+                        && Blocker::find(AgentKind::Sre, &action, round.status, round.policy)
+                            .is_none();
+                }
+                all.push((id.clone(), matches));
+            }
+        }
+        let mut result = Ok(());
+        for (id, matches) in all {
+            let displaced = self
+                .cases
+                .get_mut(&id)
+                .and_then(|case| case.follow_playbooks(matches, round.now));
+            if let Some(entry) = displaced {
+                let command = Command::Withdraw {
+                    entry: entry.clone(),
+                    actuator_epoch: 0,
+                    why: "the team's playbook goes first".to_owned(),
+                };
+                if let Err(error) = self.update_entry(&entry, command, round.now).await {
+                    result = Err(error);
+                    // The next round tries again.
+                    self.cases
+                        .entry(id)
+                        .and_modify(|case| case.playbooks.turn = None);
+                }
+            }
+        }
+        result
+    }
+
+    /// Puts a playbook in the place of the engine's offer, or says why none runs.
+    pub(super) fn apply_playbook(
+        &self,
+        case: &IncidentCase,
+        diagnosis: &mut Diagnosis,
+        (incident, context): (&Incident, &DiagnosisContext),
+        now: Timestamp,
+    ) {
+        let matches = &case.playbooks.matches;
+        let mut notes = matches.notes.clone();
+        if let Some(next) = &matches.next
+            && !self.does_cause_go_first(case, diagnosis, next)
+        {
+            let (name, trigger) = (&next.playbook.name, &next.playbook.trigger);
+            match &next.action {
+                Some(action) if let Some(why) = reason_not_to_run(action, context) => {
+                    notes.push(format!("The playbook {name} cannot run: {why}"))
+                }
+                Some(action) => {
+                    let objections = match self.ports.engine.objections(action, incident, context) {
+                        Ok(judged) => judged.unwrap_or_default(),
+                        Err(error) => vec![format!("Picket could not judge this: {error}")],
+                    };
+                    offer_playbook(
+                        diagnosis,
+                        next.playbook.clone(),
+                        action.clone(),
+                        objections,
+                        context,
+                    );
+                }
+                None if case.awaited_playbook(now).is_some() => {
+                    let why = format!("the playbook {name} will run by itself if {trigger} lasts");
+                    diagnosis.sentence = format!("Picket waits: {why}.");
+                    diagnosis.details.assessment = None;
+                    diagnosis.verdict = Verdict::Abstained {
+                        why: Abstention::SelfHealing { why },
+                    };
+                }
+                None => {}
+            }
+        }
+        if diagnosis.verdict.remedy().is_some() {
+            for note in notes {
+                diagnosis.add_warning(&format!("{note}."));
+            }
+        } else if !notes.is_empty() {
+            let assessment = diagnosis.details.assessment.get_or_insert_default();
+            if assessment.place.name.is_empty() {
+                assessment.place = incident.service.clone();
+            }
+            notes.append(&mut assessment.rejected);
+            assessment.rejected = notes;
+        }
+    }
+
+    /// The remedy of a known cause goes first if it is another action, or if it alone needs no person.
+    fn does_cause_go_first(
+        &self,
+        case: &IncidentCase,
+        diagnosis: &Diagnosis,
+        next: &Match,
+    ) -> bool {
+        let Verdict::Cause {
+            action: Some(action),
+            ..
+        } = &diagnosis.verdict
+        else {
+            return false;
+        };
+        let is_autonomous = self.phase.phase_in(&action.service.cluster) == Phase::Autonomous;
+        (!next.is_like(action) || (is_autonomous && !next.is_unattended))
+            && case.playbooks.turn.as_ref() != Some(&next.playbook.digest)
+            && self.denial_reason(&case.incident, diagnosis).is_none()
+            && matches!(
+                case.next_step(diagnosis, self.profile.causes),
+                NextStep::Propose(_)
+            )
+    }
+
+    /// Queues one page for each suspension, also if its incident has ended.
+    pub(crate) fn announce_suspensions<'a>(
+        &mut self,
+        records: impl Iterator<Item = &'a PlaybookRecord>,
+    ) {
+        let mut lifted = std::mem::take(&mut self.suspensions);
+        for record in records {
+            let (Some(suspension), Some(what)) = (&record.suspension, describe_suspension(record))
+            else {
+                continue;
+            };
+            let service = &record.service;
+            let key = format!(
+                "playbook-{}-{}|{service}",
+                record.playbook, suspension.since.0
+            );
+            let mark = Digest::of(key.as_bytes()).0;
+            if !lifted.remove(&mark) {
+                let text = format!(
+                    "{} {service}: {what}. Next: repair the workload, find the cause, and then resume the playbook",
+                    Severity::Two
+                );
+                self.action_pages.unsent.insert(mark.clone(), (key, text));
+            }
+            self.suspensions.insert(mark);
+        }
+        self.action_pages
+            .unsent
+            .retain(|mark, _| !lifted.contains(mark));
+    }
+}

@@ -1,0 +1,179 @@
+//! Runs a playbook for an alert that means nothing to Picket.
+
+use super::steering::{deciding, denial};
+use super::*;
+use picket_core::alert::{FINGERPRINT_ATTRIBUTE, Level, STATUS_ATTRIBUTE};
+use picket_core::ledger::EntryState;
+use picket_core::outcome::Outcome;
+use picket_core::playbook::{
+    Attestation, PLAYBOOK, Playbook, PlaybookAction, PlaybookRecord, StandingApproval, Suspension,
+    SuspensionReason, Trigger,
+};
+use picket_core::playbook_draft::draft_playbook;
+use picket_core::selector::Selector;
+use picket_core::signal::LogRecord;
+
+fn playbook() -> Playbook {
+    Playbook {
+        name: "restart-worker".into(),
+        selector: Selector {
+            workloads: vec!["api".into()],
+            ..Selector::default()
+        },
+        trigger: Trigger::Alert {
+            name: "Stalled".into(),
+        },
+        for_ms: 300_000,
+        action: PlaybookAction::Restart,
+        max_runs: 2,
+        per_ms: 86_400_000,
+    }
+}
+
+/// Lets the alert fire for as long as the playbook asks.
+async fn stall(recorder: &Recorder, is_approved: bool) -> Mesh<'_, EvidenceEngine> {
+    {
+        let mut ledger = recorder.coordinator.lock();
+        let all = &mut ledger.status.playbooks;
+        all.listed = vec![playbook().into()];
+        let approval = StandingApproval {
+            by: "ann".into(),
+            digest: all.listed[0].digest.clone(),
+            since: CHANGED_AT,
+            until: CHANGED_AT.plus_ms(86_400_000),
+            ended_by: None,
+        };
+        all.records = vec![PlaybookRecord {
+            playbook: playbook().name,
+            service: api(),
+            approval: is_approved.then_some(approval),
+            ..PlaybookRecord::default()
+        }];
+    }
+    let mut mesh = Mesh::new(recorder);
+    (mesh.facts.desired, mesh.facts.total, mesh.facts.ready) = (2, 2, 2);
+    let attributes = [
+        (STATUS_ATTRIBUTE, "firing"),
+        (FINGERPRINT_ATTRIBUTE, "1"),
+        ("alert.label.alertname", "Stalled"),
+    ];
+    let alert = LogRecord {
+        resource: Resource {
+            service: api(),
+            ..Resource::default()
+        },
+        at: CHANGED_AT,
+        severity: Level::Warning.severity_number(),
+        body: String::new(),
+        attributes: attributes
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
+    };
+    let batch = SignalBatch {
+        cluster: "east".into(),
+        namespace: "shop".into(),
+        kind: SignalKind::Logs,
+        replay: false,
+        signals: vec![Signal::Log(alert)],
+    };
+    mesh.bus
+        .publish(&batch, &Digest::of(b"alert"))
+        .await
+        .unwrap();
+    mesh.run_until(300, &Readings::default()).await.unwrap();
+    assert!(recorder.coordinator.proposals().is_empty());
+    mesh
+}
+
+/// Attests the trigger, and runs until the agent has proposed.
+async fn attest(mesh: &mut Mesh<'_, EvidenceEngine>, recorder: &Recorder) -> IncidentRecord {
+    let digest = recorder.coordinator.lock().status.playbooks.listed[0]
+        .digest
+        .clone();
+    mesh.facts.triggers.insert(digest, Attestation::default());
+    for second in (305..=330).step_by(5) {
+        let record = mesh.run_until(second, &Readings::default()).await;
+        if !recorder.coordinator.proposals().is_empty() {
+            return record.unwrap();
+        }
+    }
+    panic!("the playbook was not proposed")
+}
+
+fn pages(recorder: &Recorder) -> Vec<String> {
+    recorder.pages.lock().unwrap().clone()
+}
+
+#[tokio::test]
+async fn offers_an_attested_playbook_with_its_costs() {
+    let recorder = deciding(Decision::AwaitingApproval);
+    let mut mesh = stall(&recorder, false).await;
+    assert_eq!(pages(&recorder).len(), 1);
+    attest(&mut mesh, &recorder).await;
+    let offer = recorder.coordinator.proposals().remove(0);
+    assert_eq!((offer.cause, offer.severity), (PLAYBOOK, Severity::Three));
+    for part in ["playbook restart-worker", "This erases"] {
+        assert!(offer.sentence.contains(part), "{}", offer.sentence);
+    }
+}
+
+#[tokio::test]
+async fn standing_approval_holds_the_page_back_only_until_the_run_is_overdue() {
+    let recorder = deciding(Decision::AwaitingApproval);
+    let mut mesh = stall(&recorder, true).await;
+    assert!(pages(&recorder).is_empty());
+    mesh.run_until(520, &Readings::default()).await;
+    assert_eq!(pages(&recorder).len(), 1);
+}
+
+#[tokio::test]
+async fn pages_once_past_the_limit_and_offers_again_after_a_resume() {
+    let recorder = deciding(denial(LimitRule::RateLimit));
+    let mut mesh = stall(&recorder, true).await;
+    attest(&mut mesh, &recorder).await;
+    let suspend = |to: Option<Suspension>| {
+        recorder.coordinator.lock().status.playbooks.records[0].suspension = to
+    };
+    suspend(Some(Suspension {
+        since: CHANGED_AT,
+        why: SuspensionReason::Rate,
+    }));
+    let record = mesh.run_until(400, &Readings::default()).await.unwrap();
+    assert!(record.needs_person_since.is_some());
+    let sent = pages(&recorder);
+    assert!(
+        sent.len() == 1 && sent[0].contains("is suspended"),
+        "{sent:?}"
+    );
+    suspend(None);
+    mesh.run_until(430, &Readings::default()).await;
+    assert_eq!(recorder.coordinator.proposals().len(), 2);
+}
+
+#[tokio::test]
+async fn drafts_a_new_playbook_only_from_a_repair_that_helped() {
+    let recorder = deciding(Decision::AwaitingApproval);
+    let record = attest(&mut stall(&recorder, false).await, &recorder).await;
+    let mut entry = recorder.coordinator.entry("act-0");
+    entry.proposal.playbook = None;
+    assert!(draft_playbook(&record, &entry, &[]).is_err());
+    (entry.state, entry.outcome) = (
+        EntryState::Settled,
+        Some(Outcome::Recovered { why: String::new() }),
+    );
+    assert!(draft_playbook(&record, &entry, &[playbook()]).is_err());
+    let namesake = Playbook {
+        name: "restart-shop-api".into(),
+        action: PlaybookAction::Rollback,
+        ..playbook()
+    };
+    let draft = draft_playbook(&record, &entry, &[namesake]).unwrap();
+    assert_eq!(draft.name, "restart-shop-api-2");
+    assert_eq!(draft.trigger, playbook().trigger);
+    assert!(draft.selector.matches(&api()));
+    assert!(
+        !draft
+            .selector
+            .matches(&ServiceId::new("west", "shop", "api"))
+    );
+}
