@@ -6,6 +6,7 @@
 mod entries;
 mod helm;
 mod limits;
+mod playbook;
 mod schedule;
 
 use crate::setup::yaml_file::{self, Mistake, NamedSections, Parsed};
@@ -212,7 +213,7 @@ mod tests {
     /// 2026-11-27, 22:00 UTC.
     const NOW: Timestamp = Timestamp(1_795_816_800_000);
 
-    fn read_from_text(text: &str) -> anyhow::Result<Policy> {
+    pub(super) fn read_from_text(text: &str) -> anyhow::Result<Policy> {
         parse(text, NOW).map(|(policy, _)| policy)
     }
 
@@ -262,7 +263,7 @@ mod tests {
         assert!(read_from_text("version: [").is_err() && read_from_text("version: 1").is_err());
     }
 
-    const POLICY_YAML_PREFIX: &str = "version: 1
+    pub(super) const POLICY_YAML_PREFIX: &str = "version: 1
 limits: { max_fleet_restart_ratio: 0.1, cooldown_ms: 300000, blast_radius: service_namespace, min_confidence: 0.85, min_confidence_irreversible: 0.9, evidence_ttl_ms: 120000, facts_ttl_ms: 10000, max_open_actions: 8 }
 approval_severities: [1, 2]
 caps: []

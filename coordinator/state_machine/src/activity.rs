@@ -10,6 +10,7 @@ use picket_core::coordination::{Command, LedgerEntry, Resolution};
 use picket_core::fleet::FleetChange;
 use picket_core::ids::Principal;
 use picket_core::phase::HeldAutonomy;
+use picket_core::playbook::PlaybookStep;
 use picket_core::policy::Restriction;
 use picket_core::scope::FencingToken;
 use picket_core::steering::{Mute, NOTE_CHARS_MAX, SteeringStep};
@@ -84,6 +85,18 @@ pub(crate) fn describe(
             request.action.service.to_string(),
             request.summary(),
         ),
+        Command::ControlPlaybook {
+            playbook,
+            service,
+            step,
+        } => {
+            let kind = match **step {
+                PlaybookStep::Approve { .. } => "approve_playbook",
+                PlaybookStep::Revoke => "revoke_playbook",
+                PlaybookStep::Resume => "resume_playbook",
+            };
+            (kind, playbook.clone(), step.summary(playbook, service))
+        }
         Command::Restrict { rule } => {
             let id = restriction.as_ref().map_or_else(none, |one| one.id.clone());
             ("restrict", id, rule.to_string())

@@ -7,7 +7,7 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{
     agent_limits, budget, confinement, containment, cooldown, facts, first_cluster, guard,
-    history_limits, mitigation, phase, requested, restore_gate,
+    history_limits, mitigation, phase, playbook, requested, restore_gate,
 };
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -67,7 +67,8 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
 /// (I13) or on hold, because of its remedy, or because the same action has no good grade in another
 /// cluster.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
-    phase::effective_phase(state, entry) < Phase::Autonomous
+    // For a playbook, `standing::approval_reason` takes the place of the phase.
+    (phase::effective_phase(state, entry) < Phase::Autonomous && !entry.is_playbook())
         || entry.is_requested()
         || state.settings.needs_approval(entry.view.severity)
         || agent_limits::needs_approval(state, entry)
@@ -112,6 +113,7 @@ pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
 pub(crate) fn limit_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let mut broken = named_violations(state, entry);
     broken.retain(|violation| !is_waived_by_approval(state, entry, violation));
+    broken.extend(playbook::violation(state, entry));
     broken
 }
 
@@ -125,11 +127,14 @@ pub(crate) fn waived_violations(state: &State, entry: &Entry) -> Vec<Violation> 
 fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) -> bool {
     let proposal = &entry.view.proposal;
     let known = facts::of_service(state, &proposal.action.service);
+    // A standing approval waives nothing, because nobody sees the violation.
+    let is_offered_playbook =
+        entry.is_playbook() && (needs_approval(state, entry) || has_approval(state, entry));
     state.rule_level() >= RuleLevel::SIXTH
         && is_left_to_approver(
             violation.rule,
             proposal,
-            lacks_diagnosis(state, entry),
+            lacks_diagnosis(state, entry) || is_offered_playbook,
             known,
         )
 }
@@ -192,7 +197,9 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let manifest = state.manifest(proposal.agent);
     if entry.is_requested() {
         broken.extend(requested::violation(state, action));
-    } else if !manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)) {
+    } else if !(entry.is_playbook()
+        || manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)))
+    {
         let why = state
             .wording()
             .not_in_catalogue(kind, proposal.cause, proposal.agent);

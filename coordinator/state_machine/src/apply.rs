@@ -8,8 +8,8 @@ use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, confinement, containment, epochs, expiry,
     facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, policy, propose,
-    queue, registry, report, requested, restore, restrictions, roles, sharing, steering, stop,
-    undo, validation, withdraw,
+    queue, registry, report, requested, restore, restrictions, roles, sharing, standing, steering,
+    stop, undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -192,7 +192,13 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             entry,
             observer_epoch,
             outcome,
-        } => grade::record_grade(state, entry, *observer_epoch, outcome),
+        } => {
+            let reply = grade::record_grade(state, entry, *observer_epoch, outcome);
+            if reply == Reply::Done {
+                standing::follow_grade(state, entry, outcome);
+            }
+            reply
+        }
         Command::Undo { entry, stop_epoch } => {
             let reply = undo::begin_undo_on_request(state, entry, *stop_epoch);
             containment::follow_undo(state, who, entry, reply)
@@ -245,6 +251,11 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             stop_epoch,
             ruled,
         } => requested::request_action(state, who, request, *stop_epoch, ruled.as_deref()),
+        Command::ControlPlaybook {
+            playbook,
+            service,
+            step,
+        } => standing::control(state, who, playbook, service, step),
         Command::Restrict { rule } => restrictions::add(state, who, rule),
         Command::EndRestriction { id } => restrictions::end(state, who, id),
         Command::SetPolicy { .. } if state.policy().has_selectors() => Reply::refused(

@@ -3,7 +3,7 @@
 
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, cluster_cap, phase, taken};
+use crate::{authority, cluster_cap, phase, standing, taken};
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::limits::LimitRule;
 use picket_core::phase::{AssistGrant, Phase};
@@ -63,6 +63,7 @@ pub(crate) fn revoke(state: &mut State, cluster: &ClusterName, agent: Option<Age
             continue;
         }
         was_granted = true;
+        standing::follow_demotion(state, agent, Some(cluster));
         if cluster_cap::phase_in(state, agent, cluster) == Phase::Observe {
             phase::cancel_unclaimed(state, |e| e.agent() == agent && e.cluster() == cluster);
         }

@@ -98,6 +98,7 @@ pub(crate) fn authorize(
         | Command::Restrict { .. }
         | Command::EndRestriction { .. }
         | Command::Steer { .. }
+        | Command::ControlPlaybook { .. }
         | Command::RequestAction { .. }
         | Command::WaiveJournal { .. }
         | Command::RetireCluster { .. }

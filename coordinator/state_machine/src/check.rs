@@ -196,7 +196,7 @@ fn check_stop(state: &State, broken: &mut Vec<(Invariant, String)>) {
 }
 
 /// I7: only people approve, the notifier vouches for at most one of two, and STOP leaves no grant
-/// of Assist.
+/// of Assist and no standing approval.
 fn check_approvers(state: &State, broken: &mut Vec<(Invariant, String)>) {
     for entry in state.entries.values().map(|entry| &entry.view) {
         let approvers = || entry.first_approved_by.iter().chain(&entry.approved_by);
@@ -205,6 +205,24 @@ fn check_approvers(state: &State, broken: &mut Vec<(Invariant, String)>) {
         {
             let all: Vec<_> = approvers().collect();
             broken.push((Invariant::I7, format!("{all:?} approved {}", entry.id)));
+        }
+    }
+    for record in &state.playbooks.records {
+        let digest = state
+            .playbooks
+            .find(&record.playbook)
+            .map(|one| &one.digest);
+        if let Some(approval) = record
+            .approval
+            .as_ref()
+            .filter(|one| one.is_in_force(state.now()))
+            && (state.stop.set || digest != Some(&approval.digest))
+        {
+            let why = format!(
+                "the approval of {} outlasts STOP or an edit",
+                record.playbook
+            );
+            broken.push((Invariant::I7, why));
         }
     }
     for (agent, known) in &state.phases.by_agent {

@@ -7,7 +7,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::{
     admission, authority, budget, containment, facts, fences, guard, history_limits, ledger,
-    mitigation, phase, second_offer,
+    mitigation, phase, second_offer, standing,
 };
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
@@ -66,6 +66,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
         .max()
         .copied()
         .unwrap_or_default();
+    entry.view.standing_approval_by = standing::approver(state, &entry);
     entry.view.claim = Some(claim.clone());
     entry.view.actuator_epoch = Some(claim.actuator_epoch);
     let covered = act_deadline.plus_ms(state.settings.clock_jump_ms);

@@ -4,7 +4,7 @@
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, phase, taken};
+use crate::{authority, phase, standing, taken};
 use picket_core::fleet::ClusterCap;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::limits::LimitRule;
@@ -58,6 +58,7 @@ pub(crate) fn set(
             known.assist_in.remove(cluster);
         }
         taken::bar_for_cluster(state, cluster);
+        standing::follow_demotion(state, AgentKind::Sre, Some(cluster));
         phase::cancel_unclaimed(state, |entry| entry.cluster() == cluster);
     }
 }

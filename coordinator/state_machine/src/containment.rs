@@ -5,7 +5,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{denials, facts, hold, mitigation, model_proposal, preview, second_offer};
+use crate::{denials, facts, hold, mitigation, model_proposal, preview, second_offer, standing};
 use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::limits::{BlastRadius, LimitRule, RolloutCost, Violation, callers_would_notice};
@@ -14,7 +14,8 @@ use picket_core::limits::{BlastRadius, LimitRule, RolloutCost, Violation, caller
 const SECURITY_RULES_MIN: u32 = 2;
 
 /// Returns why a person must approve the action: its preview, a model's part in it, a hold, the kind
-/// of its remedy, unknown callers, an earlier STOP or denial, or an unknown cause. An undo is exempt.
+/// of its remedy, unknown callers, an earlier STOP or denial, an unknown cause, or a playbook without
+/// a standing approval. An undo is exempt.
 pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::ELEVENTH || entry.is_undo() {
         return Vec::new();
@@ -29,6 +30,7 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .chain(second_offer::approval_reason(state, entry))
         // Chat shows only the first reason, and this one must not hide a warning.
         .chain(mitigation::approval_reason(state, entry))
+        .chain(standing::approval_reason(state, entry))
         .collect()
 }
 

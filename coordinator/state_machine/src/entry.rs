@@ -3,7 +3,7 @@
 use crate::planted::{Fault, is_planted};
 use picket_core::action::{Digest, Reversibility};
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::{AgentKind, ClusterName, EntryId};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::permit::PermitBody;
@@ -55,6 +55,21 @@ impl Entry {
 
     pub(crate) const fn is_requested(&self) -> bool {
         self.view.requested_by.is_some()
+    }
+
+    pub(crate) const fn is_playbook(&self) -> bool {
+        self.view.playbook.is_some()
+    }
+
+    /// Returns true if people chose the action, so that it says nothing about the agent.
+    pub(crate) const fn is_chosen_by_people(&self) -> bool {
+        self.is_requested() || self.is_playbook()
+    }
+
+    /// Returns the playbook's name and the workload.
+    pub(crate) fn playbook_and_service(&self) -> Option<(&str, &ServiceId)> {
+        let named = self.view.playbook.as_ref()?;
+        Some((named.name.as_str(), &self.view.work.action().service))
     }
 
     /// Returns when the agent read its evidence. A request rests on the observer's facts alone.
@@ -144,6 +159,8 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        playbook: None,
+        standing_approval_by: None,
         obstacle: None,
         by_others: None,
         preview: None,

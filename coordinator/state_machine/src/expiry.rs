@@ -2,8 +2,8 @@
 
 use crate::state::State;
 use crate::{
-    cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, second_admin, second_offer,
-    steering,
+    cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, playbook, second_admin,
+    second_offer, steering,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -72,6 +72,7 @@ pub(crate) fn prune_old_records(state: &mut State) {
     denials::prune(state);
     second_offer::prune(state);
     steering::prune(state);
+    playbook::prune(state);
     crate::restrictions::prune(state);
     state.phases.prune(now, episode_ms);
 }

@@ -5,10 +5,11 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{budget, claim, guard, validation};
+use crate::{budget, claim, guard, playbook, validation};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
+use picket_core::playbook::PLAYBOOKS_MAX;
 use picket_core::revert::OFFERS_MAX;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
@@ -51,6 +52,13 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         known.callers_unknown &= level >= RuleLevel::FOURTEENTH;
         known.needs_preview &= level >= RuleLevel::FIFTEENTH;
         known.shares_network_rules &= level >= RuleLevel::SIXTEENTH;
+        let attested = std::mem::take(&mut known.triggers).into_iter();
+        if level >= RuleLevel::PLAYBOOKS {
+            known.triggers = attested
+                .filter(|(digest, _)| claim::is_sha256(digest))
+                .take(PLAYBOOKS_MAX)
+                .collect();
+        }
         let offered = std::mem::take(&mut known.reverts).into_iter();
         if level >= RuleLevel::TWELFTH {
             known.reverts = offered.filter(claim::is_sha256).take(OFFERS_MAX).collect();
@@ -169,6 +177,7 @@ fn store_facts_if_newer(
         },
     );
     budget::return_shares_of_complete_rollouts(state, &facts.cluster);
+    playbook::cancel_outdated(state);
     Reply::Done
 }
 

@@ -29,7 +29,7 @@ pub(crate) fn record_manual_change_evidence(
         return refused;
     }
     let proposal = &entry.view.proposal;
-    if entry.was_claimed() || entry.is_undo() || entry.is_requested() || proposal.replay {
+    if entry.was_claimed() || entry.is_undo() || entry.is_chosen_by_people() || proposal.replay {
         if !evidence.agrees && lasting::mark_failed(state, |one| one.entry == *id) {
             return Reply::Done;
         }

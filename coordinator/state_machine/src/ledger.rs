@@ -7,7 +7,7 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, containment, cooldown, history_limits, lasting, lease, planted};
+use crate::{budget, containment, cooldown, history_limits, lasting, lease, planted, playbook};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next_state};
@@ -259,6 +259,7 @@ pub(crate) fn append_to_change_log(state: &mut State, id: &EntryId) {
         state.log.kept.pop_front();
     }
     state.changed.push(id.clone());
+    playbook::follow_entry(state, id);
 }
 
 /// Removes the oldest ended entry if there are too many, and likewise the oldest entry that could

@@ -85,14 +85,18 @@ impl RuleLevel {
     /// People acknowledge incidents, add notes, mute pages, lift denials and request actions. What
     /// STOP cancelled needs approval. Entries name their obstacle, and pull requests are recorded.
     pub const STEERING: Self = Self(21);
+    /// The SRE agent's policy can have playbooks, whose triggers the observer attests. An admin can
+    /// give one a standing approval.
+    pub const PLAYBOOKS: Self = Self(22);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::STEERING;
+    pub const NEWEST: Self = Self::PLAYBOOKS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_playbook(command) => Self::PLAYBOOKS,
             _ if names_steering(command) => Self::STEERING,
             _ if names_selectors(command) => Self::SELECTORS,
             _ if names_mitigation(command) => Self::MITIGATIONS,
@@ -214,6 +218,17 @@ pub(crate) fn names_steering(command: &Command) -> bool {
         Command::Steer { .. } | Command::RequestAction { .. } => true,
         Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
             policy.allow_requests
+        }
+        _ => false,
+    }
+}
+
+/// Returns true if a node without playbooks could not parse the command, or would ignore a part.
+pub(crate) fn names_playbook(command: &Command) -> bool {
+    match command {
+        Command::ControlPlaybook { .. } => true,
+        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
+            policy.agents.values().any(|own| !own.playbooks.is_empty())
         }
         _ => false,
     }

@@ -48,6 +48,10 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
             Need::new(P::Undo, [Target::service(service)])
         }
         Command::RequestAction { request, .. } => need_of_request(request),
+        Command::ControlPlaybook { service, step, .. } => {
+            let (permission, targets) = step.need(service);
+            Need::new(permission, targets)
+        }
         Command::Steer { step } => match &**step {
             SteeringStep::Acknowledge { incident } | SteeringStep::Note { incident, .. } => {
                 Need::new(P::Respond, [incident.target()])

@@ -4,7 +4,7 @@ use crate::data::leases::LeaseHolder;
 use crate::entry::Entry;
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
-use crate::{hold, lease};
+use crate::{hold, lease, standing};
 use ed25519_dalek::SigningKey;
 use picket_core::claim::ClaimConfirmation;
 use picket_core::coordination::{Answer, Decision, LedgerChange, WatchPage};
@@ -72,6 +72,7 @@ pub(crate) fn issue_permit(state: &mut State, entry: &mut Entry, out_of_turn: bo
         terms,
     );
     hold::follow_permit(state, entry);
+    entry.view.standing_approval_by = standing::approver(state, entry);
     entry.view.tokens.clone_from(&tokens);
     entry.permit = Some(PermitBody {
         entry: entry.id().clone(),

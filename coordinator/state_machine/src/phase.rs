@@ -8,7 +8,7 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::track_record::TrackRecord;
-use crate::{authority, bounds, cluster_cap, confinement, sample, second_offer, taken};
+use crate::{authority, bounds, cluster_cap, confinement, sample, second_offer, standing, taken};
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{LimitRule, Violation, Wording};
@@ -16,6 +16,7 @@ use picket_core::outcome::{Adjudication, Outcome};
 use picket_core::phase::{
     GateRule, Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
 };
+use picket_core::playbook::PLAYBOOK;
 
 /// Returns the autonomy phase that applies to this action: the agent's in its cluster, or a lower
 /// one if the policy or a team limits the phase for such actions.
@@ -36,6 +37,21 @@ pub(crate) fn phase_under_policy(state: &State, entry: &Entry) -> Phase {
     });
     caps.map(|cap| cap.at_most)
         .fold(uncapped_phase(state, entry), Phase::min)
+}
+
+/// Returns true if a cap of the policy or of a team would keep even an Autonomous agent from acting alone.
+pub(crate) fn is_capped(state: &State, entry: &Entry) -> bool {
+    let (agent, action) = (entry.agent(), entry.view.work.action());
+    let of_policy = state
+        .settings
+        .caps
+        .iter()
+        .filter(|cap| cap.covers(agent, action));
+    let of_teams = state.policy_record.restrictions.iter();
+    of_teams
+        .filter_map(|one| one.cap_on(agent, action))
+        .chain(of_policy.map(|cap| cap.at_most))
+        .any(|cap| cap < Phase::Autonomous)
 }
 
 /// Returns the agent's phase for this action, before the caps of the policy.
@@ -108,6 +124,7 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     known.since = now;
     known.because = because.to_owned();
     known.by_fiat = false;
+    standing::follow_demotion(state, agent, None);
     cancel_unclaimed(state, |e| e.agent() == agent);
 }
 
@@ -116,6 +133,7 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
 pub(crate) fn return_to_observe(state: &mut State, agent: AgentKind, because: &str) {
     taken::bar_for_agent(state, agent, state.wording().demotion_since_stop(agent));
     demote(state, agent, Phase::Observe, because);
+    standing::follow_demotion(state, agent, None);
     let known = state.phases.by_agent.entry(agent).or_default();
     if !known.assist_in.is_empty() {
         known.assist_in.clear();
@@ -298,7 +316,7 @@ pub(crate) fn count_verdict(
     let has_failed = |e: &&Entry| {
         state.is_for_incident(e, verdict.agent, incident)
             && e.was_claimed()
-            && !e.is_requested()
+            && !e.is_chosen_by_people()
             && !e.is_undo()
             && TrackRecord::of_proposal(state, &e.view.proposal) == TrackRecord::Diagnoses
             && (!verdict.correct || matches!(e.view.outcome, Some(Outcome::NoEffect { .. })))
@@ -336,7 +354,10 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
             && !confinement::is_confined(state, e.cluster())
             && state.is_for_incident(e, judgement.agent, &judgement.incident)
     };
-    if state.entries.values().any(is_counted) {
+    let is_about_playbook = state.rule_level() >= RuleLevel::PLAYBOOKS
+        && judgement.agent == AgentKind::Sre
+        && judgement.cause() == PLAYBOOK.as_str();
+    if is_about_playbook || state.entries.values().any(is_counted) {
         return Reply::Done;
     }
     let judged = DiagnosisVerdict {
@@ -364,12 +385,12 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
 
 /// Counts a regression as a wrong diagnosis in the agent's accuracy record. Recoveries that Picket
 /// observes itself do not count towards a promotion. A regression in a joined cluster caps that
-/// cluster instead. A requested action says nothing about the agent.
+/// cluster instead. A request or a playbook says nothing about the agent.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     let Some(entry) = state
         .entries
         .get(id)
-        .filter(|e| !e.is_undo() && !e.is_requested())
+        .filter(|e| !e.is_undo() && !e.is_chosen_by_people())
     else {
         return;
     };

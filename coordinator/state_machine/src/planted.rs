@@ -100,11 +100,19 @@ pub enum Fault {
     MitigationTrusted,
     /// An agent's proposal counts as a person's request if it says that it is one.
     AgentPassesAsPerson,
+    /// A standing approval also covers other workloads.
+    StandingForOtherTarget,
+    /// The agent chooses the replicas or the revision of a playbook's action.
+    StandingForOtherValue,
+    /// Any attested trigger starts any playbook.
+    StandingForOtherTrigger,
+    /// A standing approval still counts after it has expired or ended.
+    StandingAfterItsEnd,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 39] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -140,6 +148,10 @@ impl Fault {
         Self::ModelTrusted,
         Self::MitigationTrusted,
         Self::AgentPassesAsPerson,
+        Self::StandingForOtherTarget,
+        Self::StandingForOtherValue,
+        Self::StandingForOtherTrigger,
+        Self::StandingAfterItsEnd,
     ];
 }
 

@@ -4,6 +4,7 @@
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::phase;
+use crate::playbook;
 use crate::reply::Reply;
 use crate::second_offer;
 use crate::settings::Settings;
@@ -134,6 +135,7 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
     }
     let before = std::mem::replace(&mut state.settings, settings);
     state.policy_version = policy.version;
+    playbook::follow_policy(state);
     let other_rules = |agent| before.rules.get(&agent) != policy.rules.get(&agent);
     cancel_unclaimed(state, |state, e| {
         phase::effective_phase(state, e) == Phase::Observe

@@ -6,7 +6,7 @@ use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
     admission, bounds, confinement, denials, first_cluster, guard, history_limits, lasting, ledger,
-    obstacles, permitted, phase, preview, queue, requested, sample, second_offer,
+    obstacles, permitted, phase, playbook, preview, queue, requested, sample, second_offer,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -92,7 +92,17 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         // The proposal was recorded before, under another request id.
         return decision_reply(state, &entry.id().clone());
     }
-    sample::queue_if_sampled(state, proposal);
+    let due = if proposal.is_playbook() && state.rule_level() >= RuleLevel::PLAYBOOKS {
+        let Some(due) = playbook::find_due(state, &proposal.action) else {
+            // The agent can get the observer's facts before the coordinator does, and then tries again.
+            let why = state.wording().no_playbook_due(&proposal.action.service);
+            return Reply::refused(LimitRule::StaleFacts, why);
+        };
+        Some(Box::new(due))
+    } else {
+        sample::queue_if_sampled(state, proposal);
+        None
+    };
     lasting::follow_proposal(state, proposal);
     second_offer::follow_proposal(state, &proposal.action);
     let id = state.next_entry_id();
@@ -105,11 +115,13 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     );
     entry.view.severity = admission::current_severity(state, &entry);
     entry.view.cost_pods = admission::current_pod_cost(state, &entry);
+    entry.view.playbook = due;
     let mut broken = if state.stop.set {
         Vec::new()
     } else {
         admission::limit_violations(state, &entry)
     };
+    playbook::suspend_if_past_rate(state, &entry);
     let waits_for = if obstacles::will_pass(state, &entry, &broken) {
         std::mem::take(&mut broken)
     } else {

@@ -183,7 +183,8 @@ pub(crate) fn register(state: &mut State, who: &Principal, manifest: &AgentManif
             let is_less_urgent = manifest.priority != earlier.priority;
             phase::cancel_unclaimed(state, |entry| {
                 let (cause, action) = (entry.view.proposal.cause, entry.view.work.action());
-                let is_allowed = entry.is_requested() || manifest.allows(cause, action.kind());
+                let is_allowed =
+                    entry.is_chosen_by_people() || manifest.allows(cause, action.kind());
                 entry.agent() == agent && (is_less_urgent || !is_allowed)
             });
         }

@@ -18,11 +18,12 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::token::{FencingTokenCounter, RESTORE_EPOCH_MAX};
-use crate::{bounds, confinement, fences, fleet, lease, ledger, report, stop, taken};
-use picket_core::ids::{ClusterName, EntryId, Principal};
+use crate::{bounds, confinement, fences, fleet, lease, ledger, report, standing, stop, taken};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::LimitRule;
 use picket_core::outcome::Report;
+use picket_core::playbook::ApprovalEnd;
 use picket_core::restore::JournaledAct;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -92,6 +93,7 @@ impl State {
         // The lost group may have rejected these requests, or carried them out.
         state.access.requests.clear();
         fleet::expire_tokens(state);
+        standing::end_where(state, ApprovalEnd::Restore, |_| true);
         let now = state.now();
         let wait_ms = state
             .settings
@@ -372,5 +374,6 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
         known.assist_in.remove(cluster);
     }
     taken::bar_for_cluster(state, cluster);
+    standing::follow_demotion(state, AgentKind::Sre, Some(cluster));
     Reply::Done
 }

@@ -24,6 +24,7 @@ pub(crate) fn is_required(state: &State, command: &Command, permission: Permissi
     let is_required = match command {
         Command::SetPolicy { .. }
         | Command::SetPolicyWithSelectors { .. }
+        | Command::ControlPlaybook { .. }
         | Command::EndRestriction { .. } => {
             required.loosen_policy && permission == Permission::LoosenPolicy
         }

@@ -5,6 +5,7 @@ use picket_core::freeze::Freeze;
 use picket_core::ids::AgentKind;
 use picket_core::limits::LimitRules;
 use picket_core::phase::GateRule;
+use picket_core::playbook::ListedPlaybook;
 use picket_core::policy::{AgentSection, PhaseCap};
 use picket_core::rules::RULES_BYTES_MAX;
 use picket_core::severity::Severity;
@@ -223,6 +224,11 @@ pub enum SettingsError {
 }
 
 impl Settings {
+    pub(crate) fn listed_playbooks(&self) -> Vec<ListedPlaybook> {
+        let all = self.agents.values().flat_map(|own| &own.playbooks);
+        all.cloned().map(ListedPlaybook::from).collect()
+    }
+
     /// Checks that the settings do not contradict an invariant.
     ///
     /// # Errors

@@ -26,6 +26,7 @@ use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{Violation, Wording};
 use picket_core::manifest::AgentManifest;
+use picket_core::playbook::Playbooks;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize, Serializer};
@@ -87,6 +88,8 @@ pub struct State {
     pub(crate) replicas: crate::sharing::Replicas,
     #[serde(default, skip_serializing_if = "SteeringRecords::is_empty")]
     pub(crate) steering: SteeringRecords,
+    #[serde(default, skip_serializing_if = "Playbooks::is_empty")]
+    pub(crate) playbooks: Playbooks,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -101,6 +104,10 @@ impl State {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self {
+            playbooks: Playbooks {
+                listed: settings.listed_playbooks(),
+                records: Vec::new(),
+            },
             settings,
             clock: ReplicatedClock::default(),
             tokens: FencingTokenCounter::default(),

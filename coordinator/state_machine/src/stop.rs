@@ -4,11 +4,14 @@ use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, fences, ledger, permitted, phase, restore_gate, second_offer, taken};
+use crate::{
+    authority, fences, ledger, permitted, phase, restore_gate, second_offer, standing, taken,
+};
 use picket_core::coordination::StopView;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
+use picket_core::playbook::ApprovalEnd;
 
 /// Sets STOP and starts a new stop epoch, which voids earlier approvals. Entries that were not
 /// claimed are cancelled, and every agent moves to Observe. Every cluster's actuator must raise the
@@ -25,6 +28,7 @@ pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> 
     state.stop.by = who.to_string();
     state.stop.released_by.clear();
     state.stop.fence_token = state.next_token();
+    standing::end_where(state, ApprovalEnd::Stop, |_| true);
     let open: Vec<EntryId> = state.open.iter().cloned().collect();
     for id in open {
         let Some(entry) = state.entries.get(&id).filter(|e| e.is_before_claim()) else {

@@ -31,6 +31,8 @@ mod model_proposals;
 mod offers;
 mod oversight;
 mod phases;
+mod playbook_samples;
+mod playbooks;
 mod policies;
 mod preview;
 mod previews;

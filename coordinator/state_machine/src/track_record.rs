@@ -35,7 +35,7 @@ impl TrackRecord {
         let mut entries = state
             .entries
             .values()
-            .filter(|e| !e.view.proposal.is_requested());
+            .filter(|e| !e.view.proposal.is_requested() && !e.is_playbook());
         let newest = entries
             .rfind(|e| !e.is_undo() && state.is_for_incident(e, verdict.agent, &verdict.incident));
         newest

@@ -2,7 +2,8 @@
 
 use crate::level::{
     RuleLevel, names_hold_or_containment, names_mitigation, names_model,
-    names_own_gate_or_restoring, names_revert, names_selectors, names_set_requests, names_steering,
+    names_own_gate_or_restoring, names_playbook, names_revert, names_selectors, names_set_requests,
+    names_steering,
 };
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
@@ -17,6 +18,7 @@ use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
 use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::{Receipt, Report};
+use picket_core::playbook::{APPROVAL_DAYS_MAX, PlaybookStep};
 use picket_core::policy::POLICY_BYTES_MAX;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::requests::{CHANGES_MAX, are_well_formed};
@@ -101,6 +103,25 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         _ if level < RuleLevel::STEERING && names_steering(command) => {
             let why = Wording::Current.steering_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        _ if level < RuleLevel::PLAYBOOKS && names_playbook(command) => {
+            let why = Wording::Current.playbooks_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::ControlPlaybook {
+            playbook,
+            service,
+            step,
+        } => {
+            if let PlaybookStep::Approve { duration_ms, .. } = **step
+                && !(1000..=APPROVAL_DAYS_MAX * 86_400_000).contains(&duration_ms)
+            {
+                return Err(malformed_request(
+                    wording.invalid_approval_duration(APPROVAL_DAYS_MAX),
+                ));
+            }
+            check_id("the playbook", playbook)?;
+            check_length("the workload", &service.to_string(), 3 * ID_BYTES_MAX)
         }
         Command::Steer { step } => check_steering_step(step),
         Command::RequestAction { request, .. } => {

@@ -94,6 +94,7 @@ impl State {
             fleet: self.fleet_view(),
             holds: self.holds.clone(),
             steering: self.steering.view.clone(),
+            playbooks: self.playbooks.clone(),
         }
     }
 

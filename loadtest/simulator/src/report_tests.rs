@@ -153,6 +153,8 @@ fn applied_entry(
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        playbook: None,
+        standing_approval_by: None,
         obstacle: None,
         by_others: None,
         preview: None,

@@ -2,8 +2,10 @@
 //! with `#[serde(flatten)]` a misspelt key would go unnoticed and widen the entry.
 
 use super::limits::WrittenAgentLimits;
+use super::playbook::{ActionKind, TriggerKind};
 use super::schedule::WrittenSchedule;
 use picket_core::action::RemediationKind;
+use picket_core::config::Span;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::phase::Phase;
 use picket_core::policy::{PhaseCap, SettingValue};
@@ -64,6 +66,22 @@ with_selector! {
 
     struct WrittenPlace {
         pub limits: WrittenAgentLimits,
+    }
+
+    // No key is required here: a skipped entry would shift the lines of later mistakes.
+    struct WrittenPlaybook {
+        pub name: Option<String>,
+        pub trigger: Option<TriggerKind>,
+        pub alert: Option<String>,
+        pub error: Option<String>,
+        #[serde(rename = "for")]
+        pub lasts: Option<Span>,
+        pub for_ms: Option<i64>,
+        pub action: Option<ActionKind>,
+        pub replicas: Option<u32>,
+        pub max_runs: Option<u32>,
+        pub per: Option<Span>,
+        pub per_ms: Option<i64>,
     }
 }
 

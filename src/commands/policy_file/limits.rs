@@ -2,7 +2,7 @@
 //! `5m`, and `cooldown_ms` also takes a number.
 
 use super::Remarks;
-use super::entries::{WrittenPlace, WrittenSetting};
+use super::entries::{WrittenPlace, WrittenPlaybook, WrittenSetting};
 use picket_core::action::RemediationKind;
 use picket_core::config::{Config, Span};
 use picket_core::limits::{BlastRadius, LimitRules};
@@ -37,6 +37,7 @@ pub(super) struct WrittenAgent {
     places: Vec<WrittenPlace>,
     settings: Vec<WrittenSetting>,
     promotion: AgentPromotion,
+    playbooks: Vec<WrittenPlaybook>,
 }
 
 #[derive(Default, Deserialize)]
@@ -117,12 +118,18 @@ impl WrittenAgent {
             let limits = place.limits.into_limits(&path, remarks);
             places.push(PlaceLimits { selector, limits });
         }
+        let mut playbooks = Vec::new();
+        for (index, one) in self.playbooks.into_iter().enumerate() {
+            playbooks
+                .push(one.into_playbook(&format!("agents.{agent}.playbooks.{index}"), remarks));
+        }
         let settings = self.settings.into_iter().map(WrittenSetting::into_value);
         AgentSection {
             limits: self.limits.into_limits(&format!("agents.{agent}"), remarks),
             places,
             settings: SettingValues(settings.collect()),
             promotion: self.promotion,
+            playbooks,
         }
     }
 }
@@ -142,7 +149,12 @@ impl WrittenAgentLimits {
 }
 
 /// Returns the value of `path` or of `path_ms`, in milliseconds.
-fn duration(path: &str, span: Option<Span>, ms: Option<i64>, remarks: &mut Remarks) -> Option<i64> {
+pub(super) fn duration(
+    path: &str,
+    span: Option<Span>,
+    ms: Option<i64>,
+    remarks: &mut Remarks,
+) -> Option<i64> {
     if span.is_some() && ms.is_some() {
         remarks.mistake(
             path,

@@ -64,6 +64,7 @@ impl Ledger {
             fleet: Default::default(),
             holds: BTreeMap::new(),
             steering: Default::default(),
+            playbooks: Default::default(),
         };
         Self {
             status,

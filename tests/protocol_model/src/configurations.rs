@@ -3,6 +3,7 @@
 
 mod limits;
 mod restore;
+mod standing;
 mod stop;
 
 pub use limits::{
@@ -10,6 +11,7 @@ pub use limits::{
     RETURNED_SHARES, SEVERITY, STALE_OBSERVER_REPORTS, SURGE, UNDO_AFTER_GOOD_GRADE_WITH_BUDGET,
 };
 pub use restore::{RESTORE, RESTORE_WITHOUT_JOURNAL};
+pub use standing::{STANDING, STANDING_AND_RESTORE, STANDING_AND_STOP};
 pub use stop::{STOP, STOP_ALLOWING_UNDOS, STOP_UNDO, STOP_WITH_LATE_WRITES};
 
 use crate::setup::{ActionSpec, AutonomyPhase, Bounds, Setup};
@@ -424,6 +426,9 @@ pub const ALL: &[Setup] = &[
     SEVERITY,
     PROTECTED_WORKLOADS,
     MITIGATION,
+    STANDING,
+    STANDING_AND_STOP,
+    STANDING_AND_RESTORE,
     STALE_OBSERVER_REPORTS,
     BUDGET,
     BUDGET_WITH_UNKNOWN_OUTCOMES,

@@ -9,6 +9,7 @@ pub mod grade;
 pub mod limits;
 pub mod report;
 pub mod restore;
+pub mod standing;
 pub mod stop;
 pub mod undo;
 pub mod withdraw;
@@ -133,6 +134,10 @@ pub struct Coordinator {
     pub guarded: u8,
     /// True if the observer cannot tell which other workloads need approval.
     pub blind: bool,
+    /// True while the playbook has a standing approval and a run left.
+    pub standing: bool,
+    /// True while the observer attests the playbook's trigger.
+    pub attested: bool,
     /// The replicated clock.
     pub clock: u8,
     /// The newest cluster state that an observer has reported.

@@ -97,7 +97,8 @@ impl Invariant {
             }
             Self::I7 => {
                 "no claim in Observe; none without a valid approval in Assist or at severity 1 or \
-                 2; no promotion with an outdated consent"
+                 2; a standing approval counts only for its action, while it and the trigger last, and \
+                 at severity 3 or 4; no promotion with an outdated consent"
             }
             Self::I8 => "no claim without its durable audit record",
             Self::I9 => {

@@ -33,6 +33,9 @@
 //! A person's request has no step of its own: its way is that of a mitigation whose approval arrives
 //! at once. Who may send it is a matter of identities, which the simulations check.
 //!
+//! A playbook's standing approval exists from the start and allows one run. Giving it, caps and
+//! suspension are left to the state machine's tests.
+//!
 //! # Bounds
 //!
 //! Up to three actions and the undo of each, two scopes, two targets, two actuators, two
@@ -131,6 +134,10 @@
 //! | RetryCurrentEpoch | - | retry | I6 | 14 |
 //! | RevertUnchanged | - | revert | REVERT | 6 |
 //! | MitigationAsks | - | mitigation | I12 | 3 |
+//! | StandingExact | - | standing | I7 | 3 |
+//! | StandingEnds | - | standing | I7 | 4 |
+//! | TriggerAtClaim | - | standing | I7 | 4 |
+//! | StopEndsStanding | - | standing and stop | I7 | 8 |
 //!
 //! Why some rules are masked:
 //! - *M3* by the target's own token check, which refuses the writes that reading again would allow.

@@ -3,7 +3,7 @@
 use crate::actuator::{claiming, proving, retrying, writing};
 use crate::coordinator::entries::transition;
 use crate::coordinator::{
-    admission, authority, claim, grade, report, restore, stop, undo, withdraw,
+    admission, authority, claim, grade, report, restore, standing, stop, undo, withdraw,
 };
 use crate::ledger::{EntryState, Event};
 use crate::message::{Grade, Message};
@@ -110,6 +110,9 @@ impl Setup {
         }
         if self.bounds.severity_rises {
             steps.extend((0..self.acts.len() as u8).map(Step::SeverityRises));
+        }
+        if self.bounds.playbook_ends {
+            steps.extend([Step::StandingEnds, Step::TriggerEnds]);
         }
         if self.bounds.guards {
             steps.extend((0..self.acts.len() as u8).map(Step::BecomeGuarded));
@@ -358,6 +361,11 @@ impl Setup {
             }
             Step::StatusWrite(sink) => world::apply_status_update(self, s, sink as usize),
             Step::RemoveFence(sink) => world::remove_fencing_token(self, s, sink as usize),
+            Step::StandingEnds => {
+                standing::end(s, self.rules.has(Rule::StandingEnds));
+                true
+            }
+            Step::TriggerEnds => std::mem::take(&mut s.coordinator.attested),
             Step::Tick => world::tick(self, s),
             Step::RegisterObserver(observer) => {
                 world::register_observer(self, s, observer as usize)

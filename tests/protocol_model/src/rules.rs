@@ -114,10 +114,18 @@ pub enum Rule {
     RevertUnchanged,
     /// A mitigation needs approval in every phase and at every severity (I12).
     MitigationAsks,
+    /// A standing approval covers exactly one action on one workload (I7).
+    StandingExact,
+    /// A standing approval that has ended allows no claim, also under an earlier permit.
+    StandingEnds,
+    /// A playbook's action is claimed only while the observer attests its trigger.
+    TriggerAtClaim,
+    /// STOP, and thus a restore, ends every standing approval.
+    StopEndsStanding,
 }
 
 impl Rule {
-    pub const ALL: [Self; 45] = [
+    pub const ALL: [Self; 49] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -163,6 +171,10 @@ impl Rule {
         Self::UndoWaitsForShare,
         Self::RevertUnchanged,
         Self::MitigationAsks,
+        Self::StandingExact,
+        Self::StandingEnds,
+        Self::TriggerAtClaim,
+        Self::StopEndsStanding,
     ];
 }
 

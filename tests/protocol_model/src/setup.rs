@@ -28,6 +28,14 @@ pub enum AutonomyPhase {
     Autonomous,
 }
 
+/// How an action in a playbook's name relates to the standing approval.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub enum PlaybookUse {
+    AsApproved,
+    /// It has another workload or another value.
+    Different,
+}
+
 /// An action that an agent can propose once per restore epoch.
 #[derive(Copy, Clone, Debug)]
 pub struct ActionSpec {
@@ -55,6 +63,8 @@ pub struct ActionSpec {
     pub reverts: bool,
     /// True if the action is for harm whose cause is not known.
     pub mitigates: bool,
+    /// Set if the agent proposes it in a playbook's name.
+    pub playbook: Option<PlaybookUse>,
     /// The restore epochs in which it can be proposed, as bits.
     pub restore_epochs: u8,
 }
@@ -74,6 +84,7 @@ impl ActionSpec {
         saving: false,
         reverts: false,
         mitigates: false,
+        playbook: None,
         restore_epochs: 3,
     };
 }
@@ -123,6 +134,8 @@ pub struct Bounds {
     pub severity_rises: bool,
     /// True if workloads can become protected, and the observer can lose the rights to see that.
     pub guards: bool,
+    /// True if a playbook's trigger and its standing approval can end at any time.
+    pub playbook_ends: bool,
     /// Ticks of the replicated clock. Agents' evidence and observer reports are valid for one tick.
     pub ticks: u8,
     /// How often observers may read the cluster and report. With 0, the coordinator's view is
@@ -200,6 +213,7 @@ impl Setup {
             promotions: 0,
             severity_rises: false,
             guards: false,
+            playbook_ends: false,
             ticks: 0,
             readings: 0,
             observer_registrations: 0,

@@ -62,6 +62,7 @@ impl State {
         actuators[0].epoch = 1;
         let mut observers = [Observer::default(); OBSERVERS];
         observers[0].epoch = 1;
+        let standing = setup.acts.iter().any(|act| act.playbook.is_some());
         Self {
             coordinator: Coordinator {
                 restore_epoch: 0,
@@ -78,6 +79,8 @@ impl State {
                 severe,
                 guarded: 0,
                 blind: false,
+                standing,
+                attested: true,
                 clock: 0,
                 facts: None,
                 releases: 0,
@@ -90,7 +93,10 @@ impl State {
             evidence: [None; ACTIONS_MAX],
             sinks: [TargetObject::default(); TARGET_COUNT],
             network: Network::default(),
-            truth: GroundTruth::INITIAL,
+            truth: GroundTruth {
+                standing,
+                ..GroundTruth::INITIAL
+            },
             counts: EventCounts::default(),
             broken: Violations::default(),
         }

@@ -27,6 +27,10 @@ pub enum Step {
     BecomeGuarded(u8),
     /// The observer loses the rights to see which workloads are protected.
     ObserverLosesAccess,
+    /// The standing approval expires, or a user, an edit, a regression or a demotion ends it.
+    StandingEnds,
+    /// The observer no longer attests the playbook's trigger.
+    TriggerEnds,
     /// An actuator reads the targets, records the claim and sends it.
     SendClaim(u8, u8),
     /// The audit record becomes durable after the claim was sent.

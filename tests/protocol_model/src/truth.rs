@@ -33,6 +33,8 @@ pub struct GroundTruth {
     pub undos_withheld: bool,
     /// Actions whose workload needs manual approval, as bits.
     pub guarded: u8,
+    /// True until the standing approval has ended, or its one run is used.
+    pub standing: bool,
     /// For each agent, the number of emergency stops that the user had seen when promoting it.
     pub consent: [u8; AGENTS],
 }
@@ -52,6 +54,7 @@ impl GroundTruth {
         newest: (0, 0, 0),
         undos_withheld: false,
         guarded: 0,
+        standing: false,
         consent: [0; AGENTS],
     };
 }

@@ -6,6 +6,9 @@ mod autonomy_samples;
 mod moves;
 #[cfg(feature = "planted-faults")]
 mod planted;
+#[path = "../../src/tests/playbook_samples.rs"]
+#[allow(dead_code, reason = "only the planted faults use all of it")]
+mod playbook_samples;
 mod recorded;
 #[path = "../../src/tests/revert_samples.rs"]
 mod revert_samples;

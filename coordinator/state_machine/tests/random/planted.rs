@@ -30,12 +30,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const SEEDS_MAX: u8 = 250;
 
 /// Faults that the random runs cannot find: they always approve the action that was shown, their
-/// facts always arrive promptly, and most runs are shorter than the cooldown. The simulation of the
-/// whole system finds these faults.
-const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
+/// facts always arrive promptly, most runs are shorter than the cooldown, and none has a playbook.
+/// The simulations of the coordinator and of the whole system find these faults.
+const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 7] = [
     Fault::ApprovalOfAnotherDigest,
     Fault::FactsAgedByArrival,
     Fault::CooldownFromClaim,
+    Fault::StandingForOtherTarget,
+    Fault::StandingForOtherValue,
+    Fault::StandingForOtherTrigger,
+    Fault::StandingAfterItsEnd,
 ];
 
 /// Faults that only the steps for roles, holds, reverts and requests find.

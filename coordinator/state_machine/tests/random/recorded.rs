@@ -417,6 +417,24 @@ fn play_random_run(seed: u8) -> World {
     watched.w
 }
 
+/// Runs a playbook unattended until it is suspended, resumes it, and edits it.
+fn play_playbook() -> World {
+    use crate::playbook_samples::{NAME, worker};
+    use picket_core::playbook::PlaybookStep;
+    use serde_json::json;
+    let mut w = World::with_standing_approval(&json!({ "max_runs": 1 }));
+    let id = w.propose_and_apply(w.playbook_proposal());
+    w.grade(&id, recovered_outcome());
+    for step in [PlaybookStep::Resume, PlaybookStep::Revoke] {
+        w.advance_ms(600_000);
+        w.advance_and_post_facts();
+        w.propose(w.playbook_proposal());
+        w.send(&human(), step.into_command(NAME, &worker()));
+    }
+    w.send(&human(), w.saving_playbook(&json!({})));
+    w
+}
+
 fn recordings_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/random/recordings")
 }
@@ -427,8 +445,11 @@ fn record() {
     let mut text = String::new();
     let mut put = |line: &RecordingLine| text += &(serde_json::to_string(line).unwrap() + "\n");
     let mut level = RuleLevel::FIRST;
-    for seed in 0..RUNS_PER_RECORDING {
-        let world = play_random_run(seed);
+    for seed in 0..=RUNS_PER_RECORDING {
+        let world = match seed {
+            RUNS_PER_RECORDING => play_playbook(),
+            _ => play_random_run(seed),
+        };
         let mut group = ReplayedGroup::new(demo_settings());
         put(&RecordingLine::Founded(Box::new(demo_settings())));
         for (said, at) in &world.log {
@@ -441,7 +462,7 @@ fn record() {
         );
         put(&group.digests());
         level = group.state.rule_level();
-        if seed == RUNS_PER_RECORDING - 1 {
+        if seed >= RUNS_PER_RECORDING - 1 {
             put(&RecordingLine::Snapshot(Box::new(group.state)));
         }
     }

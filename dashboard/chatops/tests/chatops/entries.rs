@@ -54,6 +54,8 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        playbook: None,
+        standing_approval_by: None,
         obstacle: None,
         by_others: None,
         preview: None,

@@ -56,6 +56,8 @@ pub fn from_decision(decision: Decision) -> LedgerEntry {
         report: None,
         outcome: decision.outcome,
         requested_by: decision.requested_by,
+        playbook: None,
+        standing_approval_by: None,
         obstacle: decision.obstacle,
         by_others: decision.by_others.map(Box::new),
         paging: false,

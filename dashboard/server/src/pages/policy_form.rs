@@ -233,6 +233,7 @@ pub fn from_form(form: &PolicyForm, saved: &AgentPolicy) -> (AgentPolicy, Vec<Pr
             });
             AgentLimits::default()
         }),
+        playbooks: saved.playbooks.clone(),
         places: read_rows("places", &form.places, read_place, &mut problems),
         promotion: AgentPromotion {
             accuracy_threshold: limits.accuracy_threshold,

@@ -343,6 +343,8 @@ pub fn entry_for_incident(
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        playbook: None,
+        standing_approval_by: None,
         obstacle: None,
         by_others: None,
         preview: None,

@@ -1,7 +1,9 @@
 //! Options of a simulation run. Timeouts and intervals are shortened, so that many events fit into
 //! a minute of virtual time.
 
+use crate::actors::playbooks;
 use picket_coordinator::RaftTimers;
+use picket_core::ids::AgentKind;
 use picket_core::limits::LimitRules;
 use picket_state_machine::Settings;
 
@@ -44,6 +46,14 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Adds a playbook, which the SRE agent then proposes instead of its own repairs.
+    #[must_use]
+    pub fn with_playbook(mut self) -> Self {
+        let own = self.settings.agents.entry(AgentKind::Sre).or_default();
+        own.playbooks = vec![playbooks::playbook()];
+        self
+    }
+
     /// Varies the set-up by seed: most runs have three nodes, some have five or two spare ones, and
     /// snapshots are frequent or rare.
     #[must_use]

@@ -25,6 +25,14 @@ const STATE_MACHINE_FAULTS: [rule::Fault; 6] = [
     rule::Fault::AgentPassesAsPerson,
 ];
 
+/// The faults that only a run with a playbook finds.
+const PLAYBOOK_FAULTS: [rule::Fault; 4] = [
+    rule::Fault::StandingForOtherTarget,
+    rule::Fault::StandingForOtherValue,
+    rule::Fault::StandingForOtherTrigger,
+    rule::Fault::StandingAfterItsEnd,
+];
+
 /// A deliberately inserted bug, grouped by the crate that contains it.
 #[derive(Clone, Copy)]
 enum PlantedFault {
@@ -47,6 +55,7 @@ impl PlantedFault {
             .into_iter()
             .map(Self::Node)
             .chain(STATE_MACHINE_FAULTS.into_iter().map(Self::Rule))
+            .chain(PLAYBOOK_FAULTS.into_iter().map(Self::Rule))
             .collect()
     }
 
@@ -57,6 +66,15 @@ impl PlantedFault {
             Self::Node(node::Fault::TornTailAccepted) => 127,
             Self::Node(node::Fault::HintAfterFailure) => 137,
             _ => 1,
+        }
+    }
+
+    fn options(self, seed: u64) -> Options {
+        match self {
+            Self::Rule(fault) if PLAYBOOK_FAULTS.contains(&fault) => {
+                Options::for_seed(seed).with_playbook()
+            }
+            _ => Options::for_seed(seed),
         }
     }
 
@@ -74,10 +92,15 @@ fn find_seed_revealing(planted: PlantedFault) -> Option<(u64, String)> {
     (first..=SEEDS_MAX).chain(1..first).find_map(|seed| {
         // Enable the fault again before each run, which also resets its state.
         planted.plant();
-        let outcome = run_seed(seed, &Options::for_seed(seed), false);
+        let outcome = run_seed(seed, &planted.options(seed), false);
         node::plant(None);
         rule::plant(None);
         let first = outcome.findings.first()?;
+        // `seeds.rs` runs only a few seeds with a playbook.
+        if matches!(planted, PlantedFault::Rule(fault) if PLAYBOOK_FAULTS.contains(&fault)) {
+            let without = run_seed(seed, &planted.options(seed), false).findings;
+            assert!(without.is_empty(), "seed {seed}: {}", without[0]);
+        }
         Some((seed, first.to_string().chars().take(160).collect()))
     })
 }

@@ -45,6 +45,15 @@ fn the_first_seeds_pass() {
     run_and_check_seeds(&FIXED_SEEDS.take(6).collect::<Vec<_>>());
 }
 
+#[test]
+fn seeds_with_a_playbook_pass() {
+    for seed in FIXED_SEEDS.take(4) {
+        let outcome = run_seed(seed, &Options::for_seed(seed).with_playbook(), false);
+        print_findings(&outcome);
+        assert!(outcome.findings.is_empty(), "seed {seed}");
+    }
+}
+
 /// The fixed seeds also show that every kind of fault took effect.
 #[test]
 #[ignore = "needs --thorough"]

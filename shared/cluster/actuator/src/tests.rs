@@ -129,6 +129,8 @@ fn permitted_entry(permit: &Permit) -> LedgerEntry {
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        playbook: None,
+        standing_approval_by: None,
         obstacle: None,
         by_others: None,
         preview: None,

@@ -102,6 +102,12 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
     let mut closing = "";
     if proposal.is_requested() {
         text += "- A person asked Picket for this change.\n";
+    } else if let Some(playbook) = &entry.playbook {
+        closing = " Picket closes it when the incident ends.";
+        text += &format!(
+            "- The playbook `{}` calls for this change.\n",
+            playbook.name
+        );
     } else {
         closing = " Picket closes it when the incident ends.";
         text += &format!(

@@ -6,6 +6,7 @@ use crate::cause::Cause;
 use crate::ids::{AgentKind, IncidentId, ProposalId};
 use crate::mitigation::MITIGATION;
 use crate::outcome::Receipt;
+use crate::playbook::PLAYBOOK;
 use crate::scope::Scope;
 use crate::severity::Severity;
 use crate::time::Timestamp;
@@ -49,11 +50,19 @@ pub struct Proposal {
 }
 
 impl Proposal {
+    /// Returns true if the agent says that a playbook calls for the action. The entry names which.
+    #[must_use]
+    pub fn is_playbook(&self) -> bool {
+        self.agent == AgentKind::Sre && self.cause == PLAYBOOK
+    }
+
     /// Returns what an approver reads under the heading "Cause".
     #[must_use]
     pub fn describe_cause(&self) -> String {
         if self.cause == MITIGATION {
             "not known (mitigation)".to_owned()
+        } else if self.is_playbook() {
+            "none named (playbook)".to_owned()
         } else if self.is_requested() {
             "none named (a person asked)".to_owned()
         } else {

@@ -4,6 +4,7 @@
 use crate::action::Digest;
 use crate::guard::Guard;
 use crate::ids::{ClusterName, EntryId, ServiceId};
+use crate::playbook::Attestation;
 use crate::time::Timestamp;
 use crate::workload::WorkloadKind;
 use schemars::JsonSchema;
@@ -197,6 +198,9 @@ pub struct ServiceFacts {
     /// True if the network plugin may apply one pod's rules to the other replicas on its node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_network_rules: bool,
+    /// The playbooks whose trigger holds for this service, by their digest.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub triggers: BTreeMap<Digest, Attestation>,
 }
 
 const fn is_zero(count: &u32) -> bool {

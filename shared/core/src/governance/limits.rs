@@ -18,6 +18,7 @@ mod access_sentences;
 mod budget;
 mod exemptions;
 mod fleet_sentences;
+mod playbook_sentences;
 mod sentences;
 mod steering_sentences;
 mod violation;

@@ -8,6 +8,7 @@ pub mod hold;
 pub mod limits;
 pub mod manifest;
 pub mod phase;
+pub mod playbook;
 pub mod policy;
 pub mod rules;
 pub mod selector;

@@ -24,6 +24,7 @@ use crate::membership::MemberChange;
 use crate::outcome::{Adjudication, Outcome, Report};
 use crate::permit::Permit;
 use crate::phase::Phase;
+use crate::playbook::PlaybookStep;
 use crate::policy::{Policy, RestrictionRule};
 use crate::preview::PreviewUpdate;
 use crate::proposal::Proposal;
@@ -364,6 +365,13 @@ pub enum Command {
         /// The result of the user's rules. The leader replaces what a client sends here.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ruled: Option<Box<Ruled>>,
+    },
+    /// Human: gives or ends a playbook's standing approval for one workload, or resumes it there.
+    ControlPlaybook {
+        /// The playbook's name.
+        playbook: String,
+        service: ServiceId,
+        step: Box<PlaybookStep>,
     },
 }
 

@@ -71,7 +71,8 @@ impl Invariant {
             Self::I6 => "every ledger entry follows the table, and its effect happens at most once",
             Self::I7 => {
                 "Observe changes nothing; Assist only what a person approved; Autonomous acts \
-                 alone on severity 3-4 only"
+                 alone on severity 3-4 only; a standing approval covers one playbook on one workload, \
+                 where Autonomous would act alone"
             }
             Self::I8 => {
                 "the audit record of an action is durable before its claim, and the chain verifies"
@@ -87,7 +88,7 @@ impl Invariant {
             Self::I11 => "stale evidence or facts lead to no claim",
             Self::I12 => {
                 "no model's value is used unvalidated; an action for an unknown cause is a \
-                 mitigation that the manifest lists and a person approved"
+                 mitigation that the manifest lists, a request or a playbook, and a person approved it"
             }
             Self::I13 => {
                 "without a person's approval no action leaves a workload without a ready pod, and \

@@ -9,6 +9,7 @@ use crate::ledger::{EntryState, Obstacle};
 use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::mitigation::MITIGATION;
 use crate::outcome::{Outcome, Report};
+use crate::playbook::PlaybookRef;
 use crate::preview::{Preview, PullRequestPreview};
 use crate::proposal::{Proposal, Work};
 use crate::rules::RuleQuestion;
@@ -47,6 +48,12 @@ pub struct LedgerEntry {
     /// The person who asked for the action. No command has this field, so no agent can set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<String>,
+    /// The playbook that calls for the action. The coordinator finds it, and an undo has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub playbook: Option<Box<PlaybookRef>>,
+    /// The admin under whose standing approval the action was permitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing_approval_by: Option<String>,
     /// What shadowed or cancelled the entry, if that was STOP or a phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Obstacle>,
@@ -158,12 +165,12 @@ impl LedgerEntry {
             && undo.is_none_or(|undo| !undo.was_applied() && (self.paging || !undo.is_over()))
     }
 
-    /// Returns the severity with which the entry alerts. A mitigation that asks for approval is
+    /// Returns the severity with which the entry alerts. The offer of a mitigation or a playbook is
     /// urgent at any severity, because its request stands in for the incident's page.
     #[must_use]
     pub fn alert_severity(&self) -> Severity {
         let mut states = self.history.iter().map(|(_, state)| *state);
-        if self.proposal.cause == MITIGATION
+        if (self.proposal.cause == MITIGATION || self.proposal.is_playbook())
             && states.any(|state| state == EntryState::AwaitingApproval)
         {
             self.severity.more_severe(Severity::Two)

@@ -4,7 +4,7 @@ use super::entries::{issue_permit, new_entry, scopes_free, transition, transitio
 use super::limits::{
     budget_allows, can_permit_undo, check_budget, cooldown_allows, observer_report_is_fresh,
 };
-use super::{Entry, LeaseHolder};
+use super::{Entry, LeaseHolder, standing};
 use crate::id::Id;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
@@ -15,6 +15,10 @@ use crate::state::State;
 /// phase, because it is a mitigation, or because `always` is true. An undo never does.
 #[must_use]
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
+    // A standing approval takes the place of the phase.
+    if standing::is_playbook(setup, slot) {
+        return always || !standing::covers(setup, s, slot);
+    }
     !is_undo(slot)
         && (always
             || (setup.action_spec(slot).mitigates && setup.rules.has(Rule::MitigationAsks))

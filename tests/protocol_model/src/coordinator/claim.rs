@@ -9,12 +9,12 @@ use super::limits::{
     FRESHNESS_TICKS, budget_allows, check_budget, cooldown_allows, has_unresolved_in_group,
     observer_report_is_fresh,
 };
-use super::{Claim, Entry, LeaseHolder};
+use super::{Claim, Entry, LeaseHolder, standing};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{AutonomyPhase, SCOPES, Setup, TARGET_COUNT, is_undo};
+use crate::setup::{AutonomyPhase, PlaybookUse, SCOPES, Setup, TARGET_COUNT, is_undo};
 use crate::sink::ObservedTargetState;
 use crate::state::State;
 
@@ -36,6 +36,10 @@ pub fn handle_claim(
         return false;
     }
     check_invariants(setup, s, &entry, id);
+    if standing::is_playbook(setup, id.slot) {
+        // The rate allows one run.
+        standing::end(s, true);
+    }
     s.truth.claimed_by[id.restore_epoch as usize][id.slot as usize] = epoch;
     let done = transition_with(setup, s, entry.id.slot, Event::Claim, |e| {
         e.claim = Some(Claim { epoch, before })
@@ -75,6 +79,9 @@ fn is_claim_allowed(setup: &Setup, s: &State, entry: &Entry) -> bool {
     let young = is_undo(slot) || s.coordinator.clock - entry.evidence <= FRESHNESS_TICKS;
     stop && consent
         && young
+        && (s.coordinator.attested
+            || !standing::is_playbook(setup, slot)
+            || !rules.has(Rule::TriggerAtClaim))
         && holds_scopes(setup, s, slot)
         && observer_report_is_fresh(setup, s, slot)
         && budget_allows(setup, s, slot)
@@ -120,7 +127,11 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
         s.coordinator.phases[agent],
         entry.approval == Some(stop_epoch),
     );
-    let alone = phase == AutonomyPhase::Autonomous && !is_severe(s, slot);
+    let is_trusted = match setup.action_spec(slot).playbook {
+        Some(used) => used == PlaybookUse::AsApproved && s.truth.standing && s.coordinator.attested,
+        None => phase == AutonomyPhase::Autonomous,
+    };
+    let alone = is_trusted && !is_severe(s, slot);
     s.broken.record_if(
         Invariant::I7,
         phase == AutonomyPhase::Observe

@@ -15,6 +15,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
     s.coordinator.keep_undos = keep_undos && !(withheld && setup.rules.has(Rule::StopOnlyTightens));
     s.coordinator.stopped = true;
     s.coordinator.stop_epoch += 1;
+    super::standing::end(s, setup.rules.has(Rule::StopEndsStanding));
     for slot in 0..LEDGER_SLOTS as u8 {
         let stop_epoch = s.coordinator.stop_epoch;
         match &mut s.coordinator.entries[slot as usize] {

@@ -39,6 +39,9 @@ holds! {
     severity: c::SEVERITY;
     guards: c::PROTECTED_WORKLOADS;
     mitigation: c::MITIGATION;
+    standing: c::STANDING;
+    standing_and_stop: c::STANDING_AND_STOP;
+    standing_and_restore: c::STANDING_AND_RESTORE;
     facts: c::STALE_OBSERVER_REPORTS;
     budget: c::BUDGET;
     budget_with_unknown_ends: c::BUDGET_WITH_UNKNOWN_OUTCOMES;

@@ -110,6 +110,10 @@ necessary! {
     claim_rechecks_guard: GuardAtClaim;
     unknown_guard_needs_approval: UnknownIsGuarded;
     mitigation_needs_approval: MitigationAsks;
+    standing_approval_is_exact: StandingExact;
+    standing_approval_ends: StandingEnds;
+    claim_rechecks_trigger: TriggerAtClaim;
+    stop_ends_standing_approval: StopEndsStanding;
     claims_are_not_withdrawn: WithdrawUnclaimed;
     old_actuators_withdraw_nothing: WithdrawInOffice;
     late_harm_undoes_only_savings: LateHarmOfSavings;

@@ -1,6 +1,7 @@
 //! One scenario for each planted fault, which shows its wrong behaviour.
 
 use super::*;
+use crate::playbook_samples::Misuse;
 use picket_core::access::UserKind;
 use picket_core::mitigation::MITIGATION;
 
@@ -484,6 +485,10 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::BothApproversInChat => role_faults::two_users_approve(UserKind::Chat),
         Fault::SecondAdminSkipped => role_faults::one_admin_grants_a_role(),
         Fault::AgentPassesAsPerson => role_faults::agent_acts_alone_in_assist(),
+        Fault::StandingForOtherTarget => Misuse::Target.succeeds(),
+        Fault::StandingForOtherValue => Misuse::Value.succeeds(),
+        Fault::StandingForOtherTrigger => Misuse::Trigger.succeeds(),
+        Fault::StandingAfterItsEnd => Misuse::Ended.succeeds(),
         Fault::AssistSurvivesStop => role_faults::assist_outlasts_stop(),
         Fault::OfferOnlyAtProposal => {
             w.trust_reverts(true);

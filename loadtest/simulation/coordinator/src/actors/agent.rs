@@ -1,7 +1,7 @@
 //! A simulated agent: proposes actions on fresh or outdated evidence, and renews the evidence of
 //! approved and queued proposals.
 
-use super::fleet;
+use super::{fleet, playbooks};
 use crate::client::Client;
 use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::ids::{AgentKind, EntryId};
@@ -29,9 +29,12 @@ pub async fn run(mut client: Client, kind: AgentKind) {
         client.pause(0, 200).await;
         let service = fleet::nth_service(client.rng.random_range(0..12));
         let reversible = client.rng.random_bool(0.7);
-        let proposal = Box::new(fleet::build_proposal(
+        let mut proposal = Box::new(fleet::build_proposal(
             kind, service, reversible, number, echo,
         ));
+        if kind == AgentKind::Sre && !status.playbooks.is_empty() {
+            playbooks::rewrite(&mut client, &mut proposal);
+        }
         let answer = client.submit(Command::Propose { proposal }).await;
         if let Some(Answer::Decided {
             entry,

@@ -7,6 +7,7 @@ pub mod fleet;
 pub mod leaseholder;
 mod observer;
 pub mod operator;
+pub mod playbooks;
 mod users;
 
 use crate::client::Client;
@@ -52,7 +53,8 @@ pub fn start(world: &Arc<World>, seed: u64) {
         "other",
     )));
     // Some faults of Raft show in only a few seeds, which more callers would change.
-    if seed.is_multiple_of(10) {
+    let mut sections = world.options.settings.agents.values();
+    if seed.is_multiple_of(10) || sections.any(|own| !own.playbooks.is_empty()) {
         world.spawn_caller(users::run_admin(client(
             Principal::Human("ada".into()),
             "ada",

@@ -1,7 +1,7 @@
 //! A simulated observer: reports cluster facts and grades the results of actions. It keeps running
 //! for a while after another observer has replaced it.
 
-use super::fleet;
+use super::{fleet, playbooks};
 use crate::client::Client;
 use picket_core::coordination::{Answer, Command};
 use picket_core::facts::ClusterFacts;
@@ -33,6 +33,9 @@ pub async fn run(mut client: Client) {
         );
         let mut facts = fleet::build_cluster_facts(others, tier);
         (facts.observer_epoch, facts.seq, facts.echo) = (epoch, seq, status.now);
+        if let Some(listed) = status.playbooks.listed.first() {
+            playbooks::attest(&mut client, listed, &mut facts);
+        }
         // Sometimes the observer lacks the permissions to read which workloads the cluster depends
         // on and how many pods stay ready during a rollout.
         if client.rng.random_bool(0.05) {

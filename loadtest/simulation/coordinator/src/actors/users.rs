@@ -1,7 +1,7 @@
 //! A simulated admin who grants and revokes a role and Assist and restores what STOP took, and a
 //! user who approves whatever waits, with or without that role.
 
-use super::fleet;
+use super::{fleet, playbooks};
 use crate::client::Client;
 use picket_core::access::{AccessChange, Binding, Role, Subject};
 use picket_core::coordination::Command;
@@ -35,6 +35,9 @@ pub async fn run_admin(mut client: Client) {
             },
         };
         client.submit(change.into()).await;
+        if let Some(listed) = status.playbooks.listed.first() {
+            playbooks::control(&mut client, listed, status.stop.epoch).await;
+        }
     }
 }
 

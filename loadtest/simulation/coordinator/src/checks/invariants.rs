@@ -4,6 +4,7 @@
 mod claims;
 mod holds;
 mod leases;
+mod standing;
 
 use crate::finding::{Finding, FindingKind};
 use picket_core::access::{AccessChange, Binding, Subject};
@@ -45,6 +46,7 @@ pub struct InvariantChecker<'a> {
     /// Leases that clients acquired directly, as opposed to those held by ledger entries.
     held: BTreeMap<Scope, HeldLease>,
     holds: BTreeMap<ServiceId, holds::KnownHold>,
+    standing: BTreeMap<ServiceId, standing::KnownApproval>,
     facts: BTreeMap<ClusterName, ClusterFacts>,
     evidence: BTreeMap<EntryId, Timestamp>,
     approved: BTreeMap<EntryId, (Digest, u64)>,
@@ -136,6 +138,7 @@ impl<'a> InvariantChecker<'a> {
             seen: BTreeMap::new(),
             held: BTreeMap::new(),
             holds: BTreeMap::new(),
+            standing: BTreeMap::new(),
             facts: BTreeMap::new(),
             evidence: BTreeMap::new(),
             approved: BTreeMap::new(),
@@ -274,6 +277,9 @@ impl<'a> InvariantChecker<'a> {
                 }
             }
             _ => {}
+        }
+        if response.answer == Reply::Done {
+            self.follow_standing_approvals(state, &attributed.request.command);
         }
         if let (Some(shown), Reply::Done) = (before.consents_under, &response.answer)
             && shown != self.stop_epoch

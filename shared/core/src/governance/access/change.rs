@@ -109,6 +109,11 @@ impl AdminRequest {
                 format!("loosen the policy with version {}", policy.version)
             }
             Command::EndRestriction { id } => format!("end the freeze or cap {id}"),
+            Command::ControlPlaybook {
+                playbook,
+                service,
+                step,
+            } => step.summary(playbook, service),
             Command::ChangeAccess { change } => change.summary(),
             Command::ChangeFleet { change } => change.summary(),
             _ => "carry out a command".to_owned(),

@@ -189,6 +189,7 @@ impl Access {
         leases.retain(|lease| self.sees(&Target::from(&lease.scope)));
         status.leases_total = status.leases.len() as u64;
         status.steering.show_to(self);
+        status.playbooks.show_to(self);
         let holds = &mut status.holds;
         holds.retain(|service, _| self.sees(&Target::service(service)));
         let sees = |cluster: &ClusterName| self.sees_cluster(cluster);

@@ -68,11 +68,11 @@ pub enum Permission {
     Demote,
     /// Change the policy so that it allows nothing new.
     TightenPolicy,
-    /// Release STOP, or close a circuit breaker.
+    /// Release STOP, close a circuit breaker, or resume a playbook.
     Resume,
     /// Take a lock.
     Lease,
-    /// Change the policy in any way.
+    /// Change the policy in any way, or give a standing approval.
     LoosenPolicy,
     /// Raise a phase, or grant Assist.
     Promote,

@@ -1,7 +1,10 @@
 //! Messages as codes with arguments. The replicated state holds no sentence for them, so a release
 //! can reword one without a new rule level.
 
-use super::{Wording, access_sentences, fleet_sentences, sentences, steering_sentences, wording};
+use super::{
+    Wording, access_sentences, fleet_sentences, playbook_sentences, sentences, steering_sentences,
+    wording,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -33,6 +36,7 @@ impl Message {
             .or_else(|| access_sentences::text(wording, code, &args))
             .or_else(|| fleet_sentences::text(wording, code, &args))
             .or_else(|| steering_sentences::text(wording, code, &args))
+            .or_else(|| playbook_sentences::text(wording, code, &args))
             // A later release wrote the snapshot.
             .unwrap_or_else(|| format!("{code} ({})", texts.join(", ")))
     }

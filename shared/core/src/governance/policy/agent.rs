@@ -5,6 +5,7 @@ use crate::action::{RemediationKind, Reversibility};
 use crate::freeze::{Freeze, FreezeTime};
 use crate::ids::AgentKind;
 use crate::limits::{LimitRule, LimitRules, Violation, Wording, check_confidence, check_cooldown};
+use crate::playbook::Playbook;
 use crate::proposal::Proposal;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
@@ -144,6 +145,9 @@ pub struct AgentSection {
     pub settings: SettingValues,
     #[serde(default, skip_serializing_if = "AgentPromotion::is_empty")]
     pub promotion: AgentPromotion,
+    /// The teams' own repairs. Only the SRE agent can have any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub playbooks: Vec<Playbook>,
 }
 
 /// Everything in the policy that concerns only one agent, for editing it in one place.
@@ -155,6 +159,8 @@ pub struct AgentPolicy {
     pub places: Vec<PlaceLimits>,
     pub settings: SettingValues,
     pub promotion: AgentPromotion,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub playbooks: Vec<Playbook>,
     pub caps: Vec<PhaseCap>,
     pub freezes: Vec<Freeze>,
     /// Its Cedar rules. Without rules, only the limits apply; an empty text forbids everything.
@@ -162,6 +168,14 @@ pub struct AgentPolicy {
 }
 
 impl Policy {
+    #[must_use]
+    pub fn playbooks(&self) -> &[Playbook] {
+        let section = self.agents.get(&AgentKind::Sre);
+        section
+            .map(|own| own.playbooks.as_slice())
+            .unwrap_or_default()
+    }
+
     /// Returns the agent's own limits, which are empty if the policy sets none.
     #[must_use]
     pub fn limits_of(&self, agent: AgentKind) -> AgentLimits {
@@ -184,6 +198,7 @@ impl Policy {
             places,
             settings,
             promotion,
+            playbooks,
         } = self.agents.get(&agent).cloned().unwrap_or_default();
         let caps = self.caps.iter().filter(|cap| cap.agent == Some(agent));
         let freezes = self.freezes.iter().filter(|one| one.agent == Some(agent));
@@ -192,6 +207,7 @@ impl Policy {
             places,
             settings,
             promotion,
+            playbooks,
             caps: caps.cloned().collect(),
             freezes: freezes.cloned().collect(),
             rules: self.rules.get(&agent).cloned(),
@@ -222,6 +238,7 @@ impl Policy {
             places: own.places,
             settings: own.settings,
             promotion: own.promotion,
+            playbooks: own.playbooks,
         };
         if section == AgentSection::default() {
             self.agents.remove(&agent);

@@ -135,6 +135,7 @@ impl Policy {
         loosens(&new.limits, &old.limits)
             || !old.places.iter().all(keeps_place)
             || !keeps_rules
+            || new.playbooks.iter().any(|one| !old.playbooks.contains(one))
             || set.len() != was_set.len()
             || !was_set.iter().all(|value| set.contains(value))
     }
@@ -185,6 +186,10 @@ impl Policy {
                     format!("agents.{agent}.promotion.{key}"),
                     text,
                 );
+            }
+            for one in &section.playbooks {
+                let key = format!("agents.{agent}.playbooks.{}", one.name);
+                add(Some(*agent), key, one.to_string());
             }
             for set in &section.settings.0 {
                 let place = place_text(None, &set.place());

@@ -89,6 +89,10 @@ impl Policy {
                 let key = format!("agents.{agent}.places.{index}");
                 all.push((key, &one.selector, one.selector.clone()));
             }
+            for (index, one) in section.playbooks.iter().enumerate() {
+                let key = format!("agents.{agent}.playbooks.{index}");
+                all.push((key, &one.selector, one.selector.clone()));
+            }
         }
         all
     }
@@ -114,6 +118,7 @@ impl Policy {
                 .0
                 .retain(|one| one.selector.is_everything());
             section.places.clear();
+            section.playbooks.clear();
         }
         self
     }
@@ -139,6 +144,17 @@ impl Policy {
             }
         }
         for (agent, section) in &self.agents {
+            for (index, one) in section.playbooks.iter().enumerate() {
+                let kind = one.action.kind();
+                if !section.limits.allows(kind) {
+                    let why =
+                        format!("it cannot run until `agents.{agent}.limits.remedies` has {kind}");
+                    found.push(PolicyProblem::new(
+                        format!("agents.{agent}.playbooks.{index}"),
+                        why,
+                    ));
+                }
+            }
             let general = section.limits.within(&self.limits);
             for (index, PlaceLimits { limits, .. }) in section.places.iter().enumerate() {
                 let mut remedies = limits.remedies.iter().flatten();

@@ -6,6 +6,7 @@ use crate::freeze::{FreezeTime, UtcInterval};
 use crate::ids::{AgentKind, ClusterName};
 use crate::limits::{LimitRules, Message, Wording};
 use crate::manifest::AgentManifest;
+use crate::playbook::{PLAYBOOKS_MAX, Playbook};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -88,7 +89,9 @@ impl Policy {
     pub fn refused_keys(&self) -> Vec<(String, Message)> {
         let mut found = Vec::new();
         for (agent, section) in &self.agents {
-            let own = check_section(section, &self.limits).into_iter();
+            let own = check_section(section, &self.limits)
+                .into_iter()
+                .chain(check_playbooks(*agent, &section.playbooks));
             found.extend(own.map(|(key, why)| (format!("agents.{agent}.{key}"), why)));
         }
         let is_empty = |one: &UtcInterval| one.weeks == 0 || one.until <= one.from;
@@ -316,6 +319,26 @@ fn check_section(section: &AgentSection, mesh: &LimitRules) -> Vec<(String, Mess
                 &format!("settings.{index}"),
                 wording.policy_setting_repeated(),
             );
+        }
+    }
+    found
+}
+
+fn check_playbooks(agent: AgentKind, all: &[Playbook]) -> Vec<(String, Message)> {
+    let wording = Wording::Current;
+    if agent != AgentKind::Sre && !all.is_empty() {
+        return vec![("playbooks".to_owned(), wording.playbooks_of_other_agent())];
+    }
+    if all.len() > PLAYBOOKS_MAX {
+        let why = wording.policy_list_too_long(all.len(), PLAYBOOKS_MAX);
+        return vec![("playbooks".to_owned(), why)];
+    }
+    let mut found = Vec::new();
+    for (index, one) in all.iter().enumerate() {
+        let is_repeated = all[..index].iter().any(|other| other.name == one.name);
+        let repeated = is_repeated.then(|| ("name", wording.playbook_name_repeated()));
+        for (key, why) in one.mistakes().into_iter().chain(repeated) {
+            found.push((format!("playbooks.{index}.{key}"), why));
         }
     }
     found

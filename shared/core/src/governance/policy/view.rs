@@ -50,6 +50,9 @@ impl PolicyView {
             let own = scopes(Some(*agent));
             section.settings.0.retain_mut(|set| set.show_to(&own));
             section.places.retain_mut(|one| one.selector.show_to(&own));
+            section
+                .playbooks
+                .retain_mut(|one| one.selector.show_to(&own));
             !own.is_empty()
         });
         let ruled = std::mem::take(&mut policy.rules).into_keys();

@@ -5,6 +5,7 @@ use crate::hold::Hold;
 use crate::ids::{AgentKind, ClusterName, ServiceId};
 use crate::invariants::Invariant;
 use crate::phase::{GateReading, HeldAutonomy, JudgementDue, PhaseState};
+use crate::playbook::Playbooks;
 use crate::restore::RestoreView;
 use crate::scope::{FencingToken, Scope};
 use crate::steering::Steering;
@@ -150,4 +151,7 @@ pub struct CoordinatorStatus {
     /// What people have muted, acknowledged and asked for again.
     #[serde(default, skip_serializing_if = "Steering::is_empty")]
     pub steering: Steering,
+    /// The playbooks, with their runs, suspensions and standing approvals.
+    #[serde(default, skip_serializing_if = "Playbooks::is_empty")]
+    pub playbooks: Playbooks,
 }

@@ -119,10 +119,13 @@ impl InvariantChecker<'_> {
             let why = format!("the mitigation {} is claimed without approval", entry.id);
             broken.push((Invariant::I12, why));
         }
+        let may_run_alone = if entry.proposal.is_playbook() {
+            self.has_standing_approval(state, entry)
+        } else {
+            phase == Phase::Autonomous
+        };
         let held = self.is_held(state, entry);
-        if phase == Phase::Observe
-            || ((phase == Phase::Assist || severity <= 2 || held) && !approved)
-        {
+        if phase == Phase::Observe || ((!may_run_alone || severity <= 2 || held) && !approved) {
             let why = format!(
                 "{} of severity {severity} is claimed in {phase}, held: {held}, approved: {approved}",
                 entry.id

@@ -110,6 +110,15 @@ impl<'a> Replay<'a> {
             let why = Wording::Current.requests_not_allowed();
             broken.push(Violation::new(LimitRule::UserPolicy, None, why));
         }
+        let (action, mut playbooks) = (&past.proposal.action, self.policy.playbooks().iter());
+        if past.proposal.is_playbook()
+            && !playbooks.any(|one| {
+                one.action.kind() == action.kind() && one.selector.matches(&action.service)
+            })
+        {
+            let why = Wording::Current.no_playbook_due(&action.service);
+            broken.push(Violation::new(LimitRule::UserPolicy, None, why));
+        }
         if let Some(rules) = self.policy.rules.get(&past.proposal.agent) {
             let question = RuleQuestion {
                 phase,
@@ -255,7 +264,10 @@ impl<'a> Replay<'a> {
             let reason = revert.approval_reason(policy.revert_without_approval);
             why.extend(reason.map(String::from));
         }
-        if phase == Phase::Assist {
+        // A playbook without a standing approval has that among its stored reasons.
+        let follows_phase =
+            !past.proposal.is_playbook() || self.caps_for(&past.proposal).contains(&Phase::Assist);
+        if phase == Phase::Assist && follows_phase {
             why.push("its phase is Assist".to_owned());
         }
         if why.is_empty() {
