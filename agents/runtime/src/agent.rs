@@ -464,8 +464,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut severity = known.map_or(case.incident.severity, |known| {
             proposal_severity((known.proposal_severity)(&case.incident), &action, readings)
         });
-        let playbook = diagnosis.details.playbook.clone();
-        if (is_offer && known.is_some()) || (playbook.is_some() && case.plan_needs_approval) {
+        let is_playbook = diagnosis.details.playbook.is_some();
+        if (is_offer && known.is_some()) || (is_playbook && case.plan_needs_approval) {
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
         }
@@ -481,7 +481,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             incident: id.clone(),
             cause,
             severity,
-            confidence: if playbook.is_some() {
+            confidence: if is_playbook {
                 1.0
             } else {
                 diagnosis.confidence
@@ -494,7 +494,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             monthly_saving_usd: saving,
             sentence,
             model: case.proposing_model(),
-            playbook,
         };
         let early = view
             .and_then(ClusterView::facts)

@@ -41,7 +41,7 @@ impl SafetyPolicyEngine for AgentPolicyCheck {
             let none = ReservedBudget::default();
             broken.extend(limits::check_share(&self.rules, facts, action, cost, &none));
         }
-        let is_mitigation = proposal.cause == MITIGATION || proposal.playbook.is_some();
+        let is_mitigation = proposal.cause == MITIGATION || proposal.is_playbook();
         broken
             .into_iter()
             .filter(|violation| {
@@ -97,7 +97,6 @@ mod tests {
             monthly_saving_usd: None,
             sentence: String::new(),
             model: None,
-            playbook: None,
         };
         edit(&mut proposal, &mut known);
         let facts = ClusterFacts {

@@ -194,7 +194,7 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         watch: &WatchedAction,
     ) -> Option<WatchedTrigger> {
         let target = &entry.work.action().service;
-        let (service, trigger) = match &entry.proposal.playbook {
+        let (service, trigger) = match &entry.playbook {
             _ if watch.undo => return None,
             Some(playbook) => (target, playbook.trigger.clone()),
             None if watch.is_unmeasured_request() => {

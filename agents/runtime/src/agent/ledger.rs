@@ -120,12 +120,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(entry) = &entry {
             (case.entry, case.attempts) = (Some(entry.id.clone()), 1);
             case.blockage.asked_at = changed_at(entry);
-            case.is_offer = entry.proposal.cause == MITIGATION || entry.proposal.playbook.is_some();
-            case.playbooks.turn = entry
-                .proposal
-                .playbook
-                .as_ref()
-                .map(|one| one.digest.clone());
+            case.is_offer = entry.proposal.cause == MITIGATION || entry.proposal.is_playbook();
+            case.playbooks.turn = entry.playbook.as_ref().map(|one| one.digest.clone());
             case.apply_ledger_entry(entry, now, self.settings.attempts_max);
         }
         self.cases.insert(id, case);

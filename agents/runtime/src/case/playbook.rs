@@ -102,7 +102,7 @@ impl IncidentCase {
 
     /// A playbook has its own limit, so a success uses up no attempt.
     pub(super) fn follow_playbook_entry(&mut self, entry: &LedgerEntry) {
-        if entry.proposal.playbook.is_some() && entry.helped() == Some(true) {
+        if entry.proposal.is_playbook() && entry.helped() == Some(true) {
             self.attempts = 0;
         }
     }

@@ -25,7 +25,7 @@ pub fn draft_playbook(
     existing: &[Playbook],
 ) -> Result<Playbook, String> {
     let (done, proposal) = (entry.work.action(), &entry.proposal);
-    if let Some(playbook) = &proposal.playbook {
+    if let Some(playbook) = &entry.playbook {
         return Err(format!("the playbook {} already does this", playbook.name));
     }
     if entry.helped() != Some(true)

@@ -155,7 +155,6 @@ async fn drafts_a_new_playbook_only_from_a_repair_that_helped() {
     let recorder = deciding(Decision::AwaitingApproval);
     let record = attest(&mut stall(&recorder, false).await, &recorder).await;
     let mut entry = recorder.coordinator.entry("act-0");
-    entry.proposal.playbook = None;
     assert!(draft_playbook(&record, &entry, &[]).is_err());
     (entry.state, entry.outcome) = (
         EntryState::Settled,
