@@ -4,8 +4,8 @@
 use crate::commands::local_mesh::DEFAULT_USER;
 use crate::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, gitops,
-    hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, policy, reference,
-    replay, request, role, route, savings, shadow, support_bundle, top, uninstall,
+    hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, playbook, policy,
+    reference, replay, request, role, route, savings, shadow, support_bundle, top, uninstall,
 };
 use crate::commands::{scan, up};
 use crate::process::lab::{self, LabCommand};
@@ -173,6 +173,9 @@ enum Command {
     /// Show and change limits, approvals, freezes and rules.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
+    /// List your teams' own repairs, let them run unattended, and resume them.
+    #[command(subcommand)]
+    Playbook(playbook::PlaybookCommand),
     /// Show which receivers get the pages of a workload, and send them a test.
     ///
     /// Run it where the notifier runs, because it needs the channels file and its secrets.
@@ -281,6 +284,7 @@ impl Command {
             | Self::Quarantine(_)
             | Self::Pki(_)
             | Self::Policy(_)
+            | Self::Playbook(_)
             | Self::Cluster(_)
             | Self::Member(_)
             | Self::Audit(_)
@@ -387,6 +391,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Quarantine(command) => hold::run_quarantine(&wiring()?, command).await?,
         Command::Pki(command) => pki::run(&command).await?,
         Command::Policy(command) => policy::run(wiring, &command).await?,
+        Command::Playbook(command) => playbook::run(&wiring()?, &command).await?,
         Command::Cluster(command) => cluster::run(&wiring()?, &command).await?,
         Command::Backup(options) => backup::back_up(&wiring()?, &options).await?,
         Command::Restore(options) => backup::restore(&wiring()?, &options).await?,

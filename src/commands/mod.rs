@@ -30,6 +30,7 @@ mod overview;
 pub mod phase;
 pub mod pki;
 pub mod pki_secrets;
+pub mod playbook;
 pub mod policy;
 mod policy_file;
 mod policy_freezes;

@@ -330,6 +330,16 @@ async fn print_request(client: &CoordinatorClient, asked: &AdminRequest) -> anyh
         on_one_line(&asked.summary()),
         asked.expires_at.to_rfc3339()
     );
+    if let Command::ControlPlaybook { playbook, .. } = &asked.command
+        && let Some(listed) = client
+            .policy()
+            .await?
+            .playbooks()
+            .iter()
+            .find(|one| one.name == *playbook)
+    {
+        println!("  {}", on_one_line(&listed.to_string()));
+    }
     if let Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } =
         &asked.command
     {

@@ -77,6 +77,7 @@ fn print_overview(overview: &MeshOverview, rows_max: usize) {
             (Some(_), _) => "undo: ",
             (None, Some(_)) => "by a model: ",
             (None, None) if entry.proposal.is_requested() => "on request: ",
+            (None, None) if entry.proposal.is_playbook() => "by a playbook: ",
             (None, None) => "",
         };
         let action = format!("{mark}{}", entry.work.action().sentence());

@@ -39,7 +39,7 @@ async function addresses(page) {
   }
   const agent = incident?.agent ?? "sre";
   pages.push(["agent", `/agents/${agent}`], ...["judge", "policy", "versions", "report"].map((tab) => [`agent-${tab}`, `/agents/${agent}/${tab}`]));
-  pages.push(["agent-security", "/agents/secops/security"]);
+  pages.push(["agent-security", "/agents/secops/security"], ["agent-playbooks", "/agents/sre/playbooks"]);
   return pages;
 }
 

@@ -1,23 +1,13 @@
 // node steering.mjs BASE_URL USER INCIDENT_TO_REPAIR INCIDENT_TO_MUTE DURATION < PASSWORD
 //
 // Signs in, acknowledges an incident and requests a restart, mutes another incident, and waits for the restart's grade.
-import { readFileSync } from "node:fs";
 import { confirm, run } from "../browser/browser.mjs";
+import { GRADE_MS, signIn } from "./person.mjs";
 
 const [base, user, toRepair, toMute, duration] = process.argv.slice(2);
-/** The observer watches an action for ten minutes at most. */
-const GRADE_MS = 660_000;
 
 await run(async (page) => {
-  const open = (id) => page.goto(`${base}/incidents/${encodeURIComponent(id)}`);
-  const press = (name) => page.locator("main").getByRole("button", { name, exact: true }).click();
-  const see = (text) => page.getByText(text).first().waitFor();
-  const dialog = page.locator("dialog[open]");
-
-  await open(toRepair);
-  await page.fill("input[name=name]", user);
-  await page.fill("input[name=password]", readFileSync(0, "utf8"));
-  await page.click("button#local");
+  const { open, press, see, dialog } = await signIn(page, base, user, toRepair);
   await press("Acknowledge");
   await see("Acknowledged by");
   await press("Restart…");

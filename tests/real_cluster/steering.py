@@ -3,17 +3,16 @@
 import contextlib
 import datetime
 import json
-import shutil
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import outside
+import playbook
 import workloads
 from fleet import REPAIR_TIMEOUT_S, SHORT_WAITS, WRITES, Fleet
-from node import CACHE, HERE, Failure, describe, eventually, run
-from release import NAME, READY_TIMEOUT_S, in_network
-from session import URL
+from node import Failure, describe, eventually
+from release import NAME, READY_TIMEOUT_S
 from workloads import Json
 
 USER = "kim"
@@ -83,6 +82,10 @@ def check_mute(fleet: Fleet, receiver: outside.Receiver) -> None:
     fleet.check_below("page_after_mute_s", time.time() - until, 30)
 
 
+def is_repaired(fleet: Fleet) -> bool:
+    return workloads.is_rolled_out(fleet.hub.kubernetes.get("/apis/apps/v1/namespaces/locked/deployments/api"))
+
+
 def check_request(fleet: Fleet, incident: str) -> None:
     steps = fleet.admin.picket("incident", "show", incident, user=USER)["steering"]
     authors = [one["by"] for one in (steps["acknowledgement"], *steps["notes"]) if one]
@@ -92,8 +95,7 @@ def check_request(fleet: Fleet, incident: str) -> None:
     fleet.check(found == [(f"user:{USER}", "recovered")], f"the authors and grades of the actions are {found}")
     ids, written = [one["id"] for one in steps["requests"]], fleet.writes["main"].actions("locked")
     fleet.check(ids and written == ids, f"the incident shows the requests {ids}, the cluster saw {written}")
-    deployment = fleet.hub.kubernetes.get("/apis/apps/v1/namespaces/locked/deployments/api")
-    fleet.check(workloads.is_rolled_out(deployment), "the workload is not healthy")
+    fleet.check(is_repaired(fleet), "the workload is not healthy")
 
 
 def check_commands(fleet: Fleet, incident: str) -> None:
@@ -113,11 +115,12 @@ def check_commands(fleet: Fleet, incident: str) -> None:
 def steering(fleet: Fleet) -> None:
     hub, admin = fleet.hub, fleet.admin
     receiver = fleet.cleanup.enter_context(contextlib.closing(outside.Receiver(hub.node, fleet.folder / "pages.log")))
-    hub.kubernetes.apply(with_lock_file("locked"))
+    hub.kubernetes.apply(with_lock_file("locked") + playbook.worker())
     policy = {**SHORT_WAITS["policy"], "allow_requests": True}
     channels = {"webhook": {"url": f"{receiver.url}/hook"}}
     fleet.install_hub(WRITES | receiver.values() | {"policy": policy, "notifier": {"channels": channels}})
     fleet.wait_until_current(hub)
+    playbook.start_monitoring(fleet)
     password = admin.add_user(USER)
     admin.picket("role", "grant", "operator", f"user:{USER}", "--namespaces=locked,down,blocked")
     hub.kubernetes.kubectl("--namespace=locked", "exec", "deployment/api", "--", "sh", "-c", ": > /data/lock")
@@ -139,10 +142,17 @@ def steering(fleet: Fleet) -> None:
     locked, down = paged_incident("locked"), paged_incident("down")
     eventually(lambda: text_keys(receiver), 60, "the page to page_url (pages.log)")
     check_commands(fleet, locked)
-    browser = [f"XDG_CACHE_HOME={CACHE.parent.parent}", shutil.which("node") or "node", str(HERE / "steering.mjs")]
     with ThreadPoolExecutor() as pool:
         muted = pool.submit(check_mute, fleet, receiver)
-        run(in_network(hub.node, *browser, URL, USER, locked, down, MUTE), password, REPAIR_TIMEOUT_S)
-        check_request(fleet, locked)
-        muted.result()
+        arguments = ("steering.mjs", USER, password, locked, down, MUTE)
+        browsed = pool.submit(lambda: admin.browse(*arguments, timeout_s=REPAIR_TIMEOUT_S))
+        # The playbook's part uses the wait for the grade. The disruption budget allows one rollout at a time.
+        eventually(lambda: browsed.done() or is_repaired(fleet), READY_TIMEOUT_S, "the requested restart")
+        try:
+            if not (browsed.done() and browsed.exception()):
+                playbook.teach(fleet, receiver)
+        finally:
+            browsed.result()
+            check_request(fleet, locked)
+            muted.result()
     fleet.check_invariants(hub)

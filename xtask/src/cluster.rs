@@ -77,7 +77,7 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
     let mut check = script("run.py");
     check.args(arguments).arg("--check");
     prepare(check)?;
-    packages::ensure(&[packages::NATS, packages::PROMETHEUS])?;
+    packages::ensure(&[packages::NATS, packages::PROMETHEUS, packages::ALERTMANAGER])?;
     packages::ensure(packages::PROGRAMS_IN_PODS)?;
     let binary = program_under_test(&["picket", APPLICATION])?;
     let mut run = script("run.py");

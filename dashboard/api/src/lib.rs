@@ -15,6 +15,7 @@ pub mod examples;
 pub mod findings;
 pub mod incidents;
 pub mod list;
+pub mod playbooks;
 pub mod policy;
 pub mod restrictions;
 pub mod routes;

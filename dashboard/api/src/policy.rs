@@ -1,6 +1,7 @@
 //! The editor of one agent's policy.
 
 use crate::incidents::Choice;
+use crate::playbooks::PlaybookRow;
 use crate::wire::Change;
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,8 @@ pub struct PolicyForm {
     pub rules: String,
     pub settings: Vec<SettingValue>,
     pub places: Vec<PlaceLimits>,
+    /// Always set by the server. A form without it keeps the saved playbooks.
+    pub playbooks: Option<Vec<PlaybookRow>>,
     /// Always true from the server. A client that drops it also drops `places` and `workload`.
     pub knows_selectors: bool,
 }
@@ -76,6 +79,7 @@ pub struct FormMatches {
     pub freezes: Vec<Matches>,
     pub settings: Vec<Matches>,
     pub places: Vec<Matches>,
+    pub playbooks: Vec<Matches>,
 }
 
 /// `None` keeps the mesh's limit.
@@ -206,7 +210,7 @@ pub struct Validation {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {
-    /// `rules`, `caps`, `freezes`, `settings`, `places`, the name of a limit, or empty.
+    /// `rules`, `caps`, `freezes`, `settings`, `places`, `playbooks`, the name of a limit, or empty.
     pub field: String,
     /// The line in the rules, from 1.
     pub line: Option<u32>,

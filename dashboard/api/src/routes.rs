@@ -105,6 +105,12 @@ pub const QUERY_ACTION: Route = Route {
     role: Role::Operator,
     ..read_by_post("/api/action-query")
 };
+/// Takes a list's cluster and search, and returns an array of [`crate::playbooks::Playbook`]s.
+pub const PLAYBOOKS: Route = get("/api/playbooks");
+/// Takes a [`crate::playbooks::PlaybookRequest`], as do the next two.
+pub const APPROVE_PLAYBOOK: Route = post("/api/approve-playbook", Role::Admin);
+pub const REVOKE_PLAYBOOK: Route = post("/api/revoke-playbook", Role::Operator);
+pub const RESUME_PLAYBOOK: Route = post("/api/resume-playbook", Role::Operator);
 /// Returns a [`crate::steering::RequestSwitch`].
 pub const REQUEST_SWITCH: Route = get("/api/request-switch");
 /// Takes a [`crate::steering::SwitchRequest`]. Only an admin may allow requests.
@@ -227,6 +233,10 @@ pub const ROUTES: &[Route] = &[
     REQUEST_ACTION,
     REVIEW_ACTION,
     QUERY_ACTION,
+    PLAYBOOKS,
+    APPROVE_PLAYBOOK,
+    REVOKE_PLAYBOOK,
+    RESUME_PLAYBOOK,
     REQUEST_SWITCH,
     ALLOW_REQUESTS,
     POST_MORTEM,

@@ -487,6 +487,11 @@ pub struct Entry {
     pub approved_by: Option<String>,
     /// Set if a person asked for the action. `cause` and `confidence` then mean nothing.
     pub requested_by: Option<String>,
+    /// The playbook that calls for the action. `cause` and `confidence` then mean nothing either.
+    pub playbook: Option<String>,
+    /// The admin under whose standing approval it ran unattended.
+    pub standing_approval_by: Option<String>,
+    pub playbook_draft: Option<Box<crate::playbooks::PlaybookDraft>>,
     /// Fencing tokens by scope.
     pub tokens: Vec<(String, u64)>,
     /// Epoch of the actuator that claimed the entry.

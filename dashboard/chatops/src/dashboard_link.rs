@@ -1,5 +1,6 @@
 //! Links to the dashboard.
 
+use crate::bridge::notice::NoticeKind;
 use crate::bridge::pending::MessageSubject;
 use picket_core::ids::{EntryId, IncidentId};
 use reqwest::Url;
@@ -65,6 +66,9 @@ impl DashboardLinks {
             MessageSubject::Entry(_) | MessageSubject::Gone(_) => self.entry_url(subject.id()),
             MessageSubject::Part(_) => self.components_url(),
             MessageSubject::Problem(update) => self.incident_url(&update.problem.incident),
+            MessageSubject::Notice(notice) if notice.kind == NoticeKind::Playbook => {
+                self.link_to("agents/sre", "playbooks")
+            }
             MessageSubject::Notice(_) => self.0.clone().map(String::from),
         }
     }

@@ -19,7 +19,7 @@ use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
 use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
 use crate::bridge::sent_log::SentMessageLogFile;
-use crate::bridge::stop::announce_stops;
+use crate::bridge::stop::announce_stops_and_suspensions;
 use crate::bridge::worker::{ChannelWorker, RetryDelays};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::RetryingHttpClient;
@@ -456,7 +456,7 @@ impl<A: Approver> ChatOps<A> {
         };
         let follower = LedgerFollower::new(coordinator, entry_cache, store, queues.clone(), clock);
         let coordinator = follower.coordinator();
-        let followed = follow_ledger(follower.with_routes(routes), &queues, &*reporter);
+        let followed = follow_ledger(follower.with_routes(routes.clone()), &queues, &*reporter);
         let broken = |what: &str, why: String| PortError::Unavailable {
             what: what.to_owned(),
             why,
@@ -464,7 +464,7 @@ impl<A: Approver> ChatOps<A> {
         let ended = tokio::select! {
             () = shutdown => Ok(()),
             () = followed => Ok(()),
-            () = announce_stops(&*coordinator, &parts_store, &queues) => Ok(()),
+            () = announce_stops_and_suspensions(&*coordinator, &parts_store, &queues, &routes) => Ok(()),
             () = notifier.run() => Ok(()),
             served = served => Err(broken("the listener for Slack buttons", served.err().map_or_else(|| "it ended".into(), |e| e.to_string()))),
             dead = wait_for_worker_exit(&mut workers) => Err(broken("a channel", dead)),

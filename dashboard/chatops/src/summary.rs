@@ -278,6 +278,13 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
     if proposal.is_requested() {
         facts.retain(|(label, _)| !matches!(*label, "Cause" | "Confidence" | "Evidence"));
     }
+    if let Some(playbook) = &entry.playbook {
+        facts.retain(|(label, _)| !matches!(*label, "Cause" | "Confidence"));
+        facts.insert(
+            0,
+            ("Playbook", sanitize_line(&playbook.name, NAME_CHARS_MAX)),
+        );
+    }
     if let Some(model) = &proposal.model {
         let named = format!("the language model {model}");
         facts.insert(

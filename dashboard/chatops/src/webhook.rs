@@ -127,7 +127,10 @@ impl WebhookDelivery {
                 };
                 (about, resolution)
             }
-            MessageSubject::Notice(notice) => (notice.kind.as_str(), json!({ "state": "ended" })),
+            MessageSubject::Notice(notice) => {
+                event.clone_from(&notice.event);
+                (notice.kind.as_str(), json!({ "state": "ended" }))
+            }
         };
         let event = event.as_ref();
         let place = event.map(|one| one.place.clone()).unwrap_or_default();

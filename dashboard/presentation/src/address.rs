@@ -34,17 +34,19 @@ pub enum AgentTab {
     Savings,
     Security,
     Judge,
+    Playbooks,
     Policy,
     Versions,
     Report,
 }
 
 impl AgentTab {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Record,
         Self::Savings,
         Self::Security,
         Self::Judge,
+        Self::Playbooks,
         Self::Policy,
         Self::Versions,
         Self::Report,
@@ -56,6 +58,7 @@ impl AgentTab {
             Self::Savings => "savings",
             Self::Security => "security",
             Self::Judge => "judge",
+            Self::Playbooks => "playbooks",
             Self::Policy => "policy",
             Self::Versions => "versions",
             Self::Report => "report",
@@ -119,7 +122,10 @@ impl Page {
     #[must_use]
     pub const fn is_by_cluster(&self) -> bool {
         match self {
-            Self::Agent(_, tab) => matches!(tab, AgentTab::Savings | AgentTab::Security),
+            Self::Agent(_, tab) => matches!(
+                tab,
+                AgentTab::Savings | AgentTab::Security | AgentTab::Playbooks
+            ),
             Self::Incident(_)
             | Self::Action(_)
             | Self::Ask

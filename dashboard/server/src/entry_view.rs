@@ -62,6 +62,9 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
                 .unwrap_or("a person")
                 .to_owned()
         }),
+        playbook: entry.playbook.as_ref().map(|one| one.name.clone()),
+        standing_approval_by: entry.standing_approval_by.clone(),
+        playbook_draft: None,
         tokens: entry
             .tokens
             .iter()
@@ -241,6 +244,8 @@ fn checked_limits(entry: &LedgerEntry) -> Vec<Rule> {
         let mut left_out: Vec<_> = entry.violations.iter().map(|v| v.rule).collect();
         if entry.proposal.is_requested() {
             left_out.extend([LimitRule::Confidence, LimitRule::StaleEvidence]);
+        } else if entry.proposal.is_playbook() {
+            left_out.push(LimitRule::Confidence);
         }
         rules.extend(
             words::LISTED_LIMITS

@@ -275,7 +275,8 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
             &active_ids,
         )
     });
-    let agents = serde_json::to_string(&safety.agents).unwrap_or_default();
+    let runs = view.status().map(|status| &status.playbooks.records);
+    let agents = serde_json::to_string(&(&safety.agents, runs)).unwrap_or_default();
     let steering = view.status().map(|status| &status.steering);
     let versions = Versions {
         incidents: version_of((

@@ -2,9 +2,9 @@
 
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
-    access, agents, ask, audit, clusters, entries, findings, incidents, mutes, overview, policy,
-    post_mortem, request_options, requests, restrictions, savings, security, service_policy,
-    steering,
+    access, agents, ask, audit, clusters, entries, findings, incidents, mutes, overview, playbooks,
+    policy, post_mortem, request_options, requests, restrictions, savings, security,
+    service_policy, steering,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -69,6 +69,10 @@ fn api_routes() -> Router {
         .serve(api::REQUEST_ACTION, requests::send)
         .serve(api::REVIEW_ACTION, requests::review)
         .serve(api::QUERY_ACTION, requests::relay_query)
+        .serve(api::PLAYBOOKS, playbooks::list)
+        .serve(api::APPROVE_PLAYBOOK, playbooks::approve)
+        .serve(api::REVOKE_PLAYBOOK, playbooks::revoke)
+        .serve(api::RESUME_PLAYBOOK, playbooks::resume)
         .serve(api::REQUEST_SWITCH, request_options::show_switch)
         .serve(api::ALLOW_REQUESTS, request_options::set_switch)
         .serve(api::POST_MORTEM, post_mortem::export)

@@ -3,6 +3,7 @@
 
 use crate::inventory::Inventory;
 use crate::pages::entries::made_at;
+use crate::pages::playbook_form;
 use crate::project::PolledState;
 use crate::wire::{Entry, Incident};
 use crate::{diff, entry_view, in_force, incident_view};
@@ -243,6 +244,7 @@ impl View {
             .map(|one| &one.readings);
         shown.diff = diff::describe_change(&entry, present, record);
         shown.who_else = self.who_else(&entry);
+        shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);
         let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
         let has_approved = first.is_some_and(|first| is_same_person(first, &self.access.who));

@@ -7,6 +7,7 @@ mod episodes;
 mod fake;
 mod new_installation;
 mod pages;
+mod playbooks;
 mod roles;
 mod steering;
 mod teams;

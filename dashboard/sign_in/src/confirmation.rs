@@ -41,17 +41,26 @@ impl SignInService {
     ) -> Result<Pending, Failure> {
         let client = self.client_of(user, None)?;
         let Confirmed { id, digest } = &approval.confirmed;
-        let stop_epoch = client.status().await?.stop.epoch;
+        let status = client.status().await?;
+        let (stop_epoch, playbooks) = (status.stop.epoch, status.playbooks);
         let facts = if approval.is_request {
             let requests = client.roles().await?.requests;
             let found = requests.iter().find(|r| r.id == *id && r.digest == *digest);
             found.map(|request| {
                 let command = serde_json::to_string(&request.command).unwrap_or_default();
-                vec![
+                let mut facts = vec![
                     ("Change", request.summary()),
                     ("Asked by", request.by.clone()),
                     ("Command", command),
-                ]
+                ];
+                if let Command::ControlPlaybook { playbook, .. } = &request.command {
+                    facts.extend(
+                        playbooks
+                            .find(playbook)
+                            .map(|one| ("Playbook", one.playbook.to_string())),
+                    );
+                }
+                facts
             })
         } else {
             let entries = client.entries(0).await?;

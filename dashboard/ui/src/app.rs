@@ -4,6 +4,7 @@ use crate::controls::Options;
 use crate::dialog::Question;
 use crate::router;
 use leptos::prelude::*;
+use picket_dashboard_api::playbooks::PlaybookRow;
 use picket_dashboard_api::status::{Me, Status};
 use picket_dashboard_presentation::address::{Address, Page};
 
@@ -37,6 +38,8 @@ pub struct App {
     pub question: RwSignal<Option<Question>>,
     /// A question from the top bar. It is not in the address, because asking can cost money.
     pub asked: RwSignal<String>,
+    /// A drafted playbook on its way to the policy's editor.
+    pub drafted: RwSignal<Option<PlaybookRow>>,
     /// The result of the last command.
     pub notice: RwSignal<String>,
 }
@@ -58,6 +61,7 @@ impl App {
             last_command: RwSignal::new((0, 0)),
             question: RwSignal::new(None),
             asked: RwSignal::new(String::new()),
+            drafted: RwSignal::new(None),
             notice: RwSignal::new(String::new()),
         }
     }

@@ -1,9 +1,11 @@
 //! The confirmation dialog. Before a command is sent, it shows what will change and on whose behalf.
 
 use crate::app::app;
-use crate::controls::{Options, button, checkbox, editor, input, select};
+use crate::controls::{Options, button, checkbox, copy_button, editor, input, select};
 use crate::http::{self, Request, parse};
-use crate::widgets::{block, bullets, diff, facts, live, nothing, paragraph, patch, problem};
+use crate::widgets::{
+    block, bullets, code_lines, diff, facts, live, nothing, paragraph, patch, problem,
+};
 use leptos::html;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -43,6 +45,8 @@ pub struct Question {
     pub diff: Vec<Change>,
     /// The lines that change in git, or in a manifest.
     pub patch: String,
+    /// Lines for the user to copy.
+    pub snippet: String,
     /// What the user must know before confirming.
     pub warning: String,
     pub facts: Vec<(&'static str, String)>,
@@ -72,6 +76,7 @@ impl Question {
             explanation,
             diff: Vec::new(),
             patch: String::new(),
+            snippet: String::new(),
             warning: String::new(),
             facts: Vec::new(),
             lists: Vec::new(),
@@ -196,6 +201,11 @@ fn form(question: Question) -> AnyView {
         view! { <button id="confirm" type="submit" class=class>{label}</button> }.into_any()
     });
     let cancel = button("", "Cancel", || app().question.set(None));
+    let copy = match question.snippet.as_str() {
+        "" => nothing(),
+        text => copy_button("Copy", text),
+    };
+    let snippet = question.snippet.lines().map(|line| ("", line.to_owned()));
     let lists = question.lists.iter().filter(|list| !list.2.is_empty());
     let lists = lists.map(|(class, heading, texts)| {
         block(class, vec![paragraph("strong", heading), bullets(texts)])
@@ -208,6 +218,7 @@ fn form(question: Question) -> AnyView {
         paragraph("", question.explanation),
         diff(&question.diff),
         patch(&question.patch),
+        code_lines(snippet.collect()),
         facts(question.facts.clone()),
         block("stack", lists.collect()),
         paragraph("note asks", &question.warning),
@@ -219,7 +230,7 @@ fn form(question: Question) -> AnyView {
         ),
         paragraph("small quiet", &signature),
         live(move || problem(&error.get())),
-        block("answers", vec![cancel, confirm]),
+        block("answers", vec![cancel, copy, confirm]),
     ];
     let title = question.title.clone();
     let submit = move || {

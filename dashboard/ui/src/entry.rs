@@ -11,9 +11,10 @@ use crate::widgets::{
 };
 use leptos::prelude::*;
 use picket_dashboard_api::approvals::Story;
+use picket_dashboard_api::playbooks::PlaybookDraft;
 use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_api::wire::{CommandRequest, Entry, Incident, Rule};
-use picket_dashboard_presentation::address::Page;
+use picket_dashboard_presentation::address::{AgentTab, Page};
 use picket_dashboard_presentation::figures::{count, duration, monthly, percent};
 
 /// A command on an entry.
@@ -80,12 +81,13 @@ fn ask(verb: &Verb, entry: &Entry) {
     question.facts = vec![("Workload", place(&entry.service))];
     if verb.id == "approve" {
         question.patch.clone_from(&entry.patch);
-        let origin = match &entry.requested_by {
-            Some(by) => {
+        let origin = match (&entry.requested_by, &entry.playbook) {
+            (Some(by), _) => {
                 question.explanation = "If all limits are met, Picket runs this action once.";
                 ("Requested by", by.clone())
             }
-            None => ("Confidence", percent(entry.confidence)),
+            (None, Some(name)) => ("Playbook", name.clone()),
+            (None, None) => ("Confidence", percent(entry.confidence)),
         };
         question.facts.extend([
             ("Reason", entry.sentence.clone()),
@@ -124,6 +126,9 @@ pub fn buttons(entry: &Entry) -> AnyView {
         let entry = entry.clone();
         buttons.push(button("", "Resolve…", move || ask_to_resolve(&entry)));
     }
+    if let Some(draft) = entry.playbook_draft.clone() {
+        buttons.push(button("", "Do this next time", move || open_draft(&draft)));
+    }
     if let Some(url) = &entry.pull_request {
         let class = if waits(entry) {
             "button primary"
@@ -145,6 +150,20 @@ pub fn buttons(entry: &Entry) -> AnyView {
         buttons.push(span("small strong", &entry.who_else));
     }
     block("answers", buttons)
+}
+
+fn open_draft(draft: &PlaybookDraft) {
+    if draft.instruction.is_empty() {
+        app().drafted.set(Some(draft.row.clone()));
+        crate::router::go(Page::Agent("sre".to_owned(), AgentTab::Policy).into());
+        return;
+    }
+    let explanation = "With this playbook, Picket offers the same repair when the trouble returns.";
+    // Without a verb, the dialog sends nothing.
+    let mut question = Question::new("Do this next time", "", explanation, |_| Request::get(""));
+    question.snippet.clone_from(&draft.yaml);
+    question.warning.clone_from(&draft.instruction);
+    question.ask();
 }
 
 fn ask_to_resolve(entry: &Entry) {
@@ -204,9 +223,16 @@ pub fn standing(entry: &Entry) -> Vec<AnyView> {
         .as_ref()
         .filter(|_| entry.parent.is_none());
     let requester = requester.map(|by| format!("Requested by {by}"));
+    let playbook = entry
+        .playbook
+        .as_ref()
+        .map(|name| match &entry.standing_approval_by {
+            Some(by) => format!("Playbook {name}, under the standing approval of {by}"),
+            None => format!("Playbook {name}"),
+        });
     vec![
         state_badge(&entry.state),
-        span("small quiet", &requester.unwrap_or_default()),
+        span("small quiet", &requester.or(playbook).unwrap_or_default()),
         span("tag good", &saving.unwrap_or_default()),
         time_left("expires in", entry.deadline_ms.filter(|_| waits(entry))),
     ]

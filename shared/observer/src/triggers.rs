@@ -228,3 +228,6 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         self.watches = watches;
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -15,6 +15,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::limits::Violation;
 use picket_core::outcome::{Adjudication, Outcome};
+use picket_core::playbook::PlaybookRef;
 use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Proposal;
@@ -51,6 +52,10 @@ pub struct Decision {
     pub approved_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub playbook: Option<Box<PlaybookRef>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standing_approval_by: Option<String>,
     /// What shadowed or cancelled the entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Obstacle>,
@@ -94,6 +99,8 @@ impl Decision {
             violations: entry.violations.clone(),
             approved_by: entry.approver(),
             requested_by: entry.requested_by.clone(),
+            playbook: entry.playbook.clone(),
+            standing_approval_by: entry.standing_approval_by.clone(),
             obstacle: entry.obstacle,
             outcome: entry.outcome.clone(),
             by_others: entry.by_others.as_deref().cloned(),

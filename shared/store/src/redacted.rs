@@ -52,6 +52,7 @@ const UNREDACTED_KEYS: &[&str] = &[
     "subject",
     "approved_by",
     "requested_by",
+    "standing_approval_by",
     "requested_entry",
     "by",
     "blast_radius",

@@ -265,6 +265,7 @@ fn restrict_details(
 ) {
     let hides = |text: &str| quotes(text) || !mask.shows_text(text);
     if !is_own {
+        details.playbook = None;
         (
             details.release,
             details.reached_limit_bytes,

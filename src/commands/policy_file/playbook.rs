@@ -113,6 +113,7 @@ impl WrittenPlaybook {
 mod tests {
     use super::super::tests::{POLICY_YAML_PREFIX, read_from_text};
     use picket_core::ids::ServiceId;
+    use picket_core::playbook_draft::to_yaml;
     use picket_core::policy::Policy;
 
     /// The playbook begins at line 8.
@@ -140,6 +141,7 @@ mod tests {
                 "300s",
                 "has lasted 5m, restart, at most 2 times in 1d",
             ),
+            ("QueueNotDraining", r#"'Queue: "mail" # full'"#, "# full"),
             ("restart", "rollback", "roll back"),
             ("restart", "scale\n      replicas: 6", "scale to 6"),
             ("alert: QueueNotDraining", "trigger: harm", "when harm has"),
@@ -147,10 +149,24 @@ mod tests {
         ] {
             let policy = read(from, to).unwrap();
             assert!(policy.playbooks()[0].to_string().contains(meaning), "{to}");
+            let drafted = format!("{POLICY_YAML_PREFIX}{}", to_yaml(&policy.playbooks()[0]));
+            assert_eq!(read_from_text(&drafted).unwrap(), policy);
             let shown = serde_json::to_string(&policy).unwrap();
             assert_eq!(read_from_text(&shown).unwrap(), policy);
             assert_eq!(serde_json::from_str::<Policy>(&shown).unwrap(), policy);
         }
+    }
+
+    #[test]
+    fn the_guide_says_what_its_example_does() {
+        let guide = include_str!("../../../docs/guides/playbooks.md");
+        let block = guide
+            .split("```")
+            .nth(1)
+            .unwrap()
+            .trim_start_matches("yaml");
+        let policy = read_from_text(&format!("{POLICY_YAML_PREFIX}{block}")).unwrap();
+        assert_eq!(policy, read("stalled", "restart-worker").unwrap());
     }
 
     #[test]

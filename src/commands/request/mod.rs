@@ -1,7 +1,7 @@
 //! `picket restart | rollback | scale`: actions that a person asks for.
 
 mod review;
-mod workload;
+pub(super) mod workload;
 
 use super::act::{describe_result, wait_for_entry};
 use super::incident::{parse_reason, read_incidents_from_bus};

@@ -185,8 +185,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             let mark = Digest::of(key.as_bytes()).0;
             if !lifted.remove(&mark) {
                 let text = format!(
-                    "{} {service}: {what}. Next: repair the workload, find the cause, and then resume the playbook",
-                    Severity::Two
+                    "{} {service}: {what}. Next: {}",
+                    Severity::Two,
+                    record.way_to_resume()
                 );
                 self.action_pages.unsent.insert(mark.clone(), (key, text));
             }

@@ -8,7 +8,6 @@ use picket_core::case_decision::CaseDecision;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
 use picket_core::pages::ProblemPage;
-use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::{IncidentWords, describe_decision, describe_repair};
 
@@ -157,7 +156,6 @@ impl IncidentCase {
             Some(S::Inconclusive | S::Indeterminate | S::UndoFailed)
         );
         self.repetition().is_none()
-            && self.playbooks.matches.suspension.is_none()
             && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
     }
 
@@ -265,22 +263,17 @@ impl IncidentCase {
     /// Returns the page for chat and PagerDuty.
     pub(crate) fn page(&self) -> ProblemPage {
         let (incident, (summary, next)) = (&self.incident, self.summary());
-        let is_suspended = self.playbooks.matches.suspension.is_some();
         ProblemPage {
             workload: incident.service.clone(),
             incident: incident.id.clone(),
-            severity: if is_suspended {
-                incident.severity.more_severe(Severity::Two)
-            } else {
-                incident.severity
-            },
+            severity: incident.severity,
             summary,
             next_step: next.unwrap_or_else(|| "open the incident on the dashboard".to_owned()),
             since: incident.onset,
             over_at: None,
             sent_by_agent: true,
             has_recovered: false,
-            is_about_action: self.has_action_gone_wrong() || is_suspended,
+            is_about_action: self.has_action_gone_wrong(),
         }
     }
 }

@@ -54,8 +54,8 @@ impl IncidentCase {
     pub(crate) fn follow_playbooks(&mut self, matches: Matches, now: Timestamp) -> Option<EntryId> {
         let work = &mut self.playbooks;
         if matches.suspension.is_some() && matches.suspension != work.matches.suspension {
-            // The pager gets the page of the suspension itself, and chat gets that of the incident.
-            (self.paged, self.is_posted, self.suspicion.is_page_due) = (true, false, true);
+            // At the pager, the page of the suspension stands in for that of the incident.
+            (self.paged, self.suspicion.is_page_due) = (true, true);
         }
         let has_waited = work
             .rate_denied_at

@@ -10,4 +10,5 @@ pub mod problems;
 pub mod queue;
 pub mod sent_log;
 pub mod stop;
+mod suspensions;
 pub mod worker;

@@ -25,7 +25,7 @@ pub enum MessageSubject {
     Part(Box<ComponentHealthUpdate>),
     /// A problem of a workload.
     Problem(Box<ProblemUpdate>),
-    /// A STOP or a test.
+    /// A STOP, a suspended playbook or a test.
     Notice(Box<Notice>),
 }
 

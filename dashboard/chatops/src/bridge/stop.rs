@@ -5,6 +5,8 @@ use super::notice::{Notice, NoticeKind};
 use super::pending::MessageSubject;
 use super::queue::ChannelQueue;
 use super::sent_log::{SentMessageLog, SentMessageLogFile};
+use super::suspensions;
+use crate::routing::routes::Routes;
 use picket_core::coordination::StopView;
 use picket_core::ids::EntryId;
 use picket_core::ports::Coordinator;
@@ -16,11 +18,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
 const ID_PREFIX: &str = "stop-";
 
-/// Runs until it is dropped.
-pub async fn announce_stops(
+/// Runs until it is dropped. One read of the status serves both.
+pub async fn announce_stops_and_suspensions(
     coordinator: &impl Coordinator,
     store: &SentMessageLogFile,
     queues: &[Arc<ChannelQueue>],
+    routes: &Routes,
 ) {
     // A STOP is no reason to wake a team that has another way to hear of it.
     let is_pager = |queue: &ChannelQueue| queue.channel() == NotificationChannel::PagerDuty;
@@ -35,6 +38,7 @@ pub async fn announce_stops(
     loop {
         // The ledger's follower reports a coordinator that does not answer.
         if let Ok(Ok(status)) = tokio::time::timeout(CALL_DEADLINE, coordinator.status()).await {
+            suspensions::announce(&status.playbooks.records, store, queues, routes);
             for (queue, heard) in &mut listeners {
                 let notices = store.read(|all| {
                     notices(
@@ -70,6 +74,7 @@ fn notices(
     let notice = |id: &EntryId, title: String, body: &str, is_over: bool| Notice {
         id: id.clone(),
         kind: NoticeKind::Stop,
+        event: None,
         title,
         body: body.to_owned(),
         is_over,

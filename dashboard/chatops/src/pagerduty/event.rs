@@ -140,7 +140,7 @@ pub fn problem_trigger_event(
     )
 }
 
-/// Builds an event that opens an alert for a STOP or a test.
+/// Builds an event that opens an alert for a STOP, a suspended playbook or a test.
 #[must_use]
 pub fn notice_trigger_event(
     routing_key: &Secret,
@@ -148,9 +148,13 @@ pub fn notice_trigger_event(
     link: Option<String>,
     now: Timestamp,
 ) -> Value {
+    let severity = notice
+        .event
+        .as_ref()
+        .map_or(Severity::Four, |one| one.severity);
     let payload = json!({
         "source": "picket",
-        "severity": severity_name(Severity::Four),
+        "severity": severity_name(severity),
         "timestamp": now.to_rfc3339(),
         "class": notice.kind.as_str(),
     });

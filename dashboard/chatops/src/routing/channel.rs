@@ -137,6 +137,7 @@ impl ChannelOpener {
         let test = MessageSubject::Notice(Box::new(Notice {
             id: format!("test-{:016x}", rand::random::<u64>()).into(),
             kind: NoticeKind::Test,
+            event: None,
             title: format!("Picket: a test of the receiver {}", to.name),
             body: "Somebody ran `picket route --send-test`. There is nothing to do.".to_owned(),
             is_over: false,

@@ -50,6 +50,7 @@ pub fn confine(
                 return MessageSubject::Notice(Box::new(Notice {
                     id: update.id.clone(),
                     kind: NoticeKind::Incident,
+                    event: None,
                     title: format!("The page about incident {incident} has ended"),
                     body: ALL_LEFT_OUT.to_owned(),
                     is_over: true,

@@ -17,6 +17,7 @@ use picket_chatops::summary::MessageContent;
 use picket_core::access::Bindings;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::ledger::EntryState;
+use picket_core::playbook::{PlaybookRecord, Suspension, SuspensionReason};
 use picket_core::requested::ActionRequest;
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
@@ -353,4 +354,37 @@ async fn a_test_leaves_no_alert_open() {
     assert_eq!(sent[0].body["event_action"], "trigger");
     assert_eq!(sent[1].body["event_action"], "resolve");
     assert_eq!(sent[0].body["dedup_key"], sent[1].body["dedup_key"]);
+}
+
+#[tokio::test]
+async fn a_suspension_pages_its_team_without_an_incident_until_the_playbook_is_gone() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let url = mock.url("");
+    let receivers = ["default", "pay", "shop"]
+        .map(|name| format!("{{name: {name}, webhook: {{url: '{url}/{name}'}}}}"));
+    let settings = parse(&format!("receivers: [{}]\n{ROUTES}", receivers.join(", ")));
+    let ledger = ScriptedCoordinator::default();
+    ledger.lock().status.playbooks.records = vec![PlaybookRecord {
+        playbook: "stalled".to_owned(),
+        service: service("east/shop/cart"),
+        suspension: Some(Suspension {
+            since: START_TIME,
+            why: SuspensionReason::Failures,
+        }),
+        ..PlaybookRecord::default()
+    }];
+    let run = RunningService::start(&settings, folder.path(), &ledger).await;
+    let page = mock.wait_for_requests("/shop", 1).await.remove(0).body;
+    assert!(
+        page.to_string()
+            .contains("picket playbook resume stalled east/shop/cart"),
+        "{page}"
+    );
+    ledger.lock().status.playbooks.records.clear();
+    let end = mock.wait_for_requests("/shop", 2).await.remove(1).body;
+    assert_eq!(end["status"], "resolved");
+    assert_eq!(end["workload"], "cart");
+    assert_eq!(end["key"], page["key"]);
+    run.stop().await;
+    assert!(mock.requests_to("/pay").is_empty() && mock.requests_to("/default").is_empty());
 }

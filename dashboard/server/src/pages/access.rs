@@ -56,6 +56,18 @@ pub fn admin_requests(view: &View) -> Vec<AdminRequest> {
                         after: String::new(),
                     }))
                 }
+                (Command::ControlPlaybook { playbook, .. }, Some(in_force)) => {
+                    let named = in_force
+                        .policy
+                        .playbooks()
+                        .iter()
+                        .filter(|one| one.name == *playbook);
+                    Vec::from_iter(named.map(|one| Change {
+                        field: "unattended".to_owned(),
+                        before: String::new(),
+                        after: one.to_string(),
+                    }))
+                }
                 _ => Vec::new(),
             },
             can: allowed([

@@ -14,6 +14,8 @@ mod measured;
 pub mod mutes;
 pub mod overview;
 mod places;
+pub mod playbook_form;
+pub mod playbooks;
 pub mod policy;
 mod policy_effects;
 mod policy_form;

@@ -89,7 +89,8 @@ async fn stories(caller: &Caller, view: &View, entries: &[Entry]) -> Vec<Story> 
 fn to_judge(view: &View, ended: &[&Entry]) -> Option<Incident> {
     let applied = ended
         .iter()
-        .filter(|one| !one.report.is_empty() && one.parent.is_none() && one.requested_by.is_none());
+        .filter(|one| !one.report.is_empty() && one.parent.is_none())
+        .filter(|one| one.requested_by.is_none() && one.playbook.is_none());
     let mut records = applied.filter_map(|one| view.whole_incident(&one.incident));
     let record = records.find(|record| {
         !record.is_from_api()

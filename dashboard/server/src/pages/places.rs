@@ -97,16 +97,19 @@ impl<'a> KnownWorkloads<'a> {
         )
     }
 
+    pub fn in_place(&self, place: &Selector) -> Matches {
+        self.describe(place, self.all.as_deref().map(|all| place.matched(all)))
+    }
+
     pub fn in_form(&self, form: &PolicyForm) -> FormMatches {
-        let of = |place: &Place| {
-            let place = to_selector(place);
-            self.describe(&place, self.all.as_deref().map(|all| place.matched(all)))
-        };
+        let of = |place: &Place| self.in_place(&to_selector(place));
+        let playbooks = form.playbooks.iter().flatten();
         FormMatches {
             caps: form.caps.iter().map(|row| of(&row.place)).collect(),
             freezes: form.freezes.iter().map(|row| of(&row.place)).collect(),
             settings: form.settings.iter().map(|row| of(&row.place)).collect(),
             places: form.places.iter().map(|row| of(&row.place)).collect(),
+            playbooks: playbooks.map(|row| of(&row.place)).collect(),
         }
     }
 }

@@ -200,11 +200,16 @@ pub async fn validate(
         [&draft.in_force, &draft.policy].map(|policy| to_form(policy.of_agent(draft.agent)));
     let (allows, forbids) = describe_effects(&old, &new, &draft.defaults);
     let (mut matches, warnings) = (draft.matches, draft.policy.warnings());
-    for (index, row) in matches.places.iter_mut().enumerate() {
-        let key = format!("agents.{}.places.{index}", draft.agent);
-        for one in warnings.iter().filter(|one| one.key == key) {
-            if !row.warnings.contains(&one.why) {
-                row.warnings.push(one.why.clone());
+    for (list, rows) in [
+        ("places", &mut matches.places),
+        ("playbooks", &mut matches.playbooks),
+    ] {
+        for (index, row) in rows.iter_mut().enumerate() {
+            let key = format!("agents.{}.{list}.{index}", draft.agent);
+            for one in warnings.iter().filter(|one| one.key == key) {
+                if !row.warnings.contains(&one.why) {
+                    row.warnings.push(one.why.clone());
+                }
             }
         }
     }

@@ -135,6 +135,22 @@ pub fn describe_effects(
             ));
         }
     }
+    let [before, after] = [old, new].map(|form| form.playbooks.as_deref().unwrap_or_default());
+    for name in added(before, after).map(|row| &row.name) {
+        allows.push(match before.iter().any(|row| row.name == *name) {
+            true => format!(
+                "The playbook {name} changes, which ends its standing approvals and suspensions"
+            ),
+            false => format!("Picket offers the repair of the playbook {name}"),
+        });
+    }
+    for name in before.iter().map(|row| &row.name) {
+        if after.iter().all(|row| row.name != *name) {
+            forbids.push(format!(
+                "The playbook {name} ends, with its standing approvals"
+            ));
+        }
+    }
     match new.rules.strip_prefix(&old.rules) {
         Some("") => {}
         Some(more) if old.rules.is_empty() || !more.contains("permit") => {

@@ -2,17 +2,22 @@
 
 use super::agents::parse_phase;
 use super::places::{to_keys, to_place, to_selector};
+use super::playbook_form::{read_playbook, write_playbook};
 use crate::wire::Change;
 use picket_core::action::RemediationKind;
 use picket_core::freeze::{Freeze, Weekday};
 use picket_core::ids::AgentKind;
+use picket_core::playbook::Playbook;
 use picket_core::policy::{
     AgentLimits, AgentPolicy, AgentPromotion, PhaseCap, PlaceLimits, Policy, PolicyProblem,
     SettingValue, SettingValues,
 };
 use picket_dashboard_api::incidents::Choice;
+use picket_dashboard_api::playbooks::PlaybookRow;
 use picket_dashboard_api::policy::{self as api, PolicyForm, Problem};
 use picket_rules::WrittenFreezeTime;
+
+const PLAYBOOKS_KEY: &str = "agents.sre.playbooks.";
 
 fn named(text: &str) -> Option<String> {
     Some(text.trim().to_owned()).filter(|name| !name.is_empty())
@@ -89,6 +94,7 @@ pub fn to_form(own: AgentPolicy) -> PolicyForm {
         rules: own.rules.unwrap_or_default(),
         settings: own.settings.0.iter().map(write_setting).collect(),
         places: own.places.into_iter().map(place).collect(),
+        playbooks: Some(own.playbooks.iter().map(write_playbook).collect()),
         knows_selectors: true,
     }
 }
@@ -213,6 +219,21 @@ fn read_rows<T, U>(
     values
 }
 
+/// Returns `None` if a row is unreadable, because later problems would name the wrong rows.
+fn read_playbooks(
+    form: &PolicyForm,
+    saved: &[Playbook],
+    problems: &mut Vec<Problem>,
+) -> Option<Vec<Playbook>> {
+    let rows = form.playbooks.as_deref()?;
+    // Another spelling has another digest, which would end the standing approvals.
+    let read = |row: &PlaybookRow| {
+        unchanged(row, saved, write_playbook).map_or_else(|| read_playbook(row), Ok)
+    };
+    let all = read_rows("playbooks", rows, read, problems);
+    (all.len() == rows.len()).then_some(all)
+}
+
 /// Returns what can be read of the form, and what is wrong with the rest.
 pub fn from_form(form: &PolicyForm, saved: &AgentPolicy) -> (AgentPolicy, Vec<Problem>) {
     let (limits, mut problems) = (&form.limits, Vec::new());
@@ -233,7 +254,8 @@ pub fn from_form(form: &PolicyForm, saved: &AgentPolicy) -> (AgentPolicy, Vec<Pr
             });
             AgentLimits::default()
         }),
-        playbooks: saved.playbooks.clone(),
+        playbooks: read_playbooks(form, &saved.playbooks, &mut problems)
+            .unwrap_or_else(|| saved.playbooks.clone()),
         places: read_rows("places", &form.places, read_place, &mut problems),
         promotion: AgentPromotion {
             accuracy_threshold: limits.accuracy_threshold,
@@ -265,15 +287,23 @@ fn field_of(key: &str) -> (&str, Option<&str>) {
 }
 
 pub fn to_problem(problem: PolicyProblem) -> Problem {
+    let rest = problem.key.strip_prefix(PLAYBOOKS_KEY);
+    let index = rest.and_then(|rest| rest.split('.').next()?.parse::<usize>().ok());
     Problem {
         field: field_of(&problem.key).0.to_owned(),
         line: problem.position.map(|position| position.line as u32),
-        message: problem.why,
+        message: match index {
+            Some(index) => format!("Row {}: {}", index + 1, problem.why),
+            None => problem.why,
+        },
     }
 }
 
 /// Returns a key of the policy in words, such as `cooldown` for `agents.sre.limits.cooldown_ms`.
 pub fn name_of(key: &str) -> String {
+    if let Some(name) = key.strip_prefix(PLAYBOOKS_KEY) {
+        return format!("playbook {name}");
+    }
     let (field, setting) = field_of(key);
     setting
         .unwrap_or(field)

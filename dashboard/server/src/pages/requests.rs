@@ -80,22 +80,6 @@ async fn await_answer(mesh: &dyn Mesh, query: &ActionQuery) -> PortResult<TopicV
     }
 }
 
-/// An agent must not get a person to ask for an action of its own choice.
-fn is_as_asked(query: &ActionQuery, action: &Action) -> bool {
-    action.service == query.service
-        && match (query.wanted, &action.remediation) {
-            (WantedAction::Restart, Remediation::RolloutRestart) => true,
-            (
-                WantedAction::Rollback { to_revision: asked },
-                Remediation::Rollback { to_revision },
-            ) => asked.is_none_or(|number| number == *to_revision),
-            (WantedAction::Scale { replicas: asked }, Remediation::Scale { replicas, .. }) => {
-                asked.is_none_or(|number| number == *replicas)
-            }
-            _ => false,
-        }
-}
-
 fn hide_others(view: &View, mut review: ActionReview) -> ActionReview {
     let mask = NameMask::new(
         &view.access,
@@ -127,7 +111,7 @@ async fn ask_agent(caller: &Caller, query: &ActionQuery) -> Result<Option<Action
     };
     let answer = serde_json::from_slice::<ActionAnswer>(&answer?.value);
     Ok(Some(match answer {
-        Ok(Ok(review)) if is_as_asked(query, &review.action) => {
+        Ok(Ok(review)) if query.is_answered_by(&review.action) => {
             Ok(hide_others(&caller.view(), review))
         }
         Ok(Err(why)) => Err(why),

@@ -19,7 +19,9 @@ const USERS: [(&str, routes::Role); 4] = [
     ("viewer", routes::Role::Viewer),
 ];
 /// A service token cannot use these, whatever its role.
-const FOR_PEOPLE: [Route; 12] = [
+const FOR_PEOPLE: [Route; 14] = [
+    routes::APPROVE_PLAYBOOK,
+    routes::RESUME_PLAYBOOK,
     routes::ASK_AGAIN,
     routes::REQUEST_ACTION,
     routes::REVIEW_ACTION,
@@ -160,6 +162,7 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
         "ids": [format!("f-{team}")], "question": "cart", "text": "a test", "binding": { "subject": "user:new", "role": "viewer" },
     });
     body["service"] = json!("east/shop/cart");
+    body["playbook"] = json!("restart-cart");
     body["duration"] = json!("1h");
     body["kind"] = json!("restart");
     body["wanted"] = json!({ "kind": "restart" });

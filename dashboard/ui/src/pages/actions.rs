@@ -80,7 +80,7 @@ fn entry_row(entry: &Entry) -> Row {
         by_text(&entry.title, captioned(name, &capitalized(&entry.outcome))),
         text_cell("quiet", &place(&entry.service)),
         by_text(&entry.state.words, state_badge(&entry.state)),
-        text_cell("", entry.approved_by.as_deref().unwrap_or_default()),
+        text_cell("", &approver(entry)),
         by_number(at_ms.map(|ms| ms as f64), at_ms.map_or_else(nothing, ago)),
     ];
     (entry.id.clone(), cells)
@@ -178,6 +178,13 @@ fn story(entry: Entry) -> AnyView {
     block("stack", parts)
 }
 
+fn approver(entry: &Entry) -> String {
+    match &entry.standing_approval_by {
+        Some(by) => format!("{by} (standing approval)"),
+        None => entry.approved_by.clone().unwrap_or_default(),
+    }
+}
+
 fn record(entry: &Entry) -> AnyView {
     let tokens = entry
         .tokens
@@ -185,14 +192,15 @@ fn record(entry: &Entry) -> AnyView {
         .map(|(scope, token)| format!("{scope} {token}"));
     facts(vec![
         ("Agent", entry.agent.clone()),
-        match &entry.requested_by {
-            Some(by) => ("Requested by", by.clone()),
-            None => (
+        match (&entry.requested_by, &entry.playbook) {
+            (Some(by), _) => ("Requested by", by.clone()),
+            (None, Some(name)) => ("Playbook", name.clone()),
+            (None, None) => (
                 "Cause",
                 format!("{}, {}", entry.cause, percent(entry.confidence)),
             ),
         },
-        ("Approved by", entry.approved_by.clone().unwrap_or_default()),
+        ("Approved by", approver(entry)),
         ("Report", entry.report.clone()),
         ("Saving", entry.saving_usd.map(monthly).unwrap_or_default()),
         ("Undo", reversibility(entry).to_owned()),

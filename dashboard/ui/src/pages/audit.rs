@@ -12,7 +12,7 @@ use leptos::prelude::*;
 use picket_dashboard_api::audit::{AuditRow, Verification};
 use picket_dashboard_api::list::{ListQuery, Page as ListPage};
 use picket_dashboard_api::routes;
-use picket_dashboard_presentation::address::Page;
+use picket_dashboard_presentation::address::{AgentTab, Page};
 
 pub fn page() -> Vec<AnyView> {
     let filters = vec![
@@ -123,7 +123,10 @@ fn results(page: ListPage<AuditRow>) -> AnyView {
         } else {
             span("small quiet", &row.via)
         };
-        let subject = if row.subject.starts_with("act-") {
+        let subject = if row.kind.ends_with("_playbook") {
+            let page = Page::Agent("sre".to_owned(), AgentTab::Playbooks);
+            link("", &page.href(), &row.subject)
+        } else if row.subject.starts_with("act-") {
             link("", &Page::Action(row.subject.clone()).href(), &row.subject)
         } else if ["inc-", "api-"]
             .into_iter()

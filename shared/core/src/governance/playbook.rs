@@ -1,6 +1,7 @@
 //! Playbooks: the repairs that a team writes into the SRE agent's policy. The state machine calls
 //! this module, so changing an answer or a playbook's JSON needs a new rule level.
 
+mod obstacles;
 mod record;
 mod step;
 

@@ -2,11 +2,13 @@
 
 use crate::action::Remediation;
 use crate::anomaly::Symptom;
+use crate::config::Span;
 use crate::coordination::LedgerEntry;
 use crate::ids::{AgentKind, ServiceId};
 use crate::incident_record::IncidentRecord;
 use crate::playbook::{Playbook, PlaybookAction, Trigger};
 use crate::selector::Selector;
+use serde_json::json;
 
 const ALERT_FOR_MS: i64 = 5 * 60_000;
 /// Picket has already confirmed the harm, and users suffer meanwhile.
@@ -78,6 +80,43 @@ pub fn draft_playbook(
         max_runs: RUNS_PER_DAY,
         per_ms: 86_400_000,
     })
+}
+
+/// Writes a playbook for a policy file. Texts are quoted as in JSON, so that none can become a key.
+#[must_use]
+pub fn to_yaml(playbook: &Playbook) -> String {
+    let (place, mut lines) = (
+        &playbook.selector,
+        vec![format!("name: {}", json!(playbook.name))],
+    );
+    for (key, names) in [
+        ("clusters", &place.clusters),
+        ("namespaces", &place.namespaces),
+        ("workloads", &place.workloads),
+    ] {
+        lines.extend((!names.is_empty()).then(|| format!("{key}: {}", json!(names))));
+    }
+    match &playbook.trigger {
+        Trigger::Alert { name } => lines.push(format!("alert: {}", json!(name))),
+        Trigger::Harm { error } => {
+            lines.push("trigger: harm".to_owned());
+            lines.extend(error.iter().map(|text| format!("error: {}", json!(text))));
+        }
+    }
+    lines.push(format!("for: {}", Span::from_ms(playbook.for_ms)));
+    match playbook.action {
+        PlaybookAction::Restart => lines.push("action: restart".to_owned()),
+        PlaybookAction::Rollback => lines.push("action: rollback".to_owned()),
+        PlaybookAction::Scale { replicas } => {
+            lines.extend(["action: scale".to_owned(), format!("replicas: {replicas}")])
+        }
+    }
+    lines.push(format!("max_runs: {}", playbook.max_runs));
+    lines.push(format!("per: {}", Span::from_ms(playbook.per_ms)));
+    format!(
+        "agents:\n  sre:\n    playbooks:\n    - {}\n",
+        lines.join("\n      ")
+    )
 }
 
 /// Prefers the team's own alert, which says most exactly what is wrong. It drafts no error pattern,

@@ -98,7 +98,13 @@ fn is_selected(event: &AuditEvent, query: &PageQuery) -> bool {
 }
 
 fn describe_work(decision: &Decision) -> String {
-    let action = decision.proposal.action.sentence();
+    let mut action = decision.proposal.action.sentence();
+    if let Some(playbook) = &decision.playbook {
+        action = format!("{action}, by the playbook {}", playbook.name);
+    }
+    if let Some(admin) = &decision.standing_approval_by {
+        action = format!("{action}, under the standing approval of {admin}");
+    }
     match &decision.undoes {
         Some(undone) => format!("restore the state before {undone}, which was to {action}"),
         None => action,

@@ -1,6 +1,7 @@
-//! One agent: its track record and phase, savings, diagnoses to judge, policy and shadow report.
+//! One agent: its track record and phase, savings, diagnoses, playbooks, policy and shadow report.
 
 mod judge;
+mod playbooks;
 mod record;
 mod report;
 mod security;
@@ -19,6 +20,7 @@ pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
     let shown = shown.filter(|other| match other {
         AgentTab::Savings => !protects,
         AgentTab::Security => name == "secops",
+        AgentTab::Playbooks => name == "sre",
         _ => true,
     });
     let links = shown.map(|other| {
@@ -27,6 +29,7 @@ pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
             AgentTab::Savings => "Savings",
             AgentTab::Security => "Security",
             AgentTab::Judge => "Judge",
+            AgentTab::Playbooks => "Playbooks",
             AgentTab::Policy => "Policy",
             AgentTab::Versions => "Versions",
             AgentTab::Report => "Shadow report",
@@ -45,6 +48,7 @@ pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
         AgentTab::Savings => savings::tab(&name),
         AgentTab::Security => security::tab(name),
         AgentTab::Judge => judge::tab(name),
+        AgentTab::Playbooks => playbooks::tab(),
         AgentTab::Policy => policy::tab(name),
         AgentTab::Versions => policy::versions::tab(name),
         AgentTab::Report => report::tab(name),

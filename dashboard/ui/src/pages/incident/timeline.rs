@@ -34,9 +34,10 @@ pub fn timeline(detail: &IncidentDetail) -> AnyView {
     }
     for entry in detail.entries.iter().filter(|entry| entry.parent.is_none()) {
         if let Some((at_ms, _)) = entry.history.first() {
-            let who = match &entry.requested_by {
-                Some(by) => format!("{by} requested"),
-                None => format!("The {} agent proposed", app().agent_title(&entry.agent)),
+            let who = match (&entry.requested_by, &entry.playbook) {
+                (Some(by), _) => format!("{by} requested"),
+                (None, Some(name)) => format!("The playbook {name} called for"),
+                (None, None) => format!("The {} agent proposed", app().agent_title(&entry.agent)),
             };
             events.push(event(*at_ms, &format!("{who}: {}", entry.title)));
         }

@@ -1,6 +1,7 @@
 //! The policy as the user has typed it. The browser's tab keeps it until it is saved or discarded.
 
-use leptos::prelude::window;
+use crate::app::app;
+use leptos::prelude::*;
 use picket_dashboard_api::policy::{Limits, PolicyForm, PolicyPage};
 use web_sys::Storage;
 
@@ -163,8 +164,27 @@ pub fn keep(page: &PolicyPage, form: &PolicyForm) {
 }
 
 /// Returns the kept draft, unless the policy has changed since: saving it would revert that change.
-pub fn kept(page: &PolicyPage) -> Option<PolicyForm> {
+fn kept(page: &PolicyPage) -> Option<PolicyForm> {
     let text = storage()?.get_item(&key(page)).ok()??;
     let [base, draft]: [PolicyForm; 2] = serde_json::from_str(&text).ok()?;
     (base == page.form).then_some(draft)
+}
+
+/// Returns the form with which the editor opens. A drafted playbook comes first, because it is for
+/// exactly one workload.
+pub fn initial(page: &PolicyPage) -> PolicyForm {
+    let mut form = kept(page).unwrap_or_else(|| page.form.clone());
+    if let Some(row) = app()
+        .drafted
+        .get_untracked()
+        .filter(|_| page.agent == "sre")
+    {
+        app().drafted.set(None);
+        let rows = form.playbooks.get_or_insert_default();
+        if !rows.contains(&row) {
+            rows.insert(0, row);
+        }
+        keep(page, &form);
+    }
+    form
 }

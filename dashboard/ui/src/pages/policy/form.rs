@@ -101,6 +101,14 @@ pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, checked: &Validation) 
         fieldset("For all agents", false, vec![bullets(&page.inherited)])
     };
     let sections = vec![
+        match page.agent.as_str() {
+            "sre" => fieldset(
+                "Playbooks",
+                is_read_only,
+                super::playbooks::fields(form, signal, checked),
+            ),
+            _ => nothing(),
+        },
         fieldset("Limits", is_read_only, limits.general()),
         fieldset(
             "Tighter limits in some places",

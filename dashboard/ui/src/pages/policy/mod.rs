@@ -4,6 +4,7 @@ mod draft;
 mod form;
 pub mod freezes;
 mod limits;
+mod playbooks;
 pub mod service;
 mod target;
 pub mod versions;
@@ -93,10 +94,7 @@ fn start(page: PolicyPage) -> AnyView {
         return own_part(&page);
     }
     let Ok(wanted) = app().parameter("restore").parse::<u64>() else {
-        return editor(
-            &page,
-            &draft::kept(&page).unwrap_or_else(|| page.form.clone()),
-        );
+        return editor(&page, &draft::initial(&page));
     };
     let url = routes::POLICY_VERSIONS.of(&page.agent);
     let restored = move |versions: Vec<PolicyVersion>| {
@@ -184,7 +182,15 @@ impl Editor {
         let discard = block("line", vec![discard]);
         if draft.has_mistake(&defaults) || !validation.problems.is_empty() {
             let has_field = |key: &str| {
-                ["rules", "caps", "freezes", "settings", "places"].contains(&key)
+                [
+                    "rules",
+                    "caps",
+                    "freezes",
+                    "settings",
+                    "places",
+                    "playbooks",
+                ]
+                .contains(&key)
                     || NUMBERS.iter().any(|number| number.key == key)
             };
             let mut parts = vec![paragraph(

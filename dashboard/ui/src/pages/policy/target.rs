@@ -77,10 +77,21 @@ impl Target {
 
     /// Shows where the row applies, and what that matches now.
     pub fn place(self, place: &Place, matches: Option<&Matches>, slot: Slot<Place>) -> AnyView {
+        self.place_with("empty", place, matches, slot)
+    }
+
+    /// `all` is what stands for all namespaces or workloads.
+    pub fn place_with(
+        self,
+        all: &str,
+        place: &Place,
+        matches: Option<&Matches>,
+        slot: Slot<Place>,
+    ) -> AnyView {
         let field = |label: &str, example: &str, value: &str, set: fn(&mut Place, String)| {
             input(
                 "text",
-                &format!("{label} (empty for all)"),
+                label,
                 &format!("such as {example}"),
                 value,
                 move |text| {
@@ -94,19 +105,19 @@ impl Target {
         };
         let fields = vec![
             field(
-                "Clusters",
+                "Clusters (empty for all)",
                 examples::CLUSTERS,
                 &place.cluster,
                 |at, text| at.cluster = text,
             ),
             field(
-                "Namespaces",
+                &format!("Namespaces ({all} for all)"),
                 examples::NAMESPACES,
                 &place.namespace,
                 |at, text| at.namespace = text,
             ),
             field(
-                "Workloads",
+                &format!("Workloads ({all} for all)"),
                 examples::WORKLOADS,
                 &place.workload,
                 |at, text| at.workload = text,

@@ -20,7 +20,7 @@ messages! {
     }
     no_playbook_due(service) { current: "no playbook calls for this action on {service} now" }
     unknown_playbook(name) {
-        current: "the policy has no playbook {name}: `picket policy show` lists the playbooks",
+        current: "the policy has no playbook {name}: `picket playbook ls` lists the playbooks",
     }
     playbook_changed(name) { current: "someone has edited the playbook {name} in the meantime" }
     playbook_not_for(name, service) { current: "the playbook {name} does not select {service}" }
@@ -35,7 +35,8 @@ messages! {
             trigger keeps coming back",
     }
     playbook_suspended(name, service) {
-        current: "the playbook {name} is suspended on {service}: an operator can resume it",
+        current: "the playbook {name} is suspended on {service}: an operator can end that with \
+            `picket playbook resume`",
     }
     playbook_not_suspended(name, service) {
         current: "the playbook {name} is not suspended on {service}",

@@ -96,6 +96,18 @@ pub enum ApprovalEnd {
     Restore,
 }
 
+impl PlaybookRun {
+    #[must_use]
+    pub const fn describe_result(&self) -> &'static str {
+        match self.result {
+            None => "under way",
+            Some(RunResult::Succeeded) => "succeeded",
+            Some(RunResult::Failed) => "failed",
+            Some(RunResult::Unknown) => "result unknown",
+        }
+    }
+}
+
 impl StandingApproval {
     #[must_use]
     pub fn is_in_force(&self, now: Timestamp) -> bool {
@@ -104,6 +116,15 @@ impl StandingApproval {
 }
 
 impl PlaybookRecord {
+    /// Returns the next step in the page about a suspension.
+    #[must_use]
+    pub fn way_to_resume(&self) -> String {
+        format!(
+            "repair the workload, find the cause, and then run `picket playbook resume {} {}`",
+            self.playbook, self.service
+        )
+    }
+
     #[must_use]
     pub fn is_for(&self, playbook: &str, service: &ServiceId) -> bool {
         self.playbook == playbook && self.service == *service

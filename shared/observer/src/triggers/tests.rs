@@ -1,0 +1,212 @@
+use super::*;
+use crate::ObserverSettings;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::action::Digest;
+use picket_core::alert::{FINGERPRINT_ATTRIBUTE, Level, STATUS_ATTRIBUTE};
+use picket_core::anomaly::Symptom;
+use picket_core::coordination::{Answer, Command};
+use picket_core::ids::EntryId;
+use picket_core::log_patterns::LogPattern;
+use picket_core::outcome::Receipt;
+use picket_core::playbook::{ListedPlaybook, Playbook};
+use picket_core::ports::{Bus as _, ClusterReader, PortResult};
+use picket_core::selector::Selector;
+use picket_core::signal::{LogRecord, Resource, Signal, SignalBatch, SignalKind};
+use picket_test_kit::ScriptedCoordinator;
+
+fn id(name: &str) -> ServiceId {
+    ServiceId::new("east", "mail", name)
+}
+
+fn at(second: i64) -> Timestamp {
+    Timestamp(1_800_000_000_000 + second * 1000)
+}
+
+struct Cluster(Vec<ClusterProblem>);
+
+impl ClusterReader for Cluster {
+    async fn read(
+        &self,
+        _: &BTreeMap<EntryId, u32>,
+        _: &BTreeSet<ServiceId>,
+    ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
+        let known = |name: &str| (id(name), ServiceFacts::default(), Readings::default());
+        Ok(["worker", "web", "db"].map(known).into())
+    }
+
+    async fn shows(&self, _: &Receipt) -> PortResult<bool> {
+        Ok(true)
+    }
+
+    async fn problems(&self, _: Timestamp) -> Option<Vec<ClusterProblem>> {
+        Some(self.0.clone())
+    }
+}
+
+type Watcher = Observer<InMemoryBus, ScriptedCoordinator, Cluster>;
+
+/// Each playbook waits for a minute, and selects `worker` and `web`.
+fn observer(problems: Vec<ClusterProblem>) -> Watcher {
+    let coordinator = ScriptedCoordinator::answering(|_, (.., command)| match command {
+        Command::Register => Ok(Answer::Epoch { epoch: 1 }),
+        _ => Ok(Answer::Done),
+    });
+    let triggers = [
+        (
+            "stalled",
+            Trigger::Alert {
+                name: "Stalled".into(),
+            },
+        ),
+        (
+            "slow",
+            Trigger::Alert {
+                name: "Slow".into(),
+            },
+        ),
+        ("harm", Trigger::Harm { error: None }),
+        (
+            "pool",
+            Trigger::Harm {
+                error: Some("pool * exhausted".into()),
+            },
+        ),
+    ];
+    let listed = triggers.map(|(name, trigger)| {
+        ListedPlaybook::from(Playbook {
+            name: name.to_owned(),
+            selector: Selector {
+                workloads: vec!["w*".into()],
+                ..Selector::default()
+            },
+            trigger,
+            for_ms: 60_000,
+            action: PlaybookAction::Restart,
+            max_runs: 2,
+            per_ms: 86_400_000,
+        })
+    });
+    coordinator.lock().status.playbooks.listed = listed.into();
+    let settings = ObserverSettings {
+        cluster: "east".into(),
+        name: "observer".into(),
+        facts_period_ms: 1000,
+        graph_refresh_ms: 60_000,
+        tick_ms: 5000,
+        monitor_window_ms: 600_000,
+        detection: Default::default(),
+    };
+    Observer::new(
+        settings,
+        InMemoryBus::default(),
+        coordinator,
+        Cluster(problems),
+    )
+}
+
+/// Runs a round, and returns what the coordinator has accepted, as `workload:playbook`.
+async fn attested(observer: &mut Watcher, second: i64) -> String {
+    observer.coordinator.lock().status.now = at(second);
+    Box::pin(observer.step(at(second))).await.unwrap();
+    let mut found = Vec::new();
+    for (service, facts) in &observer.posted.as_ref().unwrap().services {
+        for one in &observer.triggers.playbooks.listed {
+            if facts.triggers.contains_key(&one.digest) {
+                found.push(format!("{}:{}", service.name, one.playbook.name));
+            }
+        }
+    }
+    found.join(" ")
+}
+
+async fn send_alert(bus: &InMemoryBus, workload: &str, status: &str, second: i64) {
+    let attributes = [
+        (STATUS_ATTRIBUTE, status),
+        (FINGERPRINT_ATTRIBUTE, workload),
+        ("alert.label.alertname", "Stalled"),
+    ];
+    let alert = LogRecord {
+        resource: Resource {
+            service: id(workload),
+            ..Resource::default()
+        },
+        at: at(second),
+        severity: Level::Warning.severity_number(),
+        body: String::new(),
+        attributes: attributes
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
+    };
+    let batch = SignalBatch {
+        cluster: "east".into(),
+        namespace: "mail".into(),
+        kind: SignalKind::Logs,
+        replay: false,
+        signals: vec![Signal::Log(alert)],
+    };
+    let key = Digest::of(format!("{workload} {status}").as_bytes());
+    bus.publish(&batch, &key).await.unwrap();
+}
+
+#[tokio::test]
+async fn attests_an_alert_only_for_its_playbook_and_workload_and_only_while_it_is_due() {
+    let mut observer = observer(Vec::new());
+    for workload in ["worker", "db"] {
+        send_alert(&observer.bus, workload, "firing", 0).await;
+    }
+    for (second, expected) in [(0, ""), (59, ""), (60, "worker:stalled")] {
+        assert_eq!(attested(&mut observer, second).await, expected, "{second}");
+    }
+    send_alert(&observer.bus, "worker", "resolved", 70).await;
+    assert_eq!(attested(&mut observer, 70).await, "");
+}
+
+#[tokio::test]
+async fn attests_an_error_pattern_only_with_harm_and_a_recent_line_of_that_workload() {
+    let mut observer = observer(vec![ClusterProblem {
+        workload: id("worker"),
+        reason: "CrashLoopBackOff".into(),
+        symptom: Some(Symptom::CrashLoop),
+        impact: Impact::Down,
+        summary: String::new(),
+        evidence: Vec::new(),
+        next_step: String::new(),
+        since: at(0),
+        was_there_before: false,
+        has_ended: false,
+        facts: None,
+    }]);
+    assert_eq!(attested(&mut observer, 0).await, "");
+    for (second, workload, text, logged, expected) in [
+        (60, "web", "pool main exhausted", 50, "worker:harm"),
+        (65, "worker", "disk full", 50, "worker:harm"),
+        (70, "worker", "pool main exhausted", -600, "worker:harm"),
+        (
+            75,
+            "worker",
+            "Pool main exhausted!",
+            50,
+            "worker:harm worker:pool",
+        ),
+    ] {
+        let line = LogPattern {
+            text: text.into(),
+            last_at: at(logged),
+            ..LogPattern::default()
+        };
+        let logs = NewLogPatterns {
+            read_at: at(second),
+            patterns: vec![line],
+            is_partial: false,
+        };
+        let service = id(workload);
+        observer
+            .triggers
+            .keep_logs(vec![PublishedLogs { service, logs }], at(second));
+        assert_eq!(attested(&mut observer, second).await, expected, "{second}");
+    }
+    observer.reader.0.clear();
+    // A round reports before it looks for problems.
+    attested(&mut observer, 80).await;
+    assert_eq!(attested(&mut observer, 85).await, "");
+}
