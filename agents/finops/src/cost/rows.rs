@@ -8,6 +8,9 @@ use std::io::{Cursor, Read};
 const HEAD_BYTES: u64 = 64 << 10;
 /// A missing quote would otherwise make the rest of the file one row.
 const ROW_BYTES_MAX: u64 = 1 << 20;
+/// Follows the file. It becomes a row of its own, unless the file ends within quotes, which the
+/// parser accepts.
+const END_MARK: &[u8] = b"\n\0";
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A column of each provider's own format, and the way to get FOCUS there.
 const OTHER_BILLS: [(&str, &str); 4] = [
@@ -55,7 +58,11 @@ pub(super) fn read_rows<const N: usize>(
         .delimiter(separator)
         .has_headers(false)
         .flexible(true)
-        .from_reader(Read::chain(&head[start..], input).take(ROW_BYTES_MAX));
+        .from_reader(
+            Read::chain(&head[start..], input)
+                .chain(END_MARK)
+                .take(ROW_BYTES_MAX),
+        );
     let (mut record, mut numbers) = (csv::ByteRecord::new(), Numbers::default());
     let mut header: Option<(usize, [Option<usize>; N])> = None;
     loop {
@@ -70,12 +77,16 @@ pub(super) fn read_rows<const N: usize>(
         if !has_row {
             return numbers.finish().map_err(FileError::Whole);
         }
+        if record.as_slice().ends_with(END_MARK) {
+            let why = "a quote is never closed; if the file is cut off, download it again";
+            return Err(failed(why.to_owned()));
+        }
         let Some((width, places)) = header else {
             let names: Vec<_> = record.iter().map(plain_name).collect();
             header = Some((names.len(), columns.map(|column| place_of(column, &names))));
             continue;
         };
-        if record.as_slice().trim_ascii().is_empty() {
+        if record.as_slice().trim_ascii().is_empty() || record.as_slice() == &END_MARK[1..] {
             continue;
         }
         if record.len() != width {

@@ -111,6 +111,8 @@ fn every_way_to_save_a_bill_gives_the_same_sums() {
 
 #[test]
 fn a_bad_bill_names_the_cause() {
+    let cut_off =
+        include_str!("../../../../tests/fixtures/cases/61-bill-cut-off-in-its-last-cell/bill.csv");
     let rows = |rows: &str| format!("EffectiveCost;BillingCurrency;ChargePeriodStart\n{rows}");
     for (text, cause) in [
         (String::new(), "is empty"),
@@ -130,6 +132,9 @@ fn a_bad_bill_names_the_cause() {
         (rows("1;USD;9/8/2024 10:00"), "order of day, month"),
         (rows("1;USD;2024-02-30"), "is not a date"),
         (rows("1;USD"), "row 2: it has 2 cells"),
+        (cut_off.to_owned(), "the file is cut off"),
+        (rows("1;USD;\"2024-09-01\n"), "row 2: a quote is never"),
+        (rows("1;USD;2024-09-01\n\""), "row 3: a quote is never"),
         (rows(&format!("\"{}", "x\n".repeat(1 << 20))), "quote"),
     ] {
         let error = read_bill(text.as_bytes(), &ClusterObjects::default()).unwrap_err();
