@@ -4,6 +4,7 @@
 use crate::Inventory;
 use picket_core::change::ObjectChange;
 use picket_core::ids::ClusterName;
+use picket_core::shorten::shorten_middle;
 use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
 use picket_core::topic::Topic;
@@ -17,7 +18,8 @@ const NOTES_PER_SUBJECT_MAX: usize = 20;
 const NOTES_PER_LIST_MAX: usize = 200;
 /// About 2 MB on the bus for a cluster.
 const NOTES_MAX: usize = 5_000;
-const TEXT_CHARS_MAX: usize = 300;
+const SUBJECT_CHARS_MAX: usize = 300;
+const TEXT_BYTES_MAX: usize = 300;
 /// After such a pause a pattern begins a new note, so that its counts belong to one outbreak.
 const PAUSE_MS: i64 = 30 * 60_000;
 /// A note replaces only one that is this much older. That limits the work for a flood of logs.
@@ -99,7 +101,7 @@ impl Occurrence {
             .filter(|word| kind == ActivityKind::Changes || !word.contains(char::is_numeric))
             .for_each(|word| word.hash(&mut hasher));
         let note = Note {
-            subject: format!("{subject:.TEXT_CHARS_MAX$}"),
+            subject: format!("{subject:.SUBJECT_CHARS_MAX$}"),
             text: text.to_owned(),
             pattern: hasher.finish() as u32,
             first_at: at,
@@ -218,7 +220,7 @@ impl ActivityLog {
                 self.changed.insert(list);
             }
         } else if self.make_room(&list, &note) {
-            note.text = format!("{:.TEXT_CHARS_MAX$}", redact(&note.text));
+            note.text = shorten_middle(&redact(&note.text), TEXT_BYTES_MAX);
             self.lists.entry(list.clone()).or_default().push(note);
             self.total += 1;
             self.changed.insert(list);

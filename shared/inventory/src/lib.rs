@@ -38,7 +38,7 @@ pub use objects::{ClusterObjects, Object};
 pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{
     ContainerLog, FindProblems, Impact, Problem, ProblemReason, format_duration, pluralise,
-    sanitised_first_line, with_reason,
+    sanitised_first_line, sanitised_message, with_reason,
 };
 pub use reduce::reduce;
 pub use reports::{Failure, Vulnerability};

@@ -7,7 +7,9 @@ use picket_core::change::Suspect;
 pub use picket_core::cluster_problem::Impact;
 use picket_core::cluster_problem::{Advice, ApiFacts};
 use picket_core::ids::ClusterName;
+use picket_core::shorten::shorten_middle;
 use picket_core::time::Timestamp;
+use picket_knowledge::redact::redact;
 use serde::{Serialize, Serializer};
 use std::fmt;
 
@@ -312,6 +314,31 @@ pub fn sanitised_first_line(message: &str) -> String {
     cut
 }
 
+/// Returns a message of Kubernetes as one short line that still has the cause. Webhooks and mounts
+/// give theirs after the first line.
+#[must_use]
+pub fn sanitised_message(message: &str) -> String {
+    const BYTES_MAX: usize = 400;
+    const EMPTY_CLAUSES: [&str; 3] = [
+        "(combined from similar events)",
+        "failed to pull and unpack image \"",
+        "failed to resolve reference \"",
+    ];
+    let words = message.split(|c: char| c.is_whitespace() || c.is_control());
+    let line = Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ");
+    let says_nothing = |clause: &str| {
+        clause.ends_with(": ") && EMPTY_CLAUSES.iter().any(|start| clause.starts_with(start))
+    };
+    let line: String = line
+        .split_inclusive(": ")
+        .filter(|clause| !says_nothing(clause))
+        .collect();
+    if line.len() <= BYTES_MAX {
+        return line;
+    }
+    shorten_middle(&redact(&line), BYTES_MAX)
+}
+
 /// Formats a duration in the largest suitable unit.
 #[must_use]
 pub fn format_duration(ms: i64) -> String {
@@ -326,7 +353,7 @@ pub fn format_duration(ms: i64) -> String {
 /// Returns `what: why`, or only `what` if there is no reason.
 #[must_use]
 pub fn with_reason(what: String, why: &str) -> String {
-    let why = sanitised_first_line(why);
+    let why = sanitised_message(why);
     if why.is_empty() {
         what
     } else {

@@ -12,6 +12,7 @@ use picket_core::action::RemediationKind;
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::IncidentId;
 use picket_core::opinion::ModelRequest;
+use picket_core::shorten::shorten_middle;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -20,7 +21,7 @@ pub(super) const UNKNOWN_CAUSE_ANSWER: &str = "unknown";
 /// The answer if the model suggests no action.
 pub(super) const NO_ACTION_ANSWER: &str = "none";
 /// Evidence is truncated to this length. Its measured values come first, so they are kept.
-const EVIDENCE_CHARS_MAX: usize = 400;
+const EVIDENCE_BYTES_MAX: usize = 400;
 const PASSAGE_CHARS_MAX: usize = 1200;
 const NAME_CHARS_MAX: usize = 120;
 
@@ -107,7 +108,7 @@ fn question_json(question: &ModelQuestion) -> Value {
                 "id": e.id,
                 "kind": source_label(e.source),
                 "age_s": question.at.since_ms(e.at).max(0) / 1000,
-                "text": redact_then_truncate(&e.text, EVIDENCE_CHARS_MAX),
+                "text": shorten_middle(&redact(&e.text), EVIDENCE_BYTES_MAX),
             })
         })
         .collect();

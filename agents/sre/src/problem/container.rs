@@ -48,9 +48,22 @@ pub fn container_problem<'a>(
         ContainerState::Terminated(_) if pod.has_completed(container) => return None,
         _ => ("", ""),
     };
+    let why = match reason {
+        // Older kubelets give the cause only in an event while they wait for the next attempt.
+        "ImagePullBackOff" if !message.contains(": ") => {
+            let events = context
+                .events(pod, Some(container), &["Failed"])
+                .into_iter();
+            let mut texts = events.map(|event| event.message.as_str());
+            texts
+                .find(|text| text.contains("Failed to pull image"))
+                .unwrap_or(message)
+        }
+        _ => message,
+    };
     let found = |reason, what| {
         let since = pod.ready.since.unwrap_or(pod.created);
-        PodProblem::new(pod, reason, with_reason(what, message), since).in_container(container)
+        PodProblem::new(pod, reason, with_reason(what, why), since).in_container(container)
     };
     match (reason, container.latest_end()) {
         _ if BUSY_KUBELET_MESSAGES
@@ -216,7 +229,14 @@ pub fn describe_crash<'a>(
             exit_code_meaning(code)
         ),
     };
-    let mut problem = found(ProblemReason::CrashLoop, what, &ended.message);
+    // The application writes this message, and a stack trace may follow its first line.
+    let why = ended
+        .message
+        .trim_start()
+        .lines()
+        .next()
+        .unwrap_or_default();
+    let mut problem = found(ProblemReason::CrashLoop, what, why);
     problem.facts.exit_code = Some(ended.exit_code);
     problem
 }

@@ -12,13 +12,18 @@ const NEW_NODE_GRACE_MS: i64 = 5 * 60_000;
 /// Grace period for another controller to create the pod's volume, lift its gates or schedule it.
 const OTHER_CONTROLLER_GRACE_MS: i64 = 2 * 60_000;
 
+const VOLUME_ADVICE: &str = "Check which nodes can attach the pod's volumes";
 /// Parts of the scheduler's message, each with the advice for it. The scheduler names only the
 /// first check that each node fails. Its last checks come first here, because the nodes that got
 /// furthest show what is missing.
-const ADVICE_BY_OBSTACLE: [(&str, &str); 12] = [
+const ADVICE_BY_OBSTACLE: [(&str, &str); 18] = [
     (
         "persistentvolumeclaim",
         "Create the claim, or correct its name",
+    ),
+    (
+        "cannot allocate all claims",
+        "Add a node with the devices that the pod claims, or free one",
     ),
     (
         "pod anti-affinity",
@@ -36,7 +41,12 @@ const ADVICE_BY_OBSTACLE: [(&str, &str); 12] = [
         "topology spread",
         "Add a node where pods are missing, or relax the spread constraints",
     ),
-    ("volume", "Check which nodes can attach the pod's volumes"),
+    ("ReadWriteOncePod", "Stop the other pod that uses the claim"),
+    ("volume", VOLUME_ADVICE),
+    ("PersistentVolume", VOLUME_ADVICE),
+    ("non-existent pv", VOLUME_ADVICE),
+    ("free storage", VOLUME_ADVICE),
+    ("no available disk", VOLUME_ADVICE),
     (
         "Insufficient",
         "Add a node, or lower the pod's resource requests",

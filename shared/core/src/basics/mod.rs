@@ -7,4 +7,5 @@ pub mod planted;
 pub mod quantity;
 pub mod retry;
 pub mod secret;
+pub mod shorten;
 pub mod time;

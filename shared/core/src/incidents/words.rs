@@ -19,6 +19,7 @@ pub use repair::{describe_decision, describe_entry, describe_repair, describe_st
 pub use rules::describe_failed_rule;
 
 use crate::incident_record::IncidentRecord;
+use crate::shorten::shorten_middle;
 use reading::Reading;
 
 /// Titles and sentences quote names and values that users choose.
@@ -117,8 +118,13 @@ fn clip(text: &str, bytes_max: usize) -> String {
     one_line(shown.trim()) + if cut.is_empty() { "" } else { "…" }
 }
 
+/// For a text that may end with the message of another program.
+fn clip_middle(text: &str, bytes_max: usize) -> String {
+    one_line(&shorten_middle(text.trim(), bytes_max))
+}
+
 fn to_sentence(text: &str) -> String {
-    with_full_stop(clip(text, SENTENCE_BYTES_MAX))
+    with_full_stop(clip_middle(text, SENTENCE_BYTES_MAX))
 }
 
 fn with_full_stop(text: String) -> String {
@@ -138,7 +144,7 @@ fn upper_first(text: &str) -> String {
 fn quote(text: &str) -> String {
     format!(
         "“{}”",
-        clip(&text.replace(['“', '”'], "\""), QUOTE_BYTES_MAX)
+        clip_middle(&text.replace(['“', '”'], "\""), QUOTE_BYTES_MAX)
     )
 }
 

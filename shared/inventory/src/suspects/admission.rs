@@ -310,7 +310,7 @@ fn obstacle(node: &Value, spec: &Value) -> Option<(String, &'static str)> {
         (!has_labels).then(|| {
             (
                 "lacks a label that they require".to_owned(),
-                "node affinity",
+                "Pod's node affinity",
             )
         })
     }

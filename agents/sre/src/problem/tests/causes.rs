@@ -205,6 +205,21 @@ fn advice_for_an_unscheduled_pod_follows_the_obstacle() {
             "selector",
             "label a node",
         ),
+        (
+            "3 node(s) had volume node affinity conflict.",
+            "conflict",
+            "the pod's volumes",
+        ),
+        (
+            "3 node(s) didn't match PersistentVolume's node affinity.",
+            "affinity",
+            "the pod's volumes",
+        ),
+        (
+            "1 node(s) had untolerated taint(s), 2 node(s) did not have enough free storage.",
+            "storage",
+            "the pod's volumes",
+        ),
     ] {
         let problem = problem_of(&pod(30, "Unschedulable", message), &[]);
         assert_says(problem, "FailedScheduling", summary, next_step);
@@ -431,4 +446,42 @@ fn what_a_person_switched_off_is_told_but_is_no_problem() {
             {"workload": "shop/CronJob/import", "reason": "Suspended"},
         ])
     );
+}
+
+/// Case 56.
+#[test]
+fn a_long_message_keeps_its_cause() {
+    let case = include_str!(
+        "../../../../../tests/fixtures/cases/56-no-address-left-for-a-pod/messages.json"
+    );
+    let image = "containers.eu-west-1.registry.example/shop/search:3.14.0";
+    let case: Value = serde_json::from_str(&case.replace("IMAGE", image)).unwrap();
+    let [sandbox, pull] = ["sandbox", "image"].map(|key| case[key].as_str().unwrap());
+    let mount = format!(
+        "mount failed\nMounting arguments: {}\nOutput: access denied by server",
+        "-o ro ".repeat(100)
+    );
+    let creating = waiting("ContainerCreating", "");
+    let refused = waiting("ImagePullBackOff", pull);
+    let silent = waiting("ImagePullBackOff", "Back-off pulling image \"app:2\"");
+    for (state, reason, message, cause) in [
+        (
+            &creating,
+            "FailedCreatePodSandBox",
+            sandbox,
+            "failed to assign an IP address to container",
+        ),
+        (&creating, "FailedMount", mount.as_str(), "access denied"),
+        (&refused, "Failed", "Error", "pull access denied"),
+        (
+            &silent,
+            "Failed",
+            "Failed to pull image \"app:2\": not found",
+            "not found",
+        ),
+    ] {
+        let problem = problem_of(&new_pod("web", 600, state), &[("Warning", reason, message)]);
+        let summary = problem.expect("a problem").summary;
+        assert!(summary.contains(cause) && summary.len() < 450, "{summary}");
+    }
 }

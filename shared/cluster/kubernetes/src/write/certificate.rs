@@ -10,7 +10,7 @@ use crate::read::reader::text_at;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
-use picket_inventory::sanitised_first_line;
+use picket_inventory::sanitised_message;
 use serde_json::{Value, json};
 
 const ISSUING_CONDITION: &str = "Issuing";
@@ -99,7 +99,7 @@ pub(crate) async fn renewal_refusal_reason<O: VersionedStore>(
     {
         return Ok(None);
     }
-    let reason = sanitised_first_line(text_at(issuing, "/message").unwrap_or("no reason given"));
+    let reason = sanitised_message(text_at(issuing, "/message").unwrap_or("no reason given"));
     Ok(Some(format!(
         "its last issuance failed ({reason}); fix the cause, then run `cmctl -n {namespace} renew \
          {name}`"

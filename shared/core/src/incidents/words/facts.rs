@@ -2,7 +2,7 @@
 
 use super::figures::{format_ms, format_percent};
 use super::reading::Reading;
-use super::{SENTENCE_BYTES_MAX, clip, describe_deviation, keep_news};
+use super::{SENTENCE_BYTES_MAX, clip_middle, describe_deviation, keep_news};
 use crate::anomaly::{Anomaly, Symptom};
 use crate::cause::Cause;
 use crate::details::Details;
@@ -85,7 +85,7 @@ impl Reading<'_> {
             .chain(observations)
             .chain(self.api_remarks())
             .chain(rest.iter().filter_map(worded));
-        let all = all.map(|fact| clip(&self.capitalise(&fact), SENTENCE_BYTES_MAX));
+        let all = all.map(|fact| clip_middle(&self.capitalise(&fact), SENTENCE_BYTES_MAX));
         keep_news(&mut told, all, FACTS_MAX)
     }
 

@@ -10,7 +10,7 @@ use picket_core::pod_inspection::{PodInspection, PodLocation, PodRecord, Probe};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::quarantine::LABEL;
 use picket_inventory::record::{Event, Record as _};
-use picket_inventory::{ContainerLog, sanitised_first_line};
+use picket_inventory::{ContainerLog, sanitised_message};
 use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};
 
@@ -185,7 +185,7 @@ fn to_record(pod: &Value, events: PortResult<Vec<Value>>) -> PodRecord {
             own.retain(|event| event.kind == "Pod" && metadata["name"] == event.name);
             own.sort_by_key(|event| event.at);
             let describe = |event: &Event| {
-                let message = sanitised_first_line(&event.message);
+                let message = sanitised_message(&event.message);
                 let at = jiff::Timestamp::from_millisecond(event.at.0).unwrap_or_default();
                 format!("{at} {}: {message}", event.reason)
             };
