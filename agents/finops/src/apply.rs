@@ -66,7 +66,8 @@ pub fn next_step(
 }
 
 /// Returns the shell commands that apply the whole advice, or `None` if it changes no container of
-/// the template. Between two commands an autoscaler may add pods, but removes none.
+/// the template or a target has no patch. Between two commands an autoscaler may add pods, but
+/// removes none.
 #[must_use]
 pub fn patch_commands(advice: &WorkloadAdvice) -> Option<String> {
     let (namespace, rest) = advice.workload.split_once('/')?;
@@ -87,15 +88,15 @@ pub fn patch_commands(advice: &WorkloadAdvice) -> Option<String> {
         patch = json!({"spec": {"jobTemplate": patch}});
     }
     let (kubectl, kind) = (format!("kubectl -n {namespace} patch"), kind.to_lowercase());
-    let targets = |lowers: bool| -> Vec<String> {
+    let targets = |lowers: bool| -> Option<Vec<String>> {
         let all = advice.targets.iter();
         all.filter(|target| (target.advised < target.now) == lowers)
-            .map(|target| format!("{kubectl} {}", target_patch(target)))
+            .map(|target| target_patch(target).map(|patch| format!("{kubectl} {patch}")))
             .collect()
     };
     let workload = vec![format!("{kubectl} {kind}/{name} -p '{patch}'")];
     Some(
-        [targets(true), workload, targets(false)]
+        [targets(true)?, workload, targets(false)?]
             .concat()
             .join(" && "),
     )
@@ -109,7 +110,18 @@ fn container_patch(advice: &ContainerAdvice) -> Option<Value> {
         .then(|| json!({"name": advice.container, "resources": {"requests": requests}}))
 }
 
-fn target_patch(target: &TargetAdvice) -> String {
+fn target_patch(target: &TargetAdvice) -> Option<String> {
+    if let Some(owner) = &target.owner {
+        let path = format!("/spec/triggers/{}/metadata/value", target.trigger?);
+        let patch = json!([
+            {"op": "test", "path": path, "value": target.now.to_string()},
+            {"op": "replace", "path": path, "value": target.advised.to_string()},
+        ]);
+        return Some(format!(
+            "scaledobject/{} --type json -p '{patch}'",
+            owner.name
+        ));
+    }
     let source = match target.container {
         Some(_) => "containerResource",
         None => "resource",
@@ -117,7 +129,7 @@ fn target_patch(target: &TargetAdvice) -> String {
     let (name, metric) = (&target.autoscaler, target.metric);
     let path = format!("/spec/metrics/{metric}/{source}/target/averageUtilization");
     let patch = json!([{"op": "replace", "path": path, "value": target.advised}]);
-    format!("hpa/{name} --type json -p '{patch}'")
+    Some(format!("hpa/{name} --type json -p '{patch}'"))
 }
 
 #[cfg(test)]
@@ -193,6 +205,8 @@ mod tests {
                 container: None,
                 now: 50,
                 advised,
+                owner: None,
+                trigger: None,
             });
             let commands = patch_commands(&advice).unwrap();
             let mut commands = commands.split(" && ");

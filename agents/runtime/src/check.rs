@@ -4,6 +4,7 @@ use crate::FoundSymptom;
 use picket_core::advice::WorkloadAdvice;
 use picket_core::finding::{Exception, Finding, FindingSeverity};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::owner_reference::Owner;
 use picket_core::policy::{SettingSpec, SettingValues};
 use picket_core::time::Timestamp;
 use picket_core::usage_history::WorkloadHistory;
@@ -248,12 +249,29 @@ impl Check {
         let mut all = (self.run)(inputs);
         for found in &mut all {
             crate::exception::apply_exception(found, self, inputs);
+            found.refer_to_owner(inputs.objects);
         }
         Ok(all)
     }
 }
 
 impl Found {
+    /// An operator would undo a patch of an object that it has made.
+    fn refer_to_owner(&mut self, objects: &ClusterObjects) {
+        let ProblemSubject {
+            namespace,
+            kind,
+            name,
+        } = &self.subject;
+        let owner = Kind::from_name(kind)
+            .and_then(|kind| Owner::read(&objects.get(kind, namespace, name)?.fields))
+            .filter(|owner| Kind::from_name(&owner.kind).is_none());
+        if let (Some(owner), Some(fix)) = (owner, &mut self.fix) {
+            *fix = format!("{fix}. Make any change of this {kind} in {owner}, which controls it");
+            self.patch = None;
+        }
+    }
+
     pub(crate) fn into_finding(
         self,
         cluster: Option<&ClusterName>,

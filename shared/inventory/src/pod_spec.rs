@@ -1,9 +1,10 @@
 //! What checks ask about workloads: their pods' specification, containers and labels, and their
 //! owners.
 
-use crate::fields::{array_at, str_at};
-use crate::{ClusterObjects, Kind, Object};
+use crate::fields::{array_at, str_at, timestamp_at};
+use crate::{ClusterObjects, Kind, Object, ProblemSubject};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 impl Kind {
     /// The kinds that [`ClusterObjects::workloads`] reads.
@@ -139,6 +140,19 @@ impl ClusterObjects {
     pub fn workload_of<'a>(&'a self, object: &'a Object) -> &'a Object {
         self.owner_of(object)
             .map_or(object, |owner| self.workload_of(owner))
+    }
+
+    /// Returns the newest pod of each workload. It shows what admission adds to the template, as
+    /// Kyverno or a VerticalPodAutoscaler do.
+    #[must_use]
+    pub fn newest_pods(&self) -> BTreeMap<ProblemSubject, &Object> {
+        let mut pods: Vec<&Object> = self.of_kind(Kind::Pod).collect();
+        pods.sort_by_cached_key(|pod| timestamp_at(&pod.fields, "/metadata/creationTimestamp"));
+        let mut newest = BTreeMap::new();
+        for pod in pods {
+            newest.insert(self.workload_of(pod).subject(), pod);
+        }
+        newest
     }
 
     /// Returns the object that has a workload's pod template. A Rollout can use another

@@ -191,10 +191,7 @@ impl Row<'_> {
             format!("CPU: {cpu}. Memory: {memory}")
         };
         for target in self.autoscaler_targets {
-            text += &format!(
-                ". Also move the {} target of the autoscaler {} from {} % to {} %",
-                target.resource, target.autoscaler, target.now, target.advised
-            );
+            text += &format!(". Also move {target}");
         }
         if let Some(obstacle) = self.obstacle.filter(|_| self.monthly_saving.is_some()) {
             text += &format!(". Note that {obstacle}");

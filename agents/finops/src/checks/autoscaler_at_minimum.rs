@@ -4,6 +4,7 @@ use crate::pod_size;
 use crate::price::Prices;
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
+use picket_core::owner_reference::Owner;
 use picket_core::usage_history::DAY_MS;
 use picket_inventory::fields::{array_at, str_at, timestamp_at, u32_at};
 use picket_inventory::{ClusterObjects, Kind, Object};
@@ -55,7 +56,10 @@ fn judge(inputs: &CheckInputs<'_>, autoscaler: &Object) -> Option<Found> {
         autoscaler.name,
         since.to_rfc3339()
     );
-    let fix = "Lower minReplicas, unless the pods are there for availability or for sudden load";
+    let field = Owner::read(fields).map(|owner| owner.field_for_bound("minReplicas"));
+    let field = field.as_deref().unwrap_or("minReplicas");
+    let fix =
+        format!("Lower {field}, unless the pods are there for availability or for sudden load");
     let mut found = Found::new(workload.subject(), FindingSeverity::Low, summary).with_fix(fix);
     let assumption = "the estimate is for one pod fewer";
     found.evidence.push(assumption.to_owned());

@@ -15,15 +15,18 @@ pub const CHECK: Check = Check {
 };
 
 fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
-    let mut found = Vec::new();
+    let (mut found, pods) = (Vec::new(), inputs.objects.newest_pods());
     for workload in inputs.objects.workloads() {
+        let pod = pods.get(&workload.subject());
         // Kubernetes allows no resources for ephemeral containers.
         for container in (workload.containers()).filter(|c| c.role != ContainerRole::Ephemeral) {
+            let admitted = pod.and_then(|pod| pod.containers().find(|c| c.name == container.name));
             let is_missing = |resource: &&str| {
                 let own = request(container.fields, resource)
                     .or_else(|| default_request(inputs.objects, workload, resource));
                 let of_pod = request(workload.pod_spec(), resource);
-                [own, of_pod].into_iter().flatten().all(is_zero)
+                let added = admitted.and_then(|one| request(one.fields, resource));
+                [own, of_pod, added].into_iter().flatten().all(is_zero)
             };
             let missing: Vec<_> = ["cpu", "memory"].into_iter().filter(is_missing).collect();
             if missing.is_empty() {

@@ -74,8 +74,8 @@ fn describe(claim: &Object, set: Option<&Object>) -> Found {
     let size = str_at(&claim.fields, "/status/capacity/storage");
     let size = size.map(|size| format!(" of {size}")).unwrap_or_default();
     let summary = format!("no pod mounts this volume{size}");
-    let fix = "If you do not need the data, take a snapshot and delete the claim; with the reclaim \
-               policy Retain, delete its volume too";
+    let fix = "If no workflow, ScaledJob or stopped virtual machine needs the data, take a snapshot \
+               and delete the claim; with the reclaim policy Retain, delete its volume too";
     let mut found = Found::new(claim.subject(), FindingSeverity::Low, summary).with_fix(fix);
     found.evidence.extend(set.map(|set| {
         format!(

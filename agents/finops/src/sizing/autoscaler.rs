@@ -3,6 +3,7 @@
 
 use super::Resource;
 use picket_core::advice::{ContainerAdvice, RequestAdvice, TargetAdvice, WHOLE_POD};
+use picket_core::owner_reference::Owner;
 use picket_inventory::Object;
 use picket_inventory::fields::{array_at, str_at, u32_at};
 use serde_json::Value;
@@ -29,6 +30,10 @@ pub(super) fn move_targets(hpa: &Object, containers: &mut [ContainerAdvice]) -> 
 }
 
 fn targets_of(hpa: &Object) -> Vec<(Resource, TargetAdvice)> {
+    let metrics = array_at(&hpa.fields, "/spec/metrics");
+    let owner = Owner::read(&hpa.fields);
+    // KEDA sorts the metrics, so their order does not show that of several triggers.
+    let trigger = (metrics.len() == 1 && owner.as_ref().is_some_and(Owner::is_keda)).then_some(0);
     let target = |metric: usize, resource: Resource, container: Option<&str>, now: u32| {
         let advice = TargetAdvice {
             autoscaler: hpa.name.clone(),
@@ -37,10 +42,11 @@ fn targets_of(hpa: &Object) -> Vec<(Resource, TargetAdvice)> {
             container: container.map(str::to_owned),
             now,
             advised: now,
+            owner: owner.clone(),
+            trigger,
         };
         (resource, advice)
     };
-    let metrics = array_at(&hpa.fields, "/spec/metrics");
     if metrics.is_empty() {
         let percent = u32_at(&hpa.fields, "/spec/targetCPUUtilizationPercentage");
         let percent = percent.unwrap_or(DEFAULT_CPU_PERCENT);

@@ -226,3 +226,31 @@ fn too_little_data_gives_no_advice_and_says_so() {
         assert!(advice.containers[0].cpu.why.starts_with("too little data"));
     }
 }
+
+/// Case 58.
+#[test]
+fn a_target_moves_in_the_owner_of_the_autoscaler() {
+    let trigger = "metadata.value of the cpu trigger of the ScaledObject resize";
+    let other = "the autoscaler's cpu target in the Canary resize";
+    for (kind, more_metrics, field, has_patch) in [
+        ("ScaledObject", 0, trigger, true),
+        ("ScaledObject", 1, trigger, false),
+        ("Canary", 0, other, false),
+    ] {
+        let mut owned = hpa(50);
+        owned["metadata"]["ownerReferences"] =
+            json!([{"kind": kind, "name": "resize", "controller": true}]);
+        let metrics = owned["spec"]["metrics"].as_array_mut().unwrap();
+        metrics.resize(1 + more_metrics, json!({"type": "External"}));
+        let advice = advice_for(&[deployment(&container("app")), owned], &usual());
+        assert_eq!(
+            advice.targets[0].to_string(),
+            format!("{field} from 50 % to 100 %")
+        );
+        let changes_trigger = crate::apply::patch_commands(&advice).map(|commands| {
+            commands.contains("patch scaledobject/resize")
+                && commands.contains(r#"/spec/triggers/0/metadata/value","value":"100""#)
+        });
+        assert_eq!(changes_trigger, has_patch.then_some(true), "{kind}");
+    }
+}

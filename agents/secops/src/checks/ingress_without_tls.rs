@@ -14,11 +14,10 @@ pub const CHECK: Check = Check {
 
 fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
     let describe = |ingress: &Object| {
-        let summary =
-            "The Ingress names no certificate, so its traffic may be unencrypted".to_owned();
+        let summary = "The Ingress has no spec.tls, so its traffic may be unencrypted".to_owned();
         Found::new(ingress.subject(), FindingSeverity::Low, summary)
             .at_path("spec.tls")
-            .with_fix("Add spec.tls with a certificate's Secret, unless a load balancer in front ends TLS")
+            .with_fix("Add spec.tls with a certificate's Secret, unless the controller or a load balancer has the certificate")
     };
     let all = inputs.objects.of_kind(Kind::Ingress);
     all.filter(|ingress| array_at(&ingress.fields, "/spec/tls").is_empty())

@@ -25,13 +25,17 @@ const RESOURCES: [(&str, &str, &str, f64); 2] = [
 const SUGGESTED_UNITS_MIN: f64 = 1000.0;
 
 fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
+    let pods = inputs.objects.newest_pods();
     in_each_container(inputs, |workload, container| {
+        let pod = pods.get(&workload.subject());
+        let admitted = pod.and_then(|pod| pod.containers().find(|c| c.name == container.name));
         let mut edits = Edits::of_container(workload, container);
         let (mut missing, mut controls) = (Vec::new(), vec!["C-0009"]);
         for (resource, control, unit, size) in RESOURCES {
             let has_limit = |spec: &Value| is_set(&spec["resources"]["limits"][resource]);
             if has_limit(container.fields)
                 || has_limit(workload.pod_spec())
+                || admitted.is_some_and(|one| has_limit(one.fields))
                 || gets_default(inputs.objects, workload, resource)
             {
                 continue;

@@ -1,6 +1,6 @@
 //! In a namespace without any network policy, every new pod is open to the whole cluster.
 
-use super::unrestricted_traffic::cilium_rules;
+use super::unrestricted_traffic::{UNREAD_POLICIES, cilium_rules};
 use crate::system::is_system_namespace;
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
@@ -33,7 +33,7 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
             && !namespace.has_ended()
     };
     let describe = |namespace: &Object| {
-        let summary = "The namespace has no network policy".to_owned();
+        let summary = format!("The namespace has no NetworkPolicy; {UNREAD_POLICIES}");
         let mut found = Found::new(namespace.subject(), FindingSeverity::Low, summary)
             .at_path("metadata.name")
             .with_fix(

@@ -19,6 +19,9 @@ pub const CHECK: Check = Check {
     run,
 };
 
+pub(super) const UNREAD_POLICIES: &str =
+    "Picket does not read the policies of Calico, Antrea or a service mesh";
+
 fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
     let kinds = [
         Kind::CiliumNetworkPolicy,
@@ -44,7 +47,8 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
         let controls = CHECK.controls.iter().filter(|_| restricted.is_none());
         let mut edits = Edits::of_pod(workload);
         edits.blame("/metadata/labels");
-        let summary = format!("No network policy restricts the {open} traffic of its pods");
+        let summary =
+            format!("No NetworkPolicy restricts the {open} traffic of its pods; {UNREAD_POLICIES}");
         let found = Found::new(workload.subject(), severity, summary)
             .with_fix("Add a NetworkPolicy for Ingress and Egress that selects the pods and allows what they need")
             .with_controls(controls.copied());

@@ -2,6 +2,7 @@
 
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
+use picket_core::owner_reference::Owner;
 use picket_core::quantity::parse_json_field;
 use picket_inventory::fields::str_at;
 use picket_inventory::{Kind, Object, ProblemSubject};
@@ -110,9 +111,14 @@ fn describe(backend: &Backend<'_>, services: &[&str]) -> Found {
         services.join(", ")
     );
     let (summary, fix) = match backend.autoscaler {
-        Some(Object { name, .. }) => (
+        Some(Object { name, fields, .. }) => (
             format!("Autoscaler {name} allows a single pod {behind}"),
-            format!("Set spec.minReplicas of HorizontalPodAutoscaler {name} to 2 or more"),
+            match Owner::read(fields) {
+                Some(owner) => format!("Set {} to 2 or more", owner.field_for_bound("minReplicas")),
+                None => {
+                    format!("Set spec.minReplicas of HorizontalPodAutoscaler {name} to 2 or more")
+                }
+            },
         ),
         None if workload.kind == Kind::Pod => (
             format!("This is the only pod {behind}"),

@@ -4,6 +4,7 @@ use super::ProblemReason;
 use super::relations::{Fault, RISK_GRACE_MS, Relations};
 use super::service::IndirectSymptom;
 use picket_core::change::{ObjectChange, PathStep};
+use picket_core::owner_reference::Owner;
 use picket_core::workload::NodeDrain;
 use picket_inventory::fields::{array_at, selects, string_map_at};
 use picket_inventory::{Kind, Object, ProblemSubject, pluralise};
@@ -93,12 +94,16 @@ fn symptom(
         spec[field],
         pluralise(total as usize, "pod")
     );
-    let advice = "Allow one pod to be unavailable, or add a replica";
+    let place = Owner::read(&budget.fields).map(|owner| format!(", in {owner}"));
+    let advice = format!(
+        "Allow one pod to be unavailable, or add a replica{}",
+        place.unwrap_or_default()
+    );
     relations.risk(Fault::new(
         budget.subject(),
         ProblemReason::EvictionBlocked,
         what,
-        advice,
+        &advice,
     ))
 }
 

@@ -7,7 +7,7 @@ use super::{Impact, Problem, ProblemReason, with_reason};
 use picket_core::cluster_problem::Advice;
 use picket_inventory::NamespacedName;
 use picket_inventory::fields::{Condition, string_at};
-use picket_inventory::record::{Autoscaler, Service};
+use picket_inventory::record::{Autoscaler, Owner, Service};
 use picket_inventory::{Kind, ProblemSubject};
 
 /// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
@@ -143,15 +143,17 @@ pub fn find_autoscaler_symptoms(relations: &Relations<'_>) -> Vec<IndirectSympto
             };
             let of_kind = inventory.controllers().into_iter().find(is_read);
             if of_kind.is_some_and(|(_, all)| !all.contains_key(&workload.key())) {
-                return missing_target_symptom(relations, key, workload);
+                return missing_target_symptom(relations, key, workload, autoscaler.owner.as_ref());
             }
             let (reason, what, next, condition) = diagnose_autoscaler(autoscaler)?;
             let what = format!("HorizontalPodAutoscaler {} {what}", key.1);
             let since = condition
                 .since
                 .filter(|since| now.since_ms(*since) > NEW_OBJECT_GRACE_MS)?;
-            let next_step =
-                Advice::new(next, format!("kubectl -n {} describe hpa {}", key.0, key.1));
+            let next_step = Advice::new(
+                &next,
+                format!("kubectl -n {} describe hpa {}", key.0, key.1),
+            );
             let alone = Problem::new(
                 workload.clone(),
                 reason,
@@ -173,6 +175,7 @@ fn missing_target_symptom(
     relations: &Relations<'_>,
     key: &NamespacedName,
     target: ProblemSubject,
+    owner: Option<&Owner>,
 ) -> Option<IndirectSymptom> {
     let autoscaler = ProblemSubject::new(Kind::HorizontalPodAutoscaler.as_str(), key);
     let lost = relations.find_break(&autoscaler, |earlier| {
@@ -185,12 +188,12 @@ fn missing_target_symptom(
          which does not exist",
         key.1, target.kind, target.name
     );
-    let advice = "Check its scaleTargetRef, or delete it";
+    let advice = format!("{}, or delete it", check_target(owner));
     let fault = Fault::new(
         autoscaler,
         ProblemReason::AutoscalerCannotScale,
         what,
-        advice,
+        &advice,
     );
     if let Some(lost) = lost {
         return relations.outage(fault, lost, Impact::AtRisk);
@@ -200,16 +203,25 @@ fn missing_target_symptom(
     Some(symptom)
 }
 
+fn check_target(owner: Option<&Owner>) -> String {
+    match owner {
+        Some(owner) if owner.is_keda() => format!("Check spec.scaleTargetRef of {owner}"),
+        Some(owner) => format!("Check the target in {owner}"),
+        None => "Check its scaleTargetRef".to_owned(),
+    }
+}
+
 /// Returns the reason, a description, the advice and the condition that shows the problem.
 fn diagnose_autoscaler(
     autoscaler: &Autoscaler,
-) -> Option<(ProblemReason, String, &'static str, &Condition)> {
+) -> Option<(ProblemReason, String, String, &Condition)> {
     let Autoscaler {
         able,
         active,
         limited,
         ..
     } = autoscaler;
+    let owner = autoscaler.owner.as_ref();
     let (blind, stuck) = (
         ProblemReason::AutoscalerBlind,
         ProblemReason::AutoscalerCannotScale,
@@ -217,7 +229,7 @@ fn diagnose_autoscaler(
     // The other reasons of `AbleToScale` only delay the next change.
     if able.holds == Some(false) && able.reason.starts_with("Failed") {
         let what = with_reason("cannot scale its target".into(), &able.message);
-        return Some((stuck, what, "Check its scaleTargetRef", able));
+        return Some((stuck, what, check_target(owner), able));
     }
     if active.holds == Some(false) {
         let (reason, what, advice) = match active.reason.as_str() {
@@ -225,17 +237,28 @@ fn diagnose_autoscaler(
             "InvalidSelector" | "AmbiguousSelector" => (
                 stuck,
                 "cannot tell which pods are its own",
-                "Give the workload one autoscaler, and a selector that matches only its own pods",
+                "Give the workload one autoscaler, and a selector that matches only its own pods"
+                    .to_owned(),
             ),
             _ if active.message.contains("missing request for") => (
                 blind,
                 "cannot compute the utilisation",
-                "Give every container a request for that resource",
+                "Give every container a request for that resource".to_owned(),
+            ),
+            _ if active.message.contains("missing pod-level request for") => (
+                blind,
+                "cannot compute the utilisation",
+                "Add that resource to the pod's own resources.requests".to_owned(),
+            ),
+            "FailedGetExternalMetric" if let Some(owner) = owner.filter(|one| one.is_keda()) => (
+                blind,
+                "cannot read its metrics",
+                format!("Check spec.triggers of {owner}, and the log of KEDA's operator"),
             ),
             _ => (
                 blind,
                 "cannot read its metrics",
-                "Check metrics-server or the metrics adapter",
+                "Check metrics-server or the metrics adapter".to_owned(),
             ),
         };
         return Some((
@@ -254,7 +277,9 @@ fn diagnose_autoscaler(
             "has reached its maximum of {} pods and needs more",
             autoscaler.max
         );
-        let advice = "Raise maxReplicas, or look for what causes the load";
+        let field = owner.map(|owner| owner.field_for_bound("maxReplicas"));
+        let field = field.as_deref().unwrap_or("maxReplicas");
+        let advice = format!("Raise {field}, or look for what causes the load");
         (ProblemReason::AutoscalerAtMaximum, what, advice, limited)
     })
 }

@@ -6,6 +6,7 @@ pub mod facts;
 pub mod foreign;
 pub mod guard;
 pub mod owner;
+pub mod owner_reference;
 pub mod pod_inspection;
 pub mod pods;
 pub mod revisions;

@@ -1,6 +1,8 @@
 //! The requests that a workload's containers should have, and why.
 
+use crate::owner_reference::Owner;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// Stands for the name of a container in the advice for a pod's own `spec.resources`.
 pub const WHOLE_POD: &str = "(pod)";
@@ -70,6 +72,27 @@ pub struct TargetAdvice {
     pub container: Option<String>,
     pub now: u32,
     pub advised: u32,
+    /// The object in which the target must be changed, if that is not the autoscaler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
+    /// The position in `spec.triggers` of KEDA's ScaledObject, if the autoscaler shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<usize>,
+}
+
+impl fmt::Display for TargetAdvice {
+    /// Writes what follows a verb such as "Set".
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (resource, name) = (&self.resource, &self.autoscaler);
+        match &self.owner {
+            Some(owner) if owner.is_keda() => {
+                write!(f, "metadata.value of the {resource} trigger of {owner}")
+            }
+            Some(owner) => write!(f, "the autoscaler's {resource} target in {owner}"),
+            None => write!(f, "the {resource} target of the autoscaler {name}"),
+        }?;
+        write!(f, " from {} % to {} %", self.now, self.advised)
+    }
 }
 
 impl RequestAdvice {

@@ -182,6 +182,7 @@ pub struct Autoscaler {
     pub able: Condition,
     /// Whether the autoscaler, or KEDA above it, may take the target to zero pods.
     pub scales_to_zero: bool,
+    pub owner: Option<Owner>,
 }
 
 impl Record for Autoscaler {
@@ -195,7 +196,8 @@ impl Record for Autoscaler {
             active: status_condition(object, "ScalingActive"),
             able: status_condition(object, "AbleToScale"),
             scales_to_zero: u32_at(object, "/spec/minReplicas") == Some(0)
-                || Owner::read(object).is_some_and(|owner| owner.kind == "ScaledObject"),
+                || Owner::read(object).is_some_and(|owner| owner.is_keda()),
+            owner: Owner::read(object),
         }
     }
 }

@@ -16,6 +16,7 @@ pub use dependencies::{
 };
 pub use event::{Event, NODE_IS_COMING_REASONS};
 pub use job::{CronJob, Job};
+pub use picket_core::owner_reference::Owner;
 pub use pod::{Container, ContainerState, Pod, RestartPolicy, Terminated};
 pub use ports::PodPorts;
 
@@ -30,27 +31,6 @@ pub trait Record {
     /// Returns true if the inventory should store this object.
     fn is_kept(_object: &Value) -> bool {
         true
-    }
-}
-
-/// The controller that owns an object.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Owner {
-    pub kind: String,
-    pub name: String,
-}
-
-impl Owner {
-    /// Returns the owner reference that is marked as the controller. Other owner references only
-    /// affect garbage collection.
-    fn read(object: &Value) -> Option<Self> {
-        let owner = array_at(object, "/metadata/ownerReferences")
-            .iter()
-            .find(|owner| owner["controller"] == true)?;
-        Some(Self {
-            kind: string_at(owner, "/kind"),
-            name: string_at(owner, "/name"),
-        })
     }
 }
 

@@ -161,12 +161,7 @@ fn describe(
             }
         }
     }
-    changes.extend(advice.targets.iter().map(|target| {
-        format!(
-            "the {} target of the autoscaler {} from {} % to {} %",
-            target.resource, target.autoscaler, target.now, target.advised
-        )
-    }));
+    changes.extend(advice.targets.iter().map(ToString::to_string));
     let mut fix = format!("Set {}", changes.join(", "));
     if let Some(why) = &advice.obstacle {
         fix = format!("{fix}. Picket does not apply this, because {why}");

@@ -191,9 +191,17 @@ fn horizontal_autoscaler(
         // An autoscaler without metrics would follow CPU utilisation.
         metrics.push(json!({"type": "External"}));
     }
+    let mut metadata = json!({"namespace": label(info, KEY[0]), "name": label(info, KEY[1])});
+    // The series name no owner, so only KEDA's default name shows it.
+    if let Some(name) = label(info, KEY[1]).strip_prefix("keda-hpa-") {
+        metadata["ownerReferences"] =
+            json!([{"kind": "ScaledObject", "name": name, "controller": true}]);
+        // It may have further triggers.
+        metrics.push(json!({"type": "External"}));
+    }
     json!({
         "kind": "HorizontalPodAutoscaler",
-        "metadata": {"namespace": label(info, KEY[0]), "name": label(info, KEY[1])},
+        "metadata": metadata,
         "spec": {
             "scaleTargetRef": {"kind": label(info, "scaletargetref_kind"), "name": label(info, "scaletargetref_name")},
             "minReplicas": least.iter().find(is_own).and_then(whole),
