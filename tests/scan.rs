@@ -1,5 +1,8 @@
 //! Tests `picket scan` as a user types it.
 
+#[path = "scan/owners.rs"]
+mod owners;
+
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};

@@ -5,10 +5,12 @@
 
 mod documents;
 mod files;
+mod keda;
 mod origins;
 #[cfg(test)]
 mod tests;
 mod unread;
+pub mod values;
 
 pub use files::list_files;
 pub use origins::FindSource;
@@ -97,6 +99,12 @@ pub struct Skipped {
     /// Set if it deploys a folder as it is, which the scan may have read.
     #[serde(skip)]
     pub pointer: Option<Pointer>,
+    /// The manifest of an Application or a HelmRelease, whose chart the scan may be able to render.
+    #[serde(skip)]
+    pub owner: Option<Value>,
+    /// True if it is only listed, and fails no gate.
+    #[serde(skip)]
+    pub is_notice: bool,
 }
 
 impl Skipped {
@@ -107,6 +115,8 @@ impl Skipped {
             why,
             is_broken: false,
             pointer: None,
+            owner: None,
+            is_notice: false,
         }
     }
 }
@@ -123,6 +133,11 @@ pub struct Manifests {
     /// have them.
     pub redefined: Vec<BTreeMap<String, (Object, Place)>>,
     pub skipped: Vec<Skipped>,
+    /// The whole ConfigMaps and GitRepositories, to which a HelmRelease may refer.
+    pub referable: Vec<(Place, Value)>,
+    /// If set, the namespace of the objects that name none.
+    pub release_namespace: Option<String>,
+    referable_bytes: usize,
     namespaces: Vec<String>,
     containers: usize,
     bytes: usize,
@@ -180,7 +195,7 @@ impl Manifests {
             }
             if self.containers > CONTAINERS_MAX {
                 Err(Limit::Containers)
-            } else if self.bytes > OBJECT_BYTES_MAX {
+            } else if self.bytes + self.referable_bytes > OBJECT_BYTES_MAX {
                 Err(Limit::Memory)
             } else {
                 Ok(())
@@ -197,9 +212,24 @@ impl Manifests {
             Some(items) => items.take(),
             None if is_array => document.take(),
             None => {
+                if matches!(
+                    document["kind"].as_str(),
+                    Some("ConfigMap" | "GitRepository")
+                ) {
+                    self.referable_bytes += memory_of(&document);
+                    self.referable.push((place.clone(), document.clone()));
+                }
+                document = keda::autoscaler_of(&document).unwrap_or(document);
                 if let Err(why) = self.add_object(place, &mut document) {
+                    let is_owner = matches!(
+                        document["kind"].as_str(),
+                        Some("Application" | "HelmRelease")
+                    );
+                    let owner = is_owner.then(|| document.clone());
+                    self.bytes += owner.as_ref().map_or(0, memory_of);
                     self.skip(Skipped {
                         pointer: Pointer::of(&document),
+                        owner,
                         ..Skipped::new(place.clone(), why)
                     });
                 }
@@ -228,13 +258,19 @@ impl Manifests {
             _ if kind.is_some_and(|kind| !kind.is_namespaced()) => Some(""),
             Value::String(own) if !own.is_empty() => Some(own.as_str()),
             Value::String(_) | Value::Null => {
-                Some(self.namespaces.first().map_or("default", |n| n))
+                let given = self.release_namespace.as_ref().or(self.namespaces.first());
+                Some(given.map_or("default", |n| n))
             }
             _ => None,
         };
         let namespace = namespace.map(str::to_owned);
         let is_other = |own: &String| !own.is_empty() && !self.namespaces.contains(own);
-        if !self.namespaces.is_empty() && namespace.as_ref().is_some_and(is_other) {
+        // Argo CD and Flux keep their objects apart from what these deploy.
+        let target = text("/spec/destination/namespace").or_else(|| text("/spec/targetNamespace"));
+        if !self.namespaces.is_empty()
+            && namespace.as_ref().is_some_and(is_other)
+            && target.as_ref().is_none_or(is_other)
+        {
             return Ok(());
         }
         let Some(kind) = kind else {

@@ -2,18 +2,21 @@
 //! and all other manifests together are one.
 
 use super::ScanOptions;
+use super::checkout::Checkout;
+use super::renderings::Renderings;
 use super::report::{CheckResults, PlacedFinding, ScanReport};
-use anyhow::Context as _;
+use super::unused_values::{Charts, text_of};
+use anyhow::{Context as _, ensure};
 use picket_gitops::{FolderRenderer, Renderable};
 use picket_inventory::ClusterObjects;
-use picket_manifests::{Manifests, Place, Pointer, Skipped, list_files};
+use picket_manifests::{Manifests, Place, Pointer, list_files};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
 /// The search for the chart of standard input ends after this many folders.
 const SEARCHED_FOLDERS_MAX: usize = 5_000;
 
-type RunChecks<'a> = &'a (dyn Fn(&ClusterObjects) -> CheckResults + Sync);
+pub(super) type RunChecks<'a> = &'a (dyn Fn(&ClusterObjects) -> CheckResults + Sync);
 
 pub(super) async fn scan(
     options: &ScanOptions,
@@ -36,19 +39,27 @@ pub(super) async fn scan(
         .iter()
         .filter(|(real, ..)| FolderRenderer::begins_rendering(real) && real.is_file());
     let heads: BTreeSet<_> = heads.map(|(real, ..)| real.clone()).collect();
-    let mut manifests = Manifests::in_namespaces(&options.namespace);
     let mut parts = heads.clone();
-    if !heads.is_empty() {
-        let namespace = options.namespace.first().map_or("default", |name| name);
-        let renderer =
-            FolderRenderer::new(&options.allow, namespace).context("no temporary folder")?;
-        let all = renderer.find(&Vec::from_iter(heads))?;
-        for of_folder in all.chunk_by(|a, b| a.file == b.file) {
-            scan_folder(&renderer, of_folder, &mut manifests, report, check).await?;
-        }
-        parts.extend(all.into_iter().flat_map(|one| one.parts));
-    }
-    for (_, is_named, file) in files.iter().filter(|(real, ..)| !parts.contains(real)) {
+    // Plain manifests need no temporary folder.
+    let renderer = (!heads.is_empty())
+        .then(|| FolderRenderer::new(&options.allow, options.default_namespace()))
+        .transpose()
+        .context("no temporary folder")?;
+    let all = match &renderer {
+        Some(renderer) => renderer.find(&Vec::from_iter(heads))?,
+        None => Vec::new(),
+    };
+    let has_values = !options.values.is_empty();
+    ensure!(
+        !has_values || all.iter().any(Renderable::is_chart),
+        "--values needs a chart; give the folder that has its Chart.yaml as a path"
+    );
+    parts.extend(all.iter().flat_map(|one| one.parts.clone()));
+    parts.extend(options.values.iter().map(|file| canonical(file)));
+    files.retain(|(real, ..)| !parts.contains(real));
+    let mut renderings = Renderings::new(options, report, check);
+    let manifests = &mut renderings.manifests;
+    for (_, is_named, file) in &files {
         if *is_named {
             manifests.read_path(file)?;
         } else {
@@ -68,8 +79,34 @@ pub(super) async fn scan(
         };
         manifests.read_stream(&options.stdin_name, &mut std::io::stdin(), Some(&find))?;
     }
-    let mut findings = check_cluster(manifests.take(), report, check);
-    report.results.findings.append(&mut findings);
+    renderings.end_plain_manifests();
+    if let Some(renderer) = &renderer {
+        // The owners come first, because they decide with which values a chart counts.
+        let mut folders: Vec<_> = all.chunk_by(|a, b| a.file == b.file).collect();
+        folders.sort_by_cached_key(|of_folder| {
+            of_folder[0]
+                .is_chart()
+                .then(|| !makes_owners(&of_folder[0]))
+        });
+        for of_folder in folders {
+            let first = &of_folder[0];
+            if first.is_chart() {
+                renderings.scan_owners().await?;
+            }
+            if first.is_chart() && has_values {
+                renderings.scan_with_values(first).await?;
+            } else {
+                renderings.scan_folder(renderer, of_folder).await?;
+            }
+        }
+    }
+    renderings.scan_owners().await?;
+    let (used, charts) = (std::mem::take(&mut renderings.used), Charts::new(&all));
+    for (real, _, file) in files.iter().filter(|(real, ..)| !used.contains(real)) {
+        report
+            .skipped
+            .extend(charts.judge(real, &file.to_string_lossy(), has_values));
+    }
     (report.results.findings)
         .sort_by_cached_key(|one| (one.finding.order(), one.finding.subject.clone()));
     let mut seen = BTreeSet::new();
@@ -81,75 +118,18 @@ pub(super) async fn scan(
     Ok(())
 }
 
-/// Scans an overlay, or a chart with each of its sets of values.
-async fn scan_folder(
-    renderer: &FolderRenderer,
-    all: &[Renderable],
-    manifests: &mut Manifests,
-    report: &mut ScanReport,
-    check: RunChecks<'_>,
-) -> anyhow::Result<()> {
-    let (mut seen, mut failures) = (BTreeSet::new(), Vec::new());
-    for one in all {
-        let (file, source) = (
-            shown(&one.file),
-            shown(one.values.as_deref().unwrap_or(one.folder())),
-        );
-        match renderer.render(one).await {
-            Ok(text) => {
-                let find = |path: &str| match one.is_chart() {
-                    true => file_in_chart(one.folder(), path),
-                    false => Some(shown(Path::new(path))).filter(|_| Path::new(path).is_file()),
-                };
-                manifests.read_text(&file, &text, Some(&find))?;
-            }
-            Err(why) => {
-                failures.push((one, why));
-                // What the plain manifests show is better than nothing.
-                one.resources
-                    .iter()
-                    .try_for_each(|path| manifests.read_listed(Path::new(&shown(path))))?;
-            }
-        }
-        let (mut cluster, patches) = (manifests.take(), patches_of(one));
-        // A line of the rendering means nothing in a file.
-        let places = cluster
-            .places
-            .values_mut()
-            .chain(cluster.skipped.iter_mut().map(|one| &mut one.place));
-        places
-            .filter(|place| place.file == file)
-            .for_each(|place| place.line = Some(1));
-        for mut found in check_cluster(cluster, report, check) {
-            if seen.insert((found.finding.id.clone(), found.finding.summary.clone())) {
-                found.place = place_in_patch(&found, &patches).or(found.place);
-                found.source = Some(source.clone());
-                report.results.findings.push(found);
-            }
-        }
-    }
-    // A chart may need the values of an environment.
-    let has_result = failures.len() < all.len();
-    for (one, why) in failures
-        .into_iter()
-        .filter(|(one, _)| one.values.is_some() || !has_result)
-    {
-        let place = Place::new(&shown(one.values.as_ref().unwrap_or(&one.file)), None);
-        report
-            .skipped
-            .push(Skipped::new(place, format!("it cannot be rendered: {why}")));
-    }
-    Ok(())
+fn makes_owners(chart: &Renderable) -> bool {
+    let mut texts = chart.parts.iter().map(|part| text_of(part));
+    texts.any(|text| text.contains("kind: Application") || text.contains("kind: HelmRelease"))
 }
 
-/// Adds the counts and the gaps of one cluster to the report, and returns its findings.
-fn check_cluster(
+/// Adds the counts of one cluster to the report, and returns its findings.
+pub(super) fn check_cluster(
     mut cluster: Manifests,
     report: &mut ScanReport,
     check: RunChecks<'_>,
 ) -> Vec<PlacedFinding> {
     report.objects += cluster.object_count;
-    report.skipped.append(&mut cluster.skipped);
     let (mut all, mut redefined, mut is_first) = (Vec::new(), cluster.redefined.into_iter(), true);
     loop {
         let is_new = |subject: &String| is_first || cluster.places.contains_key(subject);
@@ -181,7 +161,7 @@ fn check_cluster(
 }
 
 /// Returns the texts of an overlay's patches.
-fn patches_of(overlay: &Renderable) -> BTreeMap<String, String> {
+pub(super) fn patches_of(overlay: &Renderable) -> BTreeMap<String, String> {
     let others = overlay
         .parts
         .difference(&overlay.resources)
@@ -199,7 +179,10 @@ fn patches_of(overlay: &Renderable) -> BTreeMap<String, String> {
 }
 
 /// Returns the line of a patch that sets a failing field. A change of the base would not help then.
-fn place_in_patch(found: &PlacedFinding, patches: &BTreeMap<String, String>) -> Option<Place> {
+pub(super) fn place_in_patch(
+    found: &PlacedFinding,
+    patches: &BTreeMap<String, String>,
+) -> Option<Place> {
     let field = found.finding.paths.first()?.rsplit('.').next()?;
     let name = found.finding.subject.rsplit('/').next()?;
     let (key, step) = (format!("{field}:"), format!("/{field}"));
@@ -226,22 +209,11 @@ fn was_scanned(pointer: &Pointer, file: &Path, scanned: &[PathBuf]) -> bool {
     let Some(root) = repository_of(&file) else {
         return false;
     };
-    let is_same = pointer.repository.as_ref().is_none_or(|url| {
-        let name: Vec<_> = url
-            .trim_end_matches('/')
-            .trim_end_matches(".git")
-            .rsplit(['/', ':'])
-            .take(2)
-            .collect();
-        let remotes = std::fs::read_to_string(root.join(".git/config")).unwrap_or_default();
-        let is_remote = |line: &str| {
-            line.trim_end_matches(".git")
-                .rsplit(['/', ':'])
-                .take(2)
-                .eq(name.iter().copied())
-        };
-        remotes.lines().any(is_remote)
-    });
+    let checkout = Checkout { root: root.into() };
+    let is_same = pointer
+        .repository
+        .as_ref()
+        .is_none_or(|url| checkout.has_remote(url));
     let folder = root
         .join(pointer.path.trim_start_matches('/'))
         .canonicalize();
@@ -262,7 +234,7 @@ pub(super) fn canonical(path: &Path) -> PathBuf {
 }
 
 /// Returns a canonical path as seen from the current folder.
-fn shown(path: &Path) -> String {
+pub(super) fn shown(path: &Path) -> String {
     match path.strip_prefix(canonical(Path::new("."))).unwrap_or(path) {
         here if here.as_os_str().is_empty() => ".".to_owned(),
         path => path.to_string_lossy().into_owned(),
@@ -270,7 +242,7 @@ fn shown(path: &Path) -> String {
 }
 
 /// Helm begins the path of a template with the chart's name, which need not be that of its folder.
-fn file_in_chart(folder: &Path, source: &str) -> Option<String> {
+pub(super) fn file_in_chart(folder: &Path, source: &str) -> Option<String> {
     let file = folder.join(source.split_once('/')?.1);
     // The templates of a packed subchart are no files.
     let file = [file, folder.join("Chart.yaml")]

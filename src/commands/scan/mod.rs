@@ -1,11 +1,16 @@
 //! `picket scan`: runs the checks of all agents once, on a cluster or on manifests.
 
+mod checkout;
 pub(crate) mod cluster;
 mod files;
 mod groups;
+mod owners;
+mod release;
+mod renderings;
 mod report;
 mod sarif;
 mod text;
+mod unused_values;
 
 pub(crate) use groups::{Listed, describe_groups};
 pub(crate) use report::{CheckResults, printable};
@@ -36,6 +41,9 @@ pub struct ScanOptions {
     /// path, Picket scans the cluster.
     #[arg(value_name = "PATH", conflicts_with_all = ["context", "kubeconfig"])]
     paths: Vec<PathBuf>,
+    /// Values with which to render the charts in PATH. A later file overrides an earlier one.
+    #[arg(long, value_name = "FILE", value_delimiter = ',', requires = "paths")]
+    values: Vec<PathBuf>,
     /// Name of the kubeconfig context to use. Defaults to the current context.
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
@@ -79,6 +87,12 @@ pub struct ScanOptions {
     /// Print JSON.
     #[arg(long)]
     json: bool,
+}
+
+impl ScanOptions {
+    fn default_namespace(&self) -> &str {
+        self.namespace.first().map_or("default", |name| name)
+    }
 }
 
 /// Returns the kinds that the checks of these agents read.
@@ -174,7 +188,7 @@ async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::R
     let is_named = |file: &str| options.paths.iter().any(|path| path.as_os_str() == file);
     let mut gaps = report.skipped.iter().filter(|one| {
         let file = &one.place.file;
-        options.fail_on.is_some()
+        (options.fail_on.is_some() && !one.is_notice)
             || (one.is_broken && (is_named(file) || *file == options.stdin_name))
     });
     match gaps.next().filter(|_| !options.allow_unchecked) {
