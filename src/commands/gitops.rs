@@ -24,7 +24,8 @@ pub struct PreviewOptions {
     /// Checkout of the repository.
     #[arg(long, value_name = "DIR")]
     repo: PathBuf,
-    /// Deployed folder in it: manifests, a kustomization or a chart.
+    /// Deployed folder in it: manifests, a kustomization, a chart, or the objects of Argo CD or Flux
+    /// that deploy these.
     #[arg(long)]
     path: PathBuf,
     /// Values file of the chart, relative to PATH or DIR. Later files override earlier ones.

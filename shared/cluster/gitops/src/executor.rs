@@ -1,6 +1,7 @@
 //! Executes actions as git commits (docs/internals/protocol.md: Proof, Undo, Other targets).
 
 mod protocol;
+mod remote;
 
 use crate::branch::{Branch, FENCE_ATTEMPTS_MAX};
 use crate::delivery::{
@@ -228,12 +229,8 @@ impl GitOpsExecutor {
         );
         let is_argo_cd = controller.kind == ControllerKind::ArgoCd;
         if is_argo_cd && !controller.destination.is_empty() {
-            objects = self
-                .applications(&ControllerSettings {
-                    application: String::new(),
-                    ..controller.clone()
-                })
-                .await?;
+            objects.retain(|one| !crate::render::is_owner(one));
+            objects.extend(self.remote_applications(controller, &key, object).await?);
         }
         let mut owners = owners::find(&objects, &key, object, &controller.destination)
             .map_err(|why| refusal_error(&at, &why))?;

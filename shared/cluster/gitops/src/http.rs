@@ -33,6 +33,7 @@ pub(crate) struct JsonClient {
     credential: TokenHeader,
     what: &'static str,
     timeout: Duration,
+    response_bytes_max: usize,
     /// The client sends no requests before this time, when the rate limit ends. GitHub bans clients
     /// that keep sending.
     paused_until: Arc<Mutex<Instant>>,
@@ -60,6 +61,7 @@ impl JsonClient {
             credential,
             what,
             timeout,
+            response_bytes_max: RESPONSE_MAX_BYTES,
             paused_until: Arc::new(Mutex::new(Instant::now())),
         })
     }
@@ -68,6 +70,14 @@ impl JsonClient {
     pub(crate) fn with_timeout_at_least(&self, timeout: Duration) -> Self {
         Self {
             timeout: timeout.max(self.timeout),
+            ..self.clone()
+        }
+    }
+
+    /// Returns a client for a list that has no pages.
+    pub(crate) fn for_long_list(&self) -> Self {
+        Self {
+            response_bytes_max: 4 * RESPONSE_MAX_BYTES,
             ..self.clone()
         }
     }
@@ -182,9 +192,10 @@ impl JsonClient {
         answer: reqwest::Response,
         is_write: bool,
     ) -> PortResult<Response> {
-        match Response::read(answer, RESPONSE_MAX_BYTES).await {
+        match Response::read(answer, self.response_bytes_max).await {
             Ok(response) if response.is_truncated => {
-                Err(self.refused_error("the response is larger than 8 MiB"))
+                let mebibytes = self.response_bytes_max >> 20;
+                Err(self.refused_error(&format!("the response is larger than {mebibytes} MiB")))
             }
             Ok(response) => Ok(response),
             Err(error) => Err(self.transport_error(&error, is_write)),

@@ -27,6 +27,7 @@ mod settings;
 mod sources;
 mod survey;
 mod trailer;
+mod versions;
 mod yaml;
 
 pub use delivery::{

@@ -122,10 +122,15 @@ impl LocalChange {
         } else {
             locator.below(&folder)?
         };
+        let found = locator.with_overrides(found, &folder, &values)?;
         found.ok_or_else(|| {
+            let more = locator
+                .unrendered
+                .map(|why| format!(", but {why}"))
+                .unwrap_or_default();
             locator.obstacle.unwrap_or_else(|| {
                 format!(
-                    "{} renders no workload of this name and namespace",
+                    "{} renders no workload of this name and namespace{more}",
                     shown(&folder)
                 )
             })

@@ -2,7 +2,7 @@
 //! tracking annotation, so an owner counts only if it lists the object and targets this cluster.
 
 use crate::http::{array_at, text_at};
-use crate::render::{Key, is_owner, text_or};
+use crate::render::{Key, copies_into, is_owner, text_or};
 use picket_core::owner::ManagingTool;
 use serde_json::Value;
 
@@ -37,7 +37,7 @@ pub(crate) fn lists(owner: &Value, key: &Key, live: Option<&Value>) -> bool {
         || is_labelled()
 }
 
-fn targets(owner: &Value, destination: &str) -> bool {
+pub(crate) fn targets(owner: &Value, destination: &str) -> bool {
     let Some(named) = owner["spec"].get("destination") else {
         return owner["spec"]["kubeConfig"].is_null();
     };
@@ -46,7 +46,12 @@ fn targets(owner: &Value, destination: &str) -> bool {
         .map(|at| text_at(named, at).trim_end_matches('/'));
     match destination {
         "" => names.any(|name| LOCAL_DESTINATIONS.contains(&name)),
-        _ => names.any(|name| name == destination),
+        _ => names.any(|name| {
+            !name.is_empty()
+                && destination
+                    .split(',')
+                    .any(|one| one.trim().trim_end_matches('/') == name)
+        }),
     }
 }
 
@@ -58,7 +63,7 @@ pub(crate) fn claimed_application(live: Option<&Value>) -> Option<String> {
     }
 }
 
-/// Returns the object's owner, after the owner's own if it has one. `destination` is the name of this
+/// Returns the object's owner, after the owner's own if it has one. `destination` has the names of this
 /// cluster in an Argo CD that runs elsewhere.
 pub(crate) fn find(
     objects: &[Value],
@@ -82,13 +87,15 @@ pub(crate) fn find(
     match owners[..] {
         [] => Ok(Vec::new()),
         [owner] => {
-            let parents = listing(&Key::of(owner, ""), None, "");
-            let parent = parents.first().filter(|_| parents.len() == 1);
-            Ok(parent
-                .into_iter()
-                .chain([&owner])
-                .map(|one| (*one).clone())
-                .collect())
+            // If clusters share a HelmRelease, only the manifest of its Kustomization is their own.
+            let levels = if owner["kind"] == "HelmRelease" { 2 } else { 1 };
+            let mut chain = vec![owner.clone()];
+            for _ in 0..levels {
+                if let [parent] = listing(&Key::of(&chain[0], ""), None, "")[..] {
+                    chain.insert(0, parent.clone());
+                }
+            }
+            Ok(chain)
         }
         [one, other, ..] => Err(format!(
             "both {} and {} deploy it",
@@ -113,9 +120,30 @@ pub(crate) fn heals(owner: &Value) -> bool {
     }
 }
 
-/// Returns the owner's source in Flux, if the cluster has it.
-pub(crate) fn source_of<'a>(owner: &Value, objects: &'a [Value]) -> Option<&'a Value> {
+/// Returns the owner's sources in Flux, as far as the cluster has them. Those of an ExternalArtifact are
+/// the ones from which it is copied.
+pub(crate) fn sources_of<'a>(owner: &Value, objects: &'a [Value]) -> Vec<&'a Value> {
     let reference = &owner["spec"]["sourceRef"];
+    if reference["kind"] != "ExternalArtifact" {
+        return Vec::from_iter(source_named(reference, owner, objects));
+    }
+    let namespace = text_or(
+        &reference["namespace"],
+        text_at(owner, "/metadata/namespace"),
+    );
+    let mut sources = Vec::new();
+    for generator in objects
+        .iter()
+        .filter(|one| one["metadata"]["namespace"] == namespace)
+    {
+        for (source, ..) in copies_into(generator, &reference["name"]) {
+            sources.extend(source_named(source, generator, objects));
+        }
+    }
+    sources
+}
+
+fn source_named<'a>(reference: &Value, owner: &Value, objects: &'a [Value]) -> Option<&'a Value> {
     let namespace = text_or(
         &reference["namespace"],
         text_at(owner, "/metadata/namespace"),
@@ -137,7 +165,8 @@ pub(crate) fn repositories<'a>(owner: &'a Value, objects: &'a [Value]) -> Vec<(&
     let of_argo = sources
         .filter(|one| one["chart"].is_null())
         .map(|one| (text_at(one, "/repoURL"), text_at(one, "/path")));
-    let of_flux = source_of(owner, objects)
+    let of_flux = sources_of(owner, objects)
+        .into_iter()
         .map(|source| (text_at(source, "/spec/url"), text_at(owner, "/spec/path")));
     of_argo.chain(of_flux).collect()
 }

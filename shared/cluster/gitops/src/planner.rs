@@ -187,9 +187,9 @@ impl Task {
         let involved = &self.owners[self.owners.len().saturating_sub(plan.owners_below + 1)..];
         for owner in involved {
             let key = Key::of(owner, "");
-            if [Some(owner), owners::source_of(owner, &self.objects)]
-                .iter()
-                .flatten()
+            if owners::sources_of(owner, &self.objects)
+                .into_iter()
+                .chain([owner])
                 .any(|one| one["spec"]["suspend"] == true)
             {
                 return Err(format!("{key} or its source is suspended"));

@@ -227,7 +227,8 @@ pub struct ControllerSettings {
     pub namespace: String,
     /// Argo CD's `application.instanceLabelKey`; empty for `app.kubernetes.io/instance`.
     pub tracking_label: String,
-    /// If Argo CD runs in another cluster: the name or address under which it knows this one.
+    /// If Argo CD runs in another cluster: the name and the address under which it knows this one,
+    /// separated by a comma.
     pub destination: String,
 }
 

@@ -4,6 +4,7 @@ use crate::branch::Branch;
 use crate::git::Author;
 use crate::http::{array_at, client_with_ca, text_at};
 use crate::settings::{GitOpsSettings, Repository, is_valid_branch_name};
+use crate::versions::{choose, is_range, parse_version};
 use crate::yaml;
 use picket_core::action::Digest;
 use picket_core::ports::{PortError, PortResult};
@@ -18,6 +19,10 @@ use std::time::Duration;
 const DOWNLOAD_BYTES_MAX: usize = 64 << 20;
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 const REQUESTS_PER_DOWNLOAD_MAX: usize = 5;
+const TAG_PAGES_MAX: usize = 100;
+/// Docker Hub's API has another host than the names of its images.
+const DOCKER_HUB_API: &str = "registry-1.docker.io";
+const DOCKER_HUB_NAMES: [&str; 2] = ["docker.io", "index.docker.io"];
 const BRANCHES_MAX: usize = 1000;
 /// Maximum size of the charts that are kept between the preview of an action and its commit.
 const CHART_CACHE_BYTES_MAX: usize = 16 << 20;
@@ -114,6 +119,10 @@ impl Sources {
 
     /// Downloads a file. Each address on the way must be allowed, and gets only its own credentials.
     pub(crate) async fn download(&self, url: &str) -> PortResult<Vec<u8>> {
+        Ok(self.fetch(url).await?.body)
+    }
+
+    async fn fetch(&self, url: &str) -> PortResult<Response> {
         let mut url = Url::parse(url).map_err(|_| not_allowed(url))?;
         let mut bearer = None;
         for _ in 0..REQUESTS_PER_DOWNLOAD_MAX {
@@ -123,7 +132,7 @@ impl Sources {
                 .header("location")
                 .and_then(|next| url.join(next).ok());
             match (response.status, next, token_url(&response, &url)) {
-                (200, ..) => return Ok(response.body),
+                (200, ..) => return Ok(response),
                 (300..=399, Some(next), _) => url = next,
                 (401, _, Some(realm)) => {
                     let is_own = realm.origin() == url.origin();
@@ -156,14 +165,48 @@ impl Sources {
     fn source_of(&self, url: &Url) -> PortResult<(Repository, String)> {
         let shown = format!("{}{}", url.origin().ascii_serialization(), url.path());
         // A registry's entry has no `/v2`.
-        let source = self
-            .allowed(&shown)
-            .or_else(|| self.allowed(&shown.replacen("/v2/", "/", 1)));
+        let image = shown.replacen("/v2/", "/", 1);
+        let aliases = DOCKER_HUB_NAMES
+            .into_iter()
+            .filter(|_| url.host_str() == Some(DOCKER_HUB_API))
+            .map(|host| image.replacen(DOCKER_HUB_API, host, 1));
+        let source = [shown.clone(), image.clone()]
+            .into_iter()
+            .chain(aliases)
+            .find_map(|one| self.allowed(&one));
         let source = source.filter(|one| {
             (url.scheme() == "https" || picket_http::is_loopback(url))
                 && !one.url.starts_with("ssh:")
         });
         Ok((source.ok_or_else(|| not_allowed(&shown))?, shown))
+    }
+
+    /// Returns the tag or digest that a version stands for. `base` is the chart's address in the API.
+    async fn reference_in_registry(&self, base: &str, version: &str) -> PortResult<Option<String>> {
+        if !is_range(version) {
+            return Ok(Some(version.replace('+', "_")));
+        }
+        let (mut url, mut tags) = (format!("{base}/tags/list"), Vec::<Value>::new());
+        for _ in 0..TAG_PAGES_MAX {
+            let response = self.fetch(&url).await?;
+            let page: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+            tags.extend_from_slice(array_at(&page, "/tags"));
+            let link = response
+                .header("link")
+                .and_then(|link| link.split(['<', '>']).nth(1));
+            match link.and_then(|next| Url::parse(&url).ok()?.join(next).ok()) {
+                Some(next) => url = next.to_string(),
+                None => {
+                    return Ok(
+                        choose(tags.iter().filter_map(Value::as_str), version).map(str::to_owned)
+                    );
+                }
+            }
+        }
+        Err(PortError::refused(
+            base,
+            format!("it has more than {TAG_PAGES_MAX} pages of tags"),
+        ))
     }
 
     /// Returns the archive of a chart, from a Helm repository or an OCI registry.
@@ -185,10 +228,11 @@ impl Sources {
             let listed = index
                 .first()
                 .map_or(&[][..], |index| array_at(&index["entries"][name], ""));
-            let file = text_at(
-                newest_match(listed, version).ok_or_else(missing)?,
-                "/urls/0",
-            );
+            let chosen = choose(listed.iter().map(|one| text_at(one, "/version")), version);
+            let entry = listed
+                .iter()
+                .find(|one| Some(text_at(one, "/version")) == chosen);
+            let file = text_at(entry.ok_or_else(missing)?, "/urls/0");
             let url = Url::parse(&format!("{repository}/")).and_then(|base| base.join(file));
             url.map_err(|_| missing())?.to_string()
         } else {
@@ -198,12 +242,22 @@ impl Sources {
             } else {
                 "https"
             };
-            let base = format!(
-                "{scheme}://{}",
-                image.trim_end_matches('/').replacen('/', "/v2/", 1)
-            );
+            let (host, path) = image
+                .trim_end_matches('/')
+                .split_once('/')
+                .ok_or_else(missing)?;
+            let host = if DOCKER_HUB_NAMES.contains(&host) {
+                DOCKER_HUB_API
+            } else {
+                host
+            };
+            let base = format!("{scheme}://{host}/v2/{path}");
+            let reference = self
+                .reference_in_registry(&base, version)
+                .await?
+                .ok_or_else(missing)?;
             let manifest = self
-                .download(&format!("{base}/manifests/{}", version.replace('+', "_")))
+                .download(&format!("{base}/manifests/{reference}"))
                 .await?;
             let manifest: Value = serde_json::from_slice(&manifest).unwrap_or_default();
             let mut layers = array_at(&manifest, "/layers").iter();
@@ -219,7 +273,7 @@ impl Sources {
             charts.clear();
         }
         // What a range stands for can change.
-        if parse_version(version).is_some() {
+        if parse_version(version).is_some() || version.starts_with("sha256:") {
             charts.insert(what, archive.clone());
         }
         Ok(archive)
@@ -268,22 +322,4 @@ fn token_url(response: &Response, asked: &Url) -> Option<Url> {
         .filter_map(|name| Some((name, parameter(name)?)));
     url.query_pairs_mut().extend_pairs(pairs);
     Some(url)
-}
-
-fn parse_version(text: &str) -> Option<semver::Version> {
-    text.trim_start_matches('v').parse().ok()
-}
-
-fn newest_match<'a>(listed: &'a [Value], wanted: &str) -> Option<&'a Value> {
-    let range = match parse_version(wanted) {
-        Some(exact) => format!("={exact}"),
-        None if wanted.is_empty() => "*".to_owned(),
-        None => wanted.replace(", ", " ").replace(" <", ", <"),
-    };
-    let range: semver::VersionReq = range.parse().ok()?;
-    let versions = listed
-        .iter()
-        .filter_map(|one| Some((parse_version(text_at(one, "/version"))?, one)));
-    let matching = versions.filter(|(version, _)| range.matches(version));
-    Some(matching.max_by(|a, b| a.0.cmp(&b.0))?.1)
 }

@@ -63,17 +63,18 @@ impl ArgoCdClient {
         Ok(url)
     }
 
-    /// Reads the Application, or all of them if the settings name none.
+    /// Reads the Application, or the names and specs of all if the settings name none.
     pub(crate) async fn applications(&self) -> PortResult<Vec<Value>> {
         let mut found = match self.application.as_str() {
-            "" => array_at(
-                &self
-                    .api
-                    .get(self.api.url_for(&["api", "v1", "applications"])?, &[])
-                    .await?,
-                "/items",
-            )
-            .to_vec(),
+            "" => {
+                let mut url = self.api.url_for(&["api", "v1", "applications"])?;
+                url.set_query(Some(
+                    "fields=items.metadata.name,items.metadata.namespace,items.spec",
+                ));
+                let mut list = self.api.for_long_list().get(url, &[]).await?;
+                let items = list.get_mut("items").and_then(Value::as_array_mut);
+                items.map(std::mem::take).unwrap_or_default()
+            }
             _ => vec![self.api.get(self.application_url(&[])?, &[]).await?],
         };
         for application in found.iter_mut().filter(|one| one.is_object()) {

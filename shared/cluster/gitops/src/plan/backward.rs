@@ -360,6 +360,7 @@ impl Search<'_> {
         let mut files = Edits::new();
         self.add_earlier_files(&mut files, history[at].files.iter());
         self.may_change_chart = true;
+        self.may_change_followers = true;
         if !self.take_back(key, &before, &files) {
             self.set_fields(key, &before)?;
         }

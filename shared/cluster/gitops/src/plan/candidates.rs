@@ -4,7 +4,7 @@ use super::difference::is_same;
 use super::search::{Search, object_in, reached};
 use crate::http::text_at;
 use crate::pointer::{FieldsByPointer, join_steps, set_at_pointer, split_pointer, value_at};
-use crate::render::{Chart, Edits, Key, Part, Root, is_yaml, join};
+use crate::render::{Chart, Edits, Key, Part, Root, is_yaml, join, text_or};
 use crate::yaml::{self, EditResult};
 use picket_core::quantity;
 use serde_json::{Value, json};
@@ -76,12 +76,21 @@ impl Search<'_> {
             candidates.extend(self.in_manifests(last, key, pointer, value));
             candidates.extend(self.in_values(key, pointer, value));
             candidates.extend(self.patches(last, key, &pending));
+            candidates.extend(self.patches_in_owner(last, key, &pending));
             candidates
                 .sort_by_cached_key(|edits| edits.keys().any(|path| self.is_last_resort(path)));
-            if !candidates
-                .iter()
-                .any(|edits| self.attempt(key, fields, Some(pointer), edits))
-            {
+            let attempt = |this: &mut Self| {
+                candidates
+                    .iter()
+                    .any(|edits| this.attempt(key, fields, Some(pointer), edits))
+            };
+            let mut is_set = attempt(self);
+            // An edit that changes nothing else is better, so it had the first turn.
+            if !is_set && self.obstacle.is_some() && pointer.contains("/resources/") {
+                (self.may_change_followers, self.obstacle) = (true, None);
+                is_set = attempt(self);
+            }
+            if !is_set {
                 return Err(self
                     .obstacle
                     .take()
@@ -242,8 +251,13 @@ impl Search<'_> {
         found
     }
 
-    /// Adds a patch to the level's own kustomization.
-    pub(super) fn patches(&self, level: usize, key: &Key, fields: &FieldsByPointer) -> Vec<Edits> {
+    /// Returns patches of the object, each with the kustomization of its part if there is one.
+    fn patch_items(
+        &self,
+        level: usize,
+        key: &Key,
+        fields: &FieldsByPointer,
+    ) -> Vec<(Option<String>, Value)> {
         let (level, mut found) = (&self.levels[level], Vec::new());
         let object = level.objects.get(key).map_or(&Value::Null, AsRef::as_ref);
         for part in &level.parts {
@@ -254,19 +268,13 @@ impl Search<'_> {
                 .workspace
                 .kustomization_in(folder)
                 .and_then(|path| self.workspace.resolve(&path));
-            let Some((text, path)) = path.and_then(|path| Some((self.text(&path)?, path))) else {
-                continue;
-            };
-            let name = [options, &self.workspace.document(&path)].iter().fold(
-                key.name.as_str(),
-                |name, one| {
-                    let name = name
-                        .strip_prefix(text_at(one, "/namePrefix"))
-                        .unwrap_or(name);
-                    name.strip_suffix(text_at(one, "/nameSuffix"))
-                        .unwrap_or(name)
-                },
-            );
+            let own = path
+                .as_ref()
+                .map_or(Value::Null, |path| self.workspace.document(path));
+            let [prefix, suffix] = ["namePrefix", "nameSuffix"]
+                .map(|field| text_or(&options[field], text_at(&own[field], "")));
+            let name = key.name.strip_prefix(prefix).unwrap_or(&key.name);
+            let name = name.strip_suffix(suffix).unwrap_or(name);
             let mut merge = json!({"apiVersion": object["apiVersion"], "kind": key.kind, "metadata": {"name": name}});
             let is_mergeable = fields.iter().all(|(at, value)| {
                 add_to_patch(&mut merge, object, &split_pointer(at), value).is_some()
@@ -285,12 +293,51 @@ impl Search<'_> {
                 .iter()
                 .flat_map(|target| bodies.iter().map(move |body| (target, body)))
             {
-                let edited = yaml::append_list_item(
-                    &text,
-                    "patches",
-                    &json!({"target": target, "patch": body}),
-                );
-                found.extend(edited.map(|text| edit_of(&path, text)));
+                found.push((path.clone(), json!({"target": target, "patch": body})));
+            }
+        }
+        found
+    }
+
+    /// Adds a patch to the level's own kustomization.
+    pub(super) fn patches(&self, level: usize, key: &Key, fields: &FieldsByPointer) -> Vec<Edits> {
+        let items = self.patch_items(level, key, fields).into_iter();
+        let edits = items.filter_map(|(path, item)| {
+            let path = path?;
+            let text = yaml::append_list_item(&self.text(&path)?, "patches", &item).ok()?;
+            Some(edit_of(&path, text))
+        });
+        edits.collect()
+    }
+
+    /// Adds a patch to the manifest of the level's Flux Kustomization, for a folder that clusters share.
+    pub(super) fn patches_in_owner(
+        &self,
+        level: usize,
+        key: &Key,
+        fields: &FieldsByPointer,
+    ) -> Vec<Edits> {
+        let mut found = Vec::new();
+        let Some(owner) = self.app.links[..level]
+            .last()
+            .filter(|one| one.kind == "Kustomization")
+        else {
+            return found;
+        };
+        for path in &self.levels[level - 1].files {
+            let Some(text) = self.text(path).filter(|text| text.contains(&owner.name)) else {
+                continue;
+            };
+            let documents = yaml::documents(&text).unwrap_or_default();
+            let Some(index) = documents
+                .iter()
+                .position(|one| Key::of(one, &owner.namespace) == *owner)
+            else {
+                continue;
+            };
+            for (_, item) in self.patch_items(level, key, fields) {
+                let edited = yaml::append_list_item_at(&text, index, &["spec", "patches"], &item);
+                found.extend(edited.map(|text| edit_of(path, text)));
             }
         }
         found

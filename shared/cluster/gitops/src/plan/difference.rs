@@ -1,6 +1,7 @@
 //! Compares two renderings.
 
-use crate::pointer::{escape_segment, split_pointer};
+use crate::http::{array_at, text_at};
+use crate::pointer::{FieldsByPointer, escape_segment, split_pointer};
 use crate::render::{Key, Level};
 use picket_core::quantity;
 use serde_json::Value;
@@ -106,4 +107,34 @@ pub(super) fn is_version_label(pointer: &str) -> bool {
 /// Returns true for fields that a chart derives from the values that matter.
 pub(super) fn is_derived(pointer: &str) -> bool {
     is_checksum(pointer) || is_version_label(pointer)
+}
+
+/// Names what differs at `pointer`, if these are only figures in the variables or arguments of a container
+/// whose resources are among `fields`. Charts derive `GOMEMLIMIT` or `-Xmx` from a limit.
+pub(super) fn followers(
+    pointer: &str,
+    fields: &FieldsByPointer,
+    [old, new]: [&Value; 2],
+) -> Option<Vec<String>> {
+    let list = fields
+        .keys()
+        .filter_map(|field| field.split_once("/resources/"))
+        .flat_map(|(container, _)| {
+            ["env", "args", "command"].map(|one| format!("{container}/{one}"))
+        })
+        .find(|list| format!("{pointer}/").starts_with(&format!("{list}/")))?;
+    let (old, new) = (array_at(old, &list), array_at(new, &list));
+    let changed = old
+        .iter()
+        .chain(new)
+        .filter(|one| old.contains(one) != new.contains(one));
+    let names = changed.map(|one| {
+        let text = one.as_str().unwrap_or_else(|| text_at(one, "/value"));
+        let is_figure =
+            text.contains(char::is_numeric) || one["valueFrom"]["resourceFieldRef"].is_object();
+        is_figure.then(|| one["name"].as_str().unwrap_or("an argument").to_owned())
+    });
+    names
+        .collect::<Option<Vec<_>>>()
+        .filter(|all| !all.is_empty())
 }

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 
 /// How many owners may stand between a folder and a workload.
 const LINKS_MAX: usize = 3;
+/// The folder of a cluster may hold only these, which name no workload.
+const FLUX_KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/v";
 
 /// An application with its rendering, and the object in it.
 #[derive(Clone, Debug)]
@@ -17,12 +19,25 @@ pub(crate) struct Found {
     pub key: Key,
 }
 
+/// Returns true if an application reaches the root of another through further owners. Two overlays of
+/// one base do not.
+fn leads_to(outer: &Found, inner: &Found) -> bool {
+    let own = &inner.levels[0].files;
+    outer.levels.len() > inner.levels.len()
+        && outer.levels.iter().any(|level| match inner.app.root {
+            Root::Part(Part::Kustomize(..)) => own.is_subset(&level.files),
+            _ => !own.is_disjoint(&level.files),
+        })
+}
+
 pub(crate) struct Locator<'a> {
-    workspace: &'a mut Workspace,
+    pub(super) workspace: &'a mut Workspace,
     /// The object, under each kind that it may have.
-    keys: Vec<Key>,
+    pub(super) keys: Vec<Key>,
     /// Why the first application that mentions the object could not be rendered.
     pub obstacle: Option<String>,
+    /// The first other owner that could not be rendered, with the reason.
+    pub unrendered: Option<String>,
 }
 
 impl<'a> Locator<'a> {
@@ -31,6 +46,7 @@ impl<'a> Locator<'a> {
             workspace,
             keys,
             obstacle: None,
+            unrendered: None,
         }
     }
 
@@ -63,14 +79,27 @@ impl<'a> Locator<'a> {
             .links
             .last()
             .map_or(&app.namespace, |link| &link.namespace);
-        let is_likely = app
+        let unlikely = app
             .links
             .last()
-            .is_none_or(|link| self.keys[0].name.contains(&link.name));
-        match self.workspace.render_alone(root, namespace, &beside) {
-            Ok(level) => levels.push(level),
-            Err(why) => return self.obstacle = self.obstacle.take().or(is_likely.then_some(why)),
+            .filter(|link| !self.keys[0].name.contains(&link.name));
+        match (
+            self.workspace.render_alone(root, namespace, &beside),
+            unlikely,
+        ) {
+            (Ok(level), _) => levels.push(level),
+            (Err(why), None) => return self.obstacle = self.obstacle.take().or(Some(why)),
+            (Err(why), Some(link)) => {
+                self.unrendered
+                    .get_or_insert_with(|| format!("{link} cannot be rendered: {why}"));
+                return;
+            }
         }
+        self.search_in(app, levels, found);
+    }
+
+    /// Looks for the object in a rendering, and else in what its owners render.
+    pub(super) fn search_in(&mut self, app: App, levels: Vec<Level>, found: &mut Vec<Found>) {
         if let Some(key) = self.key_in(&levels) {
             return found.push(Found { app, levels, key });
         }
@@ -105,7 +134,7 @@ impl<'a> Locator<'a> {
         files.any(|path| {
             self.workspace
                 .read(&path)
-                .is_some_and(|text| self.mentions(&text))
+                .is_some_and(|text| self.mentions(&text) || text.contains(FLUX_KUSTOMIZATION))
         })
     }
 
@@ -126,17 +155,17 @@ impl<'a> Locator<'a> {
                 .last()
                 .and_then(|level| Some(level.parts.first()?.path().to_owned()))
         };
-        let outermost: Vec<_> = found
-            .iter()
-            .map(|one| (last(one), one.levels.len()))
-            .collect();
+        let all = found.clone();
         found.retain(|one| {
-            !outermost
-                .iter()
-                .any(|(path, depth)| *path == last(one) && *depth > one.levels.len())
+            !all.iter()
+                .any(|outer| last(outer) == last(one) && leads_to(outer, one))
         });
         if let [one, other, ..] = &found[..] {
-            let name = |one: &Found| shown(&last(one).unwrap_or_default()).to_owned();
+            let has_one_root = one.levels[0].files == other.levels[0].files;
+            let name = |one: &Found| match &one.app.root {
+                Root::Part(part) if !has_one_root => shown(part.path()).to_owned(),
+                _ => shown(&last(one).unwrap_or_default()).to_owned(),
+            };
             return Err(format!(
                 "both {} and {} define it: name the folder that is deployed",
                 name(one),

@@ -2,6 +2,7 @@
 
 mod backward;
 mod candidates;
+mod deployer;
 mod difference;
 mod fields;
 mod locate;
@@ -11,6 +12,7 @@ mod revert;
 mod search;
 mod unrendered;
 mod values;
+mod warnings;
 
 pub(crate) use difference::differing_fields;
 pub(crate) use fields::{fields_for_action, rfc3339};
@@ -289,6 +291,9 @@ pub(crate) fn plan(
         (_, Remediation::Rollback { .. }) => {
             let (fields, note) = search.roll_back(&key, live)?;
             notes.push(note);
+            if fields.keys().any(|pointer| pointer.ends_with("/image")) {
+                notes.extend(search.updater_warning());
+            }
             fields
         }
         (_, remediation) => {
@@ -314,7 +319,14 @@ pub(crate) fn plan(
     let restarted = changed
         .filter(|one| one.pointer.starts_with("/spec/template") && one.key != workload_key(action));
     let restarted: BTreeSet<_> = restarted.map(|one| one.key.to_string()).collect();
-    let needs_approval = has_other_charts(&start, &end) || !restarted.is_empty();
+    let needs_approval =
+        has_other_charts(&start, &end) || !restarted.is_empty() || !search.followers.is_empty();
+    notes.extend(search.range_warnings());
+    notes.extend(
+        search.followers.iter().map(|name| {
+            format!("It also changes {name}, which follows the container's resources.")
+        }),
+    );
     if has_other_charts(&start, &end) {
         notes.push("It changes the version of a chart, so the diff shows all that the chart renders differently.".to_owned());
     }

@@ -141,25 +141,27 @@ impl Readers {
             let key = Key::of(owner, "");
             levels.iter().any(|level| matches!(&level.root, Root::Owner(own) if Key::of(own, &key.namespace) == key))
         };
-        let declared = workspace.declared();
-        let live = workspace
+        for owner in workspace
             .live
             .iter()
-            .filter(|owner| !is_own(owner))
-            .map(|owner| (owner, Role::Other));
-        let owners = live.chain(declared.iter().map(|owner| (owner, Role::IncludingOwner)));
-        for (owner, role) in owners.filter(|(owner, _)| is_owner(owner)) {
+            .filter(|one| is_owner(one) && !is_own(one))
+        {
+            let root = Root::Owner(Arc::new(owner.clone()));
+            roots.push((Key::of(owner, namespace).to_string(), root, Role::Other));
+        }
+        let mut roots: Vec<_> = roots.into_iter().map(|one| (one, Objects::new())).collect();
+        let declared = workspace.declared();
+        for (file, owner) in declared.iter().filter(|(_, one)| is_owner(one)) {
+            let name = format!("{} in {}", Key::of(owner, namespace), shown(file));
+            let root = Root::Owner(Arc::new(owner.clone()));
             roots.push((
-                Key::of(owner, namespace).to_string(),
-                Root::Owner(Arc::new(owner.clone())),
-                role,
+                (name, root, Role::IncludingOwner),
+                workspace.generators_beside(file),
             ));
         }
         let mut readers = Vec::new();
-        for (name, root, role) in roots {
-            let outline = workspace
-                .outline(&root, namespace, &Objects::new(), false)
-                .ok();
+        for ((name, root, role), beside) in roots {
+            let outline = workspace.outline(&root, namespace, &beside, false).ok();
             if let Some(outline) =
                 outline.filter(|outline| outline.files.iter().any(|file| own.contains(file)))
             {
@@ -276,7 +278,7 @@ fn refine(role: Role, reader: &Level, levels: &[Level]) -> Role {
         .position(|level| has_same_sources(level, reader));
     let is_included = |level: &Level| match level.parts.as_slice() {
         [Part::Kustomize(..)] => level.files.is_subset(&reader.files),
-        [Part::Directory(..) | Part::File(_)] => true,
+        [Part::Directory(..) | Part::File(_)] => !level.files.is_disjoint(&reader.files),
         _ => false,
     };
     match (role, twin.map(|n| (n, &levels[n]))) {

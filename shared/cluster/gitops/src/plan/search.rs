@@ -1,6 +1,6 @@
 //! Tries edits, and keeps one only if rendering shows exactly the intended change.
 
-use super::difference::{Difference, differences, is_derived, is_same};
+use super::difference::{Difference, differences, followers, is_derived, is_same};
 use super::readers::Readers;
 use crate::pointer::{FieldsByPointer, set_at_pointer, value_at};
 use crate::render::{App, Edits, Key, Level, Workspace, shown};
@@ -19,6 +19,10 @@ pub(super) struct Search<'a> {
     pub readers: Readers,
     /// True if an edit may change any object, provided that it changes the version of a chart.
     pub may_change_chart: bool,
+    /// True if an edit may also change the [`followers`] of a container's resources.
+    pub may_change_followers: bool,
+    /// Those that the kept edits change.
+    pub followers: BTreeSet<String>,
     /// The fields that differ between two renderings of the same files.
     random: BTreeSet<Difference>,
     /// Why the first edit that had the intended effect was not kept.
@@ -52,6 +56,8 @@ impl<'a> Search<'a> {
             edits: Edits::new(),
             levels,
             may_change_chart: false,
+            may_change_followers: false,
+            followers: BTreeSet::new(),
             random: BTreeSet::new(),
             obstacle: None,
         }
@@ -156,8 +162,19 @@ impl<'a> Search<'a> {
             .objects
             .insert(key.clone(), Arc::new(object));
         let is_wide = self.may_change_chart && has_other_charts(&expected, after);
-        let mut others = self.real_differences(&expected, after).into_iter();
-        if let Some(other) = others.find(|one| !is_wide && !is_derived(&one.pointer)) {
+        let mut following = Vec::new();
+        for other in self.real_differences(&expected, after) {
+            if is_wide || is_derived(&other.pointer) {
+                continue;
+            }
+            let objects = [self.object(key), object_in(after, key)];
+            if self.may_change_followers
+                && other.key == *key
+                && let Some(names) = followers(&other.pointer, reached, objects)
+            {
+                following.extend(names);
+                continue;
+            }
             let files: Vec<_> = more.keys().map(|path| shown(path)).collect();
             let what = if other.key == *key {
                 other.pointer
@@ -170,6 +187,8 @@ impl<'a> Search<'a> {
             ));
         }
         self.readers
-            .check(self.workspace, &edits, &self.levels, after)
+            .check(self.workspace, &edits, &self.levels, after)?;
+        self.followers.extend(following);
+        Ok(())
     }
 }

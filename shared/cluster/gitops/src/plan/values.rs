@@ -183,19 +183,16 @@ impl Search<'_> {
                 (file, _) => file.cloned(),
             };
             for (at, value) in self.likely_values(&release, key, pointer, value) {
-                let mut edits = Vec::new();
+                let (mut edits, mut in_owner) = (Vec::new(), None);
                 if let Some(link) = self.app.links.last() {
                     let at = format!("{}{at}", release.values_pointer);
                     edits = self.in_manifests(last - 1, link, &at, &value);
-                    edits.extend(
-                        self.patches(
-                            last - 1,
-                            link,
-                            &FieldsByPointer::from([(at, value.clone())]),
-                        )
+                    let fields = FieldsByPointer::from([(at, value.clone())]);
+                    edits.extend(self.patches(last - 1, link, &fields).into_iter().take(1));
+                    in_owner = self
+                        .patches_in_owner(last - 1, link, &fields)
                         .into_iter()
-                        .take(1),
-                    );
+                        .next();
                 }
                 if let Some(file) = &file
                     && let Ok(text) =
@@ -210,7 +207,7 @@ impl Search<'_> {
                         edit_of(file, text),
                     );
                 }
-                found.extend(edits);
+                found.extend(edits.into_iter().chain(in_owner));
             }
         }
         found

@@ -33,6 +33,8 @@ pub(crate) struct Release {
     pub values_pointer: String,
     /// Further options of `helm template`.
     pub options: Vec<String>,
+    /// The fields of kustomizations that change what the chart renders.
+    pub post_renderers: Vec<Value>,
 }
 
 impl Release {
@@ -45,6 +47,7 @@ impl Release {
             values: Vec::new(),
             values_pointer: String::new(),
             options: Vec::new(),
+            post_renderers: Vec::new(),
         }
     }
 }
@@ -191,7 +194,8 @@ impl Workspace {
         release: &Release,
         charts: &mut BTreeSet<String>,
     ) -> EditResult<String> {
-        let (_, chart) = self.charts_of(release, Some(charts))?.swap_remove(0);
+        let folders = self.charts_of(release, Some(charts))?;
+        let chart = &folders[0].1;
         let mut args = vec![
             "template".into(),
             "--skip-tests".into(),
@@ -208,15 +212,61 @@ impl Workspace {
             self.write(&file, Some(text))?;
             args.push(format!("--values={file}"));
         }
+        let mut capabilities = self.capability_options("--");
+        let has_cluster = !capabilities.is_empty();
+        // What an Application spells out replaces what the cluster has.
+        capabilities.retain(|one| {
+            let name = one.split('=').next();
+            release
+                .options
+                .iter()
+                .all(|own| own.split('=').next() != name)
+        });
+        args.extend(capabilities);
         args.extend(release.options.iter().cloned());
         args.extend(["--".into(), release.name.clone(), format!("./{chart}")]);
-        self.run(&["helm"], &args).or_else(|why| {
+        let text = loop {
+            let why = match self.run(&["helm"], &args) {
+                Ok(text) => break text,
+                Err(why) => why,
+            };
+            let mut more = BTreeSet::new();
             // A schema may refer to others on the web.
-            if !(why.contains("schema") && why.contains("http")) {
+            if why.contains("schema") && why.contains("http") {
+                more.insert("--skip-schema-validation".to_owned());
+            } else if !has_cluster {
+                more.extend(
+                    folders
+                        .iter()
+                        .flat_map(|(_, folder)| self.demanded_apis(folder, &why)),
+                );
+            }
+            more.retain(|one| !args.contains(one));
+            if more.is_empty() {
                 return Err(why);
             }
-            args.insert(1, "--skip-schema-validation".into());
-            self.run(&["helm"], &args)
-        })
+            more.into_iter().for_each(|one| args.insert(1, one));
+        };
+        release
+            .post_renderers
+            .iter()
+            .try_fold(text, |text, options| self.post_render(&text, options))
+    }
+
+    /// Returns options for the APIs that a chart tests and its error names. A cluster in which the
+    /// chart is deployed must have them.
+    fn demanded_apis(&self, chart: &str, error: &str) -> Vec<String> {
+        let mut options = Vec::new();
+        for file in self.files_below(&join(chart, "templates")) {
+            let text = self.read(&file).unwrap_or_default();
+            for rest in text.split("APIVersions.Has \"").skip(1) {
+                let api = rest.split('"').next().unwrap_or_default();
+                // The group and the kind, without the version between them.
+                if api.split('/').step_by(2).any(|word| error.contains(word)) {
+                    options.push(format!("--api-versions={api}"));
+                }
+            }
+        }
+        options
     }
 }

@@ -1,7 +1,7 @@
 //! Renders a kustomization, after fetching its remote bases and charts.
 
 use super::confine::{SCRATCH, find_program};
-use super::{Workspace, folder_of, is_yaml, join, name_of, text_or};
+use super::{Workspace, folder_of, is_yaml, join, name_of, overrides, text_or};
 use crate::http::{array_at, text_at};
 use crate::yaml::EditResult;
 use serde_json::{Value, json};
@@ -214,7 +214,20 @@ impl Workspace {
         let resources = self.resources_of(folder);
         let mut outer = options.as_object().cloned().unwrap_or_default();
         let mut top = folder.to_owned();
-        if !outer.is_empty() || resources != [folder] {
+        // `picket scan` asks for origins, and needs them as seen from outside the checkout.
+        let is_wrapped = resources != [folder] || outer.contains_key("buildMetadata");
+        let own = self
+            .kustomization_in(folder)
+            .filter(|_| !is_wrapped && !outer.is_empty())
+            .and_then(|file| Some((self.resolve(&file)?, self.read(&file)?)));
+        if let Some((file, _)) = &own {
+            let mut edited = self.document(file);
+            // Kustomize says what is wrong with anything else.
+            if edited.is_object() {
+                overrides::apply(&mut edited, options);
+                self.write(file, Some(&edited.to_string()))?;
+            }
+        } else if is_wrapped {
             top = format!("{SCRATCH}/outer");
             for path in outer
                 .get_mut("components")
@@ -233,6 +246,28 @@ impl Workspace {
                 Some(&Value::Object(outer).to_string()),
             )?;
         }
+        let built = self.build(top, has_chart);
+        // The next owner in the same rendering may read this folder too.
+        if let Some((file, text)) = own {
+            self.write(&file, Some(&text))?;
+        }
+        built
+    }
+
+    /// Applies one of the `postRenderers` of a HelmRelease.
+    pub(super) fn post_render(&mut self, text: &str, options: &Value) -> EditResult<String> {
+        let top = format!("{SCRATCH}/post");
+        let mut kustomization = json!({"resources": ["chart.yaml"]});
+        overrides::apply(&mut kustomization, options);
+        self.write(&join(&top, "chart.yaml"), Some(text))?;
+        self.write(
+            &join(&top, "kustomization.yaml"),
+            Some(&kustomization.to_string()),
+        )?;
+        self.build(top, false)
+    }
+
+    fn build(&mut self, top: String, has_chart: bool) -> EditResult<String> {
         // The confinement replaces Kustomize's own restriction, which Flux lifts too.
         let mut args = vec![
             "build".into(),
@@ -247,6 +282,7 @@ impl Workspace {
             "--enable-helm".into(),
             format!("--helm-command={}", helm.display()),
         ]);
+        args.extend(self.capability_options("--helm-"));
         self.run(&["kustomize", "helm"], &args)
     }
 }

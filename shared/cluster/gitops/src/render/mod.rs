@@ -1,13 +1,18 @@
 //! Renders the objects of an application as Argo CD or Flux would, with the real `kustomize` and
 //! `helm`.
 
+mod artifact;
+mod cluster;
 mod confine;
 mod folders;
 mod helm;
 mod kustomize;
+mod overrides;
 mod owner;
+mod patterns;
 mod workspace;
 
+pub(crate) use artifact::copies_into;
 pub use folders::{FolderRenderer, Renderable};
 pub(crate) use helm::{Chart, Release};
 pub(crate) use kustomize::is_kustomization;
@@ -16,6 +21,7 @@ pub(crate) use workspace::{Edits, Workspace, folder_of, is_yaml, join, name_of, 
 
 use crate::http::text_at;
 use crate::yaml::EditResult;
+use patterns::matches_glob;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -264,34 +270,4 @@ impl Part {
             },
         }
     }
-}
-
-/// Knows `*` and `{a,b}`, as Argo CD does.
-fn matches_glob(pattern: &str, path: &str) -> bool {
-    if let Some((head, (choices, tail))) = pattern
-        .split_once('{')
-        .and_then(|(head, rest)| Some((head, rest.split_once('}')?)))
-    {
-        return choices
-            .split(',')
-            .any(|one| matches_wildcards(&format!("{head}{one}{tail}"), path));
-    }
-    matches_wildcards(pattern, path)
-}
-
-fn matches_wildcards(pattern: &str, path: &str) -> bool {
-    let Some((head, rest)) = pattern.split_once('*') else {
-        return pattern == path;
-    };
-    let (middle, tail) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = path
-        .strip_prefix(head)
-        .and_then(|rest| rest.strip_suffix(tail));
-    inner
-        .and_then(|inner| {
-            middle
-                .split('*')
-                .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
-        })
-        .is_some()
 }

@@ -1,7 +1,9 @@
 //! Reads what an Application, a Flux Kustomization or a HelmRelease asks its controller to render.
 
-use super::{Chart, Key, Objects, Part, Release, Root, Workspace, join, shown, text_or};
+use super::patterns::is_pattern;
+use super::{Chart, Key, Objects, Part, Release, Root, Workspace, folder_of, join, shown, text_or};
 use crate::http::{array_at, text_at};
+use crate::versions::is_range;
 use crate::yaml::EditResult;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -29,7 +31,9 @@ fn plain_text(value: &Value) -> String {
 
 /// Copies fields under the names that a kustomization has for them.
 fn kustomize_options(from: &Value, fields: &[(&str, &str)]) -> Map<String, Value> {
-    let present = fields.iter().filter(|(field, _)| !from[field].is_null());
+    let present = fields
+        .iter()
+        .filter(|(field, _)| !from[field].is_null() && from[field] != "");
     present
         .map(|(field, name)| ((*name).to_owned(), from[field].clone()))
         .collect()
@@ -43,20 +47,40 @@ const SHARED_OPTIONS: [(&str, &str); 5] = [
     ("images", "images"),
 ];
 
-/// Converts `[OLD=]NAME[:TAG][@DIGEST]`.
-fn image_override(text: &str) -> Value {
-    let (old, new) = text
-        .split_once('=')
-        .map_or((None, text), |(old, new)| (Some(old), new));
-    let (new, digest) = new.split_once('@').unwrap_or((new, ""));
-    let (name, tag) = new
-        .rsplit_once(':')
-        .filter(|(_, tag)| !tag.contains('/'))
-        .unwrap_or((new, ""));
-    json!({"name": old.unwrap_or(name), "newName": name, "newTag": tag, "digest": digest})
+/// Replaces `$NAME` and `${NAME}` in all texts. A variable that Picket does not know stays.
+fn expand_variables(value: &mut Value, variables: &[(&str, &str)]) {
+    match value {
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|one| expand_variables(one, variables)),
+        Value::Object(map) => map
+            .values_mut()
+            .for_each(|one| expand_variables(one, variables)),
+        Value::String(text) => {
+            let pieces = text.split("$$").map(|piece| {
+                variables
+                    .iter()
+                    .fold(piece.to_owned(), |piece, (name, value)| {
+                        piece
+                            .replace(&format!("${{{name}}}"), value)
+                            .replace(&format!("${name}"), value)
+                    })
+            });
+            *text = pieces.collect::<Vec<_>>().join("$");
+        }
+        _ => {}
+    }
 }
 
-fn merge(into: &mut Value, from: &Value) {
+/// The fields of a source in which Argo CD expands its variables.
+const FIELDS_WITH_VARIABLES: [&str; 4] = [
+    "/helm/valueFiles",
+    "/helm/parameters",
+    "/kustomize/images",
+    "/kustomize/commonLabels",
+];
+
+pub(super) fn merge(into: &mut Value, from: &Value) {
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => from
             .iter()
@@ -138,13 +162,13 @@ impl Workspace {
             }
             "HelmRelease" => Part::Helm(self.release_of_flux(&key, spec, beside, may_fetch)?),
             _ => {
-                let source = self.flux_source(&key, &spec["sourceRef"], beside);
-                let folder = self.flux_checkout(
-                    &source,
-                    &spec["sourceRef"],
-                    text_at(spec, "/path"),
-                    may_fetch,
-                )?;
+                let reference = &spec["sourceRef"];
+                let folder = if reference["kind"] == "ExternalArtifact" {
+                    self.artifact_folder(&key, spec, beside, may_fetch)?
+                } else {
+                    let source = self.flux_source(&key, reference, beside);
+                    self.flux_checkout(&source, reference, text_at(spec, "/path"), may_fetch)?
+                };
                 let fields = [&SHARED_OPTIONS[..], &[("targetNamespace", "namespace")]].concat();
                 Part::Kustomize(folder, Value::Object(kustomize_options(spec, &fields)))
             }
@@ -162,6 +186,49 @@ impl Workspace {
         let folder = self.checkout(url, revision, path, may_fetch)?;
         self.resolve(&folder)
             .ok_or_else(|| format!("the repository has no folder {}", shown(&folder)))
+    }
+
+    /// Applies the override files in the source's folder, if it has one, and Argo CD's variables.
+    fn complete_source(
+        &self,
+        source: &mut Value,
+        key: &Key,
+        spec: &Value,
+        folder: Option<&str>,
+        files: &mut BTreeSet<String>,
+    ) {
+        let file =
+            |suffix: &str| self.resolve(&join(folder?, &format!(".argocd-source{suffix}.yaml")));
+        // Outside its own namespace, Argo CD calls an Application `NAMESPACE_NAME`.
+        let qualified = format!("{}_{}", key.namespace, key.name);
+        let is_outside = match text_at(self.live_object(key), "/status/controllerNamespace") {
+            "" => key.namespace != "argocd" && file(&format!("-{qualified}")).is_some(),
+            own => own != key.namespace,
+        };
+        let name = if is_outside { &qualified } else { &key.name };
+        let [url, path, revision] =
+            ["repoURL", "path", "targetRevision"].map(|field| plain_text(&source[field]));
+        for found in [file(""), file(&format!("-{name}"))].into_iter().flatten() {
+            merge(source, &self.document(&found));
+            files.insert(found);
+        }
+        // A name comes before those with which it begins.
+        let variables = [
+            (
+                "ARGOCD_APP_NAMESPACE",
+                text_at(spec, "/destination/namespace"),
+            ),
+            ("ARGOCD_APP_NAME", name.as_str()),
+            ("ARGOCD_APP_PROJECT_NAME", text_at(spec, "/project")),
+            ("ARGOCD_APP_SOURCE_PATH", path.as_str()),
+            ("ARGOCD_APP_SOURCE_REPO_URL", url.as_str()),
+            ("ARGOCD_APP_SOURCE_TARGET_REVISION", revision.as_str()),
+        ];
+        for pointer in FIELDS_WITH_VARIABLES {
+            if let Some(value) = source.pointer_mut(pointer) {
+                expand_variables(value, &variables);
+            }
+        }
     }
 
     fn parts_of_application(
@@ -191,10 +258,17 @@ impl Workspace {
                 ));
             }
             let chart = if !chart.is_empty() || url.starts_with("oci://") {
+                self.complete_source(&mut source, key, spec, None, files);
+                let range = format!("{pointer}/targetRevision");
+                let result = pointer.replace("/spec/source", "/status/sync/revision");
                 Chart::Remote {
                     repository: url,
                     name: chart,
-                    version: revision,
+                    version: self.deployed_version(
+                        key,
+                        &revision,
+                        [range.as_str(), result.as_str()],
+                    ),
                 }
             } else if path.is_empty() && source["ref"].is_string() {
                 continue;
@@ -205,27 +279,25 @@ impl Workspace {
                     Err(_) if !may_fetch => "-".to_owned(),
                     Err(why) => return Err(why),
                 };
-                for name in [
-                    ".argocd-source.yaml".to_owned(),
-                    format!(".argocd-source-{}.yaml", key.name),
-                ] {
-                    merge(&mut source, &self.document(&join(&folder, &name)));
-                    files.extend(self.resolve(&join(&folder, &name)));
-                }
+                self.complete_source(&mut source, key, spec, Some(&folder), files);
                 if self.kustomization_in(&folder).is_some() && source["helm"].is_null() {
                     let fields = [
                         &SHARED_OPTIONS[..],
-                        &[("namespace", "namespace"), ("replicas", "replicas")],
+                        &[
+                            ("namespace", "namespace"),
+                            ("replicas", "replicas"),
+                            ("commonLabels", "commonLabels"),
+                            ("commonAnnotations", "commonAnnotations"),
+                        ],
                     ]
                     .concat();
                     let mut options = kustomize_options(&source["kustomize"], &fields);
-                    for image in options
-                        .get_mut("images")
-                        .and_then(Value::as_array_mut)
-                        .into_iter()
-                        .flatten()
+                    if source["kustomize"]["labelWithoutSelector"] == true
+                        && let Some(pairs) = options.remove("commonLabels")
                     {
-                        *image = image_override(text_at(image, ""));
+                        let in_pods = source["kustomize"]["labelIncludeTemplates"] == true;
+                        let labels = json!([{"pairs": pairs, "includeTemplates": in_pods}]);
+                        options.insert("labels".to_owned(), labels);
                     }
                     parts.push(Part::Kustomize(folder, Value::Object(options)));
                     continue;
@@ -243,11 +315,22 @@ impl Workspace {
                 text_or(&helm["namespace"], namespace),
                 Vec::new(),
             );
+            let mut named: Vec<(String, bool)> = Vec::new();
             for file in array_at(helm, "/valueFiles").iter().map(plain_text) {
-                match self.value_file(&release.chart, &file, listed, may_fetch) {
-                    Ok(found) => release.value_files.push(found),
+                match self.value_files(&release.chart, &file, listed, may_fetch) {
+                    Ok(found) => {
+                        named.extend(found.into_iter().map(|one| (one, is_pattern(&file))))
+                    }
                     Err(_) if helm["ignoreMissingValueFiles"] == true || !may_fetch => {}
                     Err(why) => return Err(why),
+                }
+            }
+            for (file, is_match) in &named {
+                // A file that is listed by name keeps that place in the order.
+                let has_place =
+                    release.value_files.contains(file) || named.contains(&(file.clone(), false));
+                if !(*is_match && has_place) {
+                    release.value_files.push(file.clone());
                 }
             }
             let field = if helm["valuesObject"].is_null() && helm["values"].is_string() {
@@ -258,11 +341,9 @@ impl Workspace {
             release.values.extend(helm.get(field).map(plain_text));
             release.values_pointer = format!("{pointer}/helm/{field}");
             for parameter in array_at(helm, "/parameters") {
-                let option = if parameter["forceString"] == true {
-                    "--set-string"
-                } else {
-                    "--set"
-                };
+                // Image Updater writes the key in lower case.
+                let is_text = parameter["forceString"] == true || parameter["forcestring"] == true;
+                let option = if is_text { "--set-string" } else { "--set" };
                 let value = plain_text(&parameter["value"]);
                 let value = if value.starts_with('{') {
                     value
@@ -287,24 +368,31 @@ impl Workspace {
         Ok(parts)
     }
 
-    /// Finds a file of `valueFiles`. `$NAME/` begins a path in the source with that `ref`.
-    fn value_file(
+    /// Finds the files of an entry of `valueFiles`. `$NAME/` begins a path in the source with that `ref`.
+    fn value_files(
         &mut self,
         chart: &Chart,
         file: &str,
         sources: &[Value],
         may_fetch: bool,
-    ) -> EditResult<String> {
+    ) -> EditResult<Vec<String>> {
         let named = file.strip_prefix('$').and_then(|rest| rest.split_once('/'));
         let named = named
             .and_then(|(name, path)| Some((sources.iter().find(|one| one["ref"] == name)?, path)));
         let path = match (named, chart) {
-            (Some((source, path)), _) => self.checkout(
-                text_at(source, "/repoURL"),
-                &plain_text(&source["targetRevision"]),
-                path,
-                may_fetch,
-            )?,
+            (Some((source, path)), _) => {
+                let fixed = path
+                    .find(['*', '?', '[', '{'])
+                    .map_or(path, |at| folder_of(&path[..at]));
+                let (url, revision) = (
+                    text_at(source, "/repoURL"),
+                    plain_text(&source["targetRevision"]),
+                );
+                join(
+                    &self.checkout(url, &revision, fixed, may_fetch)?,
+                    &path[fixed.len()..],
+                )
+            }
             (None, Chart::Local(folder)) if file.starts_with('/') => {
                 join(folder.split('/').next().unwrap_or_default(), file)
             }
@@ -319,24 +407,41 @@ impl Workspace {
             ) if may_fetch => join(&self.chart(repository, name, version)?, file),
             (None, Chart::Remote { .. }) => String::from("-"),
         };
-        self.resolve(&path)
-            .ok_or_else(|| format!("the values file {file} does not exist"))
+        let paths = if is_pattern(file) {
+            self.expand(&path)
+        } else {
+            vec![path]
+        };
+        let found: Vec<_> = paths
+            .iter()
+            .filter_map(|one| self.resolve(one))
+            .filter(|one| !self.is_folder(one))
+            .collect();
+        if found.is_empty() {
+            return Err(format!("the values file {file} does not exist"));
+        }
+        Ok(found)
     }
 
     /// Returns the source that a reference names, or `null`. Its version in git counts most.
-    fn flux_source(&mut self, owner: &Key, reference: &Value, beside: &Objects) -> Value {
+    pub(super) fn flux_source(
+        &mut self,
+        owner: &Key,
+        reference: &Value,
+        beside: &Objects,
+    ) -> Value {
         let declared = self.declared();
         let all = beside
             .values()
             .map(AsRef::as_ref)
             .chain(&self.live)
-            .chain(declared.iter());
+            .chain(declared.iter().map(|(_, one)| one));
         referenced(reference, &owner.namespace, all)
             .cloned()
             .unwrap_or_default()
     }
 
-    fn flux_checkout(
+    pub(super) fn flux_checkout(
         &mut self,
         source: &Value,
         reference: &Value,
@@ -345,7 +450,7 @@ impl Workspace {
     ) -> EditResult<String> {
         if reference["kind"] != "GitRepository" {
             return Err(format!(
-                "it comes from a {}, not from git",
+                "its source is of the kind {}, not a GitRepository",
                 text_at(reference, "/kind")
             ));
         }
@@ -359,6 +464,34 @@ impl Workspace {
             path,
             may_fetch,
         )
+    }
+
+    /// Flux prefers a digest to a range, and a range to a tag.
+    fn chart_of_registry(&self, source: &Value, namespace: &str) -> EditResult<Chart> {
+        let (key, wanted) = (Key::of(source, namespace), &source["spec"]["ref"]);
+        let mut given = ["digest", "semver", "tag"]
+            .into_iter()
+            .map(|field| plain_text(&wanted[field]));
+        let version = given
+            .find(|one| !one.is_empty())
+            .unwrap_or_else(|| "latest".to_owned());
+        let version = self.deployed_version(
+            &key,
+            &version,
+            ["/spec/ref/semver", "/status/artifact/revision"],
+        );
+        if is_range(&version) && wanted["semverFilter"].is_string() {
+            return Err(format!(
+                "{key} has a `semverFilter`, so only its status in the cluster shows the chart's version"
+            ));
+        }
+        let url = text_at(source, "/spec/url").trim_end_matches('/');
+        let (repository, name) = url.rsplit_once('/').unwrap_or_default();
+        Ok(Chart::Remote {
+            repository: repository.to_owned(),
+            name: name.to_owned(),
+            version,
+        })
     }
 
     fn release_of_flux(
@@ -376,17 +509,21 @@ impl Workspace {
             plain_text(&wanted["chart"]),
         );
         let chart = match text_at(&source, "/kind") {
-            "OCIRepository" => Chart::Remote {
-                repository,
-                name,
-                version: plain_text(&source["spec"]["ref"]["tag"]),
-            },
+            "OCIRepository" => self.chart_of_registry(&source, &key.namespace)?,
             "HelmRepository" => Chart::Remote {
                 repository,
                 name,
-                version: plain_text(&wanted["version"]),
+                version: self.deployed_version(
+                    key,
+                    &plain_text(&wanted["version"]),
+                    ["/spec/chart/spec/version", "/status/lastAttemptedRevision"],
+                ),
             },
-            _ if reference["kind"] != "GitRepository" => {
+            _ if matches!(
+                text_at(reference, "/kind"),
+                "OCIRepository" | "HelmRepository" | ""
+            ) =>
+            {
                 return Err(format!("the source of the chart of {key} was not found"));
             }
             _ => Chart::Local(self.flux_checkout(&source, reference, &name, may_fetch)?),
@@ -408,17 +545,12 @@ impl Workspace {
             } else {
                 file
             };
-            release.value_files.push(self.value_file(
-                &release.chart,
-                &from_root,
-                &[],
-                may_fetch,
-            )?);
+            match self.value_files(&release.chart, &from_root, &[], may_fetch) {
+                Err(_) if wanted["ignoreMissingValuesFiles"] == true => {}
+                found => release.value_files.extend(found?),
+            }
         }
-        for reference in array_at(spec, "/valuesFrom")
-            .iter()
-            .filter(|one| one["targetPath"].is_null())
-        {
+        for reference in array_at(spec, "/valuesFrom") {
             let found = referenced(
                 reference,
                 &key.namespace,
@@ -426,9 +558,16 @@ impl Workspace {
             );
             let data = found
                 .and_then(|one| one["data"].get(text_or(&reference["valuesKey"], "values.yaml")));
-            release.values.extend(data.map(plain_text));
+            match text_at(reference, "/targetPath") {
+                "" => release.values.extend(data.map(plain_text)),
+                path => release
+                    .options
+                    .extend(data.map(|one| format!("--set={path}={}", plain_text(one)))),
+            }
         }
         release.values.extend(spec.get("values").map(plain_text));
+        let steps = array_at(spec, "/postRenderers").iter();
+        release.post_renderers = steps.map(|one| one["kustomize"].clone()).collect();
         release.values_pointer = "/spec/values".to_owned();
         Ok(release)
     }

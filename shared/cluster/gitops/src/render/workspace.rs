@@ -43,10 +43,10 @@ pub(crate) struct Workspace {
     _remover: tempfile::TempDir,
     sources: Arc<Sources>,
     pub checkouts: Vec<Checkout>,
-    /// The objects of Argo CD and Flux in the cluster.
+    /// The objects of Argo CD and Flux in the cluster, and its `Capabilities`.
     pub live: Vec<Value>,
     /// Those that the first checkout declares.
-    declared: Option<Arc<[Value]>>,
+    declared: Option<Arc<[(String, Value)]>>,
     /// If set, only files below this folder of the first checkout may change.
     pub home: Option<String>,
     /// The history of the user's own folder, and that folder's path in it.
@@ -415,24 +415,22 @@ impl Workspace {
             .collect()
     }
 
-    /// Returns the objects of Argo CD and Flux that plain files of the first checkout declare.
-    pub(crate) fn declared(&mut self) -> Arc<[Value]> {
-        if self.declared.is_none() {
-            let files = self
-                .files_below("0")
-                .into_iter()
-                .filter(|path| is_yaml(path));
-            let is_theirs = |text: &str| {
-                text.contains("argoproj.io/v1") || text.contains("toolkit.fluxcd.io/v")
-            };
-            let texts = files
-                .filter_map(|path| self.read(&path))
-                .filter(|text| is_theirs(text));
-            let all = texts.flat_map(|text| yaml::documents(&text).unwrap_or_default());
-            self.declared = Some(
-                all.filter(|one| one["apiVersion"].as_str().is_some_and(is_theirs))
-                    .collect(),
-            );
+    /// Returns the objects of Argo CD and Flux that the first checkout declares, each after its file.
+    pub(crate) fn declared(&mut self) -> Arc<[(String, Value)]> {
+        // A source of Flux is looked up before anything is checked out.
+        if self.declared.is_none() && self.exists("0") {
+            let is_theirs =
+                |text: &str| text.contains("argoproj.io/v1") || text.contains(".fluxcd.io/v");
+            let mut all = Vec::new();
+            for path in self.files_below("0").iter().filter(|path| is_yaml(path)) {
+                let Some(text) = self.read(path).filter(|text| is_theirs(text)) else {
+                    continue;
+                };
+                let mut found = yaml::documents(&text).unwrap_or_default();
+                found.retain(|one| one["apiVersion"].as_str().is_some_and(is_theirs));
+                all.extend(found.into_iter().map(|one| (path.clone(), one)));
+            }
+            self.declared = Some(all.into());
         }
         self.declared.clone().unwrap_or_default()
     }

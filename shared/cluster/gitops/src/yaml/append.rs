@@ -7,14 +7,32 @@ use serde_json::{Value, json};
 
 /// Appends an item to the list at a top-level key of the first document, or starts that list.
 pub(crate) fn append_list_item(source: &str, key: &str, item: &Value) -> EditResult<String> {
-    let root = parse(source)?.into_iter().next().and_then(|d| d.root);
-    let list = root.as_ref().and_then(|root| root.entry(key));
-    let last = list.and_then(|(_, list)| match &list.kind {
+    append_list_item_at(source, 0, &[key], item)
+}
+
+/// The same for the list to which these keys lead in document `index`.
+pub(crate) fn append_list_item_at(
+    source: &str,
+    index: usize,
+    keys: &[&str],
+    item: &Value,
+) -> EditResult<String> {
+    let root = parse(source)?.into_iter().nth(index).and_then(|d| d.root);
+    let list = root.as_ref().and_then(|root| {
+        keys.iter()
+            .try_fold(root, |at, key| at.entry(key).map(|(_, part)| part))
+    });
+    let last = list.and_then(|list| match &list.kind {
         NodeKind::List(items) => Some((list, items.last()?)),
         _ => None,
     });
     let Some((list, last)) = last else {
-        return set_field(source, 0, &format!("/{key}"), &json!([item]));
+        return set_field(
+            source,
+            index,
+            &format!("/{}", keys.join("/")),
+            &json!([item]),
+        );
     };
     let end = last.content_end(source);
     let (range, added) = if list.is_flow {

@@ -10,7 +10,7 @@ mod scalar;
 mod tests;
 mod tree;
 
-pub(crate) use append::append_list_item;
+pub(crate) use append::{append_list_item, append_list_item_at};
 pub(crate) use edit::set_field;
 pub(crate) use emit::to_block_yaml;
 pub(crate) use resolve::documents;

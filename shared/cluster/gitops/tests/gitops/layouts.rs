@@ -7,7 +7,7 @@ use picket_core::action::Remediation;
 use picket_gitops::LocalChange;
 use serde_json::json;
 
-const WEB: &str = "\
+pub const WEB: &str = "\
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -48,7 +48,7 @@ kind: Job
 metadata: {name: job}
 spec: {resources: {{ toJson .Values.preset }}, version: {{ .Chart.Version }} }
 ";
-const CHART: [(&str, &str); 3] = [
+pub const CHART: [(&str, &str); 3] = [
     (
         "chart/Chart.yaml",
         "{apiVersion: v2, name: web, version: 1.0.0}",
@@ -59,26 +59,26 @@ const CHART: [(&str, &str); 3] = [
     ),
     ("chart/templates/web.yaml", TEMPLATE),
 ];
-const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 0 };
-const SCALE: Remediation = Remediation::Scale {
+pub const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 0 };
+pub const SCALE: Remediation = Remediation::Scale {
     replicas: 3,
     from: 0,
 };
 
-fn limit(mebibytes: u64) -> Remediation {
+pub fn limit(mebibytes: u64) -> Remediation {
     Remediation::SetMemoryLimit {
         container: "app".into(),
         limit_bytes: mebibytes << 20,
     }
 }
 
-fn with(files: &[(&str, &str)]) -> TestRepository {
+pub fn with(files: &[(&str, &str)]) -> TestRepository {
     let repository = TestRepository::new();
     repository.commit("the layout", files);
     repository
 }
 
-fn change(
+pub fn change(
     repository: &TestRepository,
     path: &str,
     name: &str,
@@ -97,7 +97,7 @@ fn change(
 }
 
 /// Commits the edit, and returns its files and changed lines.
-async fn apply(repository: &TestRepository, change: LocalChange) -> Vec<String> {
+pub async fn apply(repository: &TestRepository, change: LocalChange) -> Vec<String> {
     let found = change.preview().await.unwrap();
     let patch = repository.path().join("patch");
     std::fs::write(&patch, &found.diff).unwrap();
@@ -117,7 +117,7 @@ async fn apply(repository: &TestRepository, change: LocalChange) -> Vec<String> 
         .collect()
 }
 
-async fn assert_refused(change: LocalChange, words: &str) {
+pub async fn assert_refused(change: LocalChange, words: &str) {
     let why = change.preview().await.unwrap_err();
     assert!(why.contains(words), "{why}");
 }
@@ -258,7 +258,7 @@ async fn a_chart_gets_the_key_that_reaches_only_the_field() {
     );
 }
 
-fn application(source: &str) -> String {
+pub fn application(source: &str) -> String {
     let head = "apiVersion: argoproj.io/v1alpha1\nkind: Application\nmetadata: {name: shop}";
     format!(
         "{head}\nspec:\n  destination: {{namespace: prod}}\n  source:\n    {}\n",
@@ -277,7 +277,7 @@ async fn values_in_an_application_are_edited_there() {
     assert_eq!(edited, ["apps/shop.yaml", "web:", "replicaCount: 3"]);
 }
 
-fn chart_archive(version: &str) -> Vec<u8> {
+pub fn chart_archive(version: &str) -> Vec<u8> {
     let mut tar = tar::Builder::new(flate2::write::GzEncoder::new(
         Vec::new(),
         Default::default(),

@@ -5,6 +5,7 @@ mod acts;
 mod checks;
 mod claims;
 mod conformance;
+mod controllers;
 mod delivery;
 mod forges;
 mod helm;

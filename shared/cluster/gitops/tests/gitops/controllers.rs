@@ -1,0 +1,355 @@
+//! Tests that Picket renders what Argo CD and Flux would.
+
+use crate::layouts::{
+    CHART, ROLLBACK, SCALE, WEB, application, apply, assert_refused, change, chart_archive, limit,
+    with,
+};
+use crate::repository::{TestRepository, action_on_service, scale_action};
+use crate::routes::MockClusterExecutor;
+use crate::server::{MockServer, json_response};
+use axum::response::IntoResponse as _;
+use picket_core::ports::{RemediationExecutor as _, TargetSnapshot};
+use picket_core::proposal::Work;
+use picket_gitops::{
+    ControllerKind, ControllerSettings, GitOpsSettings, Merger, Repository, RoutingExecutor,
+};
+use serde_json::{Value, json};
+
+const UPDATER_CASE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../../tests/fixtures/cases/59-tag-written-by-image-updater/repo"
+);
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_rollback_takes_back_the_tag_that_image_updater_wrote() {
+    let read = |path: &str| std::fs::read_to_string(format!("{UPDATER_CASE}/{path}")).unwrap();
+    let (values, tags) = (
+        "charts/cart/values.yaml",
+        "charts/cart/.argocd-source-cart.yaml",
+    );
+    let files = [
+        "apps/cart.yaml",
+        "charts/cart/Chart.yaml",
+        "charts/cart/templates/deployment.yaml",
+        values,
+        tags,
+    ]
+    .map(|path| (path, read(path)));
+    let repository = with(&files.each_ref().map(|(path, text)| (*path, text.as_str())));
+    repository.commit(
+        "memory",
+        &[(values, &read(values).replace("256Mi", "512Mi"))],
+    );
+    repository.commit("release", &[(tags, &read(tags).replace("1.7.0", "1.8.0"))]);
+    let mut rollback = change(&repository, "charts/cart", "cart", ROLLBACK);
+    rollback.namespace = "shop".into();
+    let found = rollback.clone().preview().await.unwrap();
+    assert_eq!(found.files, [tags]);
+    assert!(found.diff.contains("+    value: 1.7.0"), "{found:?}");
+    assert!(found.notes[1].contains("Image Updater"), "{found:?}");
+
+    repository.commit("the Application moves away", &[("apps/cart.yaml", "")]);
+    assert_eq!(rollback.clone().preview().await.unwrap().diff, found.diff);
+    repository.commit(
+        "a second one",
+        &[("charts/cart/.argocd-source-other.yaml", &read(tags))],
+    );
+    assert_refused(rollback, tags).await;
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn an_owner_replaces_the_image_and_prefix_of_its_overlay() {
+    let owner = |tag: &str| {
+        application(&format!(
+            "repoURL: https://git.test/a\npath: app\nkustomize:\n  namePrefix: b-\n  images: ['web=mirror/web:{tag}']"
+        ))
+    };
+    let overlay =
+        "namePrefix: a-\nresources: [web.yaml]\nimages: [{name: web, newName: mirror/web}]\n";
+    let repository = with(&[
+        ("app/web.yaml", WEB),
+        ("app/kustomization.yaml", overlay),
+        ("apps/shop.yaml", &owner("a")),
+    ]);
+    repository.commit("release", &[("apps/shop.yaml", &owner("b"))]);
+    assert_eq!(
+        apply(&repository, change(&repository, "app", "b-web", ROLLBACK)).await,
+        ["apps/shop.yaml", "images: ['web=mirror/web:a']"]
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn value_files_have_patterns_and_variables() {
+    let owner = application(
+        "repoURL: https://git.test/a\npath: chart\nhelm:\n  valueFiles: ['../$ARGOCD_APP_NAME/**/*.yaml']",
+    );
+    let repository = with(&CHART);
+    let values = "web: {replicaCount: 2}\n";
+    repository.commit(
+        "values",
+        &[
+            ("apps/shop.yaml", &owner),
+            ("shop/z.yaml", values),
+            ("shop/a/a.yaml", values),
+        ],
+    );
+    assert_eq!(
+        apply(&repository, change(&repository, "apps", "shop-web", SCALE)).await,
+        ["shop/a/a.yaml", "web: {replicaCount: 3}"]
+    );
+}
+
+/// Returns a repository whose chart needs an API, and derives a variable from its limit.
+fn with_demanding_chart() -> TestRepository {
+    let template = r#"{{ if not (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") }}
+{{ fail "deploy monitoring.coreos.com/v1 first" }}
+{{ end }}
+kind: Deployment
+metadata: {name: cart}
+spec:
+  template:
+    spec:
+      containers:
+      - name: app
+        env: [{name: GOMEMLIMIT, value: {{ .Values.memory }}B }]
+        resources: {limits: {memory: {{ .Values.memory }} } }
+"#;
+    with(&[
+        CHART[0],
+        ("chart/values.yaml", "memory: 128Mi\n"),
+        ("chart/templates/web.yaml", template),
+    ])
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_preview_assumes_a_demanded_api_and_names_a_derived_variable() {
+    let repository = with_demanding_chart();
+    let found = change(&repository, "chart", "cart", limit(256))
+        .preview()
+        .await
+        .unwrap();
+    assert!(found.diff.contains("+memory: 256Mi"), "{found:?}");
+    assert!(found.notes[0].contains("GOMEMLIMIT"), "{found:?}");
+}
+
+fn allowing(urls: &[String]) -> GitOpsSettings {
+    let allowed = urls.iter().map(|url| Repository {
+        url: url.clone(),
+        merged_by: Merger::Picket,
+        ..Repository::default()
+    });
+    GitOpsSettings {
+        repositories: allowed.collect(),
+        ..GitOpsSettings::default()
+    }
+}
+
+fn automatic_application(repository: &TestRepository) -> Value {
+    let mut owner = crate::delivery::application(repository);
+    owner["spec"]["syncPolicy"] = json!({"automated": {}});
+    owner
+}
+
+async fn prepare(
+    repository: &TestRepository,
+    settings: &GitOpsSettings,
+    objects: Vec<Value>,
+    work: &Work,
+) -> Result<TargetSnapshot, String> {
+    let tracked = json!({"metadata": {"labels": {"argocd.argoproj.io/instance": "shop"}}});
+    let mut cluster = MockClusterExecutor::new(Ok(tracked));
+    cluster.owners = objects;
+    let routed = RoutingExecutor::new(cluster, repository.executor_with(settings, "state"));
+    routed
+        .prepare(work)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_chart_gets_the_version_and_the_apis_of_the_cluster() {
+    let repository = with_demanding_chart();
+    let head = "{apiVersion: v2, name: web, version: 1.0.0, kubeVersion: 1.29.x}";
+    repository.commit("one version", &[("chart/Chart.yaml", head)]);
+    let mut owner = automatic_application(&repository);
+    owner["spec"]["source"]["path"] = json!("chart");
+    let (settings, work) = (
+        allowing(&[repository.url()]),
+        action_on_service("cart", limit(256)),
+    );
+    let having = |api: &str| {
+        let cluster =
+            json!({"kind": "Capabilities", "kubeVersion": "v1.29.3-eks-1", "apiVersions": [api]});
+        vec![owner.clone(), cluster]
+    };
+    let why = prepare(&repository, &settings, having("v1"), &work)
+        .await
+        .unwrap_err();
+    assert!(why.contains("deploy monitoring"), "{why}");
+    let before = prepare(
+        &repository,
+        &settings,
+        having("monitoring.coreos.com/v1"),
+        &work,
+    )
+    .await
+    .unwrap();
+    assert_eq!(before.content["needs_approval"], true);
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_remote_argo_cd_sends_only_the_status_of_the_owner() {
+    let repository = TestRepository::new();
+    let mut owner = automatic_application(&repository);
+    owner["spec"]["destination"]["server"] = json!("https://east.test");
+    let server = MockServer::start(move |asked| {
+        if asked.path != "/api/v1/applications" {
+            return (200, owner.clone());
+        }
+        let other = json!({"metadata": {"name": "other"}, "spec": {"destination": owner["spec"]["destination"]}});
+        (200, json!({"items": [other, {"metadata": owner["metadata"], "spec": owner["spec"]}]}))
+    })
+    .await;
+    let token_file = repository.path().join("token");
+    std::fs::write(&token_file, "t0ken").unwrap();
+    let mut settings = allowing(&[repository.url()]);
+    settings.controller = ControllerSettings {
+        kind: ControllerKind::ArgoCd,
+        url: server.url.clone(),
+        token_file: token_file.display().to_string(),
+        destination: "east, https://east.test/".into(),
+        ..ControllerSettings::default()
+    };
+    let before = prepare(&repository, &settings, Vec::new(), &scale_action(5))
+        .await
+        .unwrap();
+    assert_eq!(before.object.kind, "git/Deployment");
+    for asked in server.all_requests() {
+        assert!(
+            asked.path.contains("/shop") || asked.query.starts_with("fields="),
+            "{asked:?}"
+        );
+    }
+}
+
+async fn start_registry() -> MockServer {
+    MockServer::start_async(async |asked| match asked.path.rsplit_once('/').unwrap() {
+        (_, "list") if asked.query.is_empty() => {
+            let next = [("link", "</v2/charts/web/tags/list?last=1>; rel=\"next\"")];
+            (next, json!({"tags": ["1.0.0"]}).to_string()).into_response()
+        }
+        (_, "list") => json_response(200, &json!({"tags": ["1.1.0", "2.0.0"]})),
+        ("/v2/charts/web/manifests", _) => json_response(
+            200,
+            &json!({"layers": [{"mediaType": "tar+gzip", "digest": "a"}]}),
+        ),
+        _ => chart_archive("1.0.0").into_response(),
+    })
+    .await
+}
+
+/// Returns an object of Flux that is named `shop`.
+fn flux(group: &str, kind: &str, spec: &Value) -> Value {
+    let metadata = json!({"name": "shop", "namespace": "shop"});
+    json!({"apiVersion": format!("{group}.fluxcd.io/v1"), "kind": kind, "metadata": metadata, "spec": spec})
+}
+
+/// Commits two clusters that deploy the same release from an artifact, and returns their objects.
+fn commit_fleet(repository: &TestRepository, registry: &MockServer) -> Vec<Value> {
+    let url = format!("{}/charts/web", registry.url.replace("http", "oci"));
+    let named = |kind: &str| json!({"kind": kind, "name": "shop"});
+    let copy = json!({"from": "@git/shared/**", "to": "@artifact/"});
+    let generator = json!({"sources": [{"alias": "git", "kind": "GitRepository", "name": "shop"}],
+        "artifacts": [{"name": "shop", "copy": [copy]}]});
+    let objects = vec![
+        flux(
+            "source.toolkit",
+            "OCIRepository",
+            &json!({"url": url, "ref": {"semver": "1.x"}}),
+        ),
+        flux(
+            "helm.toolkit",
+            "HelmRelease",
+            &json!({"chartRef": named("OCIRepository")}),
+        ),
+        flux(
+            "kustomize.toolkit",
+            "Kustomization",
+            &json!({"sourceRef": named("ExternalArtifact"), "path": "./apps"}),
+        ),
+        flux("source.extensions", "ArtifactGenerator", &generator),
+        flux(
+            "source.toolkit",
+            "GitRepository",
+            &json!({"url": repository.url(), "ref": {"branch": "main"}}),
+        ),
+    ];
+    let text = |some: &[Value]| {
+        some.iter()
+            .fold(String::new(), |text, one| format!("{text}---\n{one}\n"))
+    };
+    let (shared, own) = (text(&objects[..2]), text(&objects[2..]));
+    repository.commit(
+        "a fleet",
+        &[
+            ("shared/apps/all.yaml", &shared),
+            ("fleet/dev/all.yaml", &own),
+            ("fleet/prod/all.yaml", &own),
+        ],
+    );
+    objects
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_release_that_clusters_share_gets_a_patch_in_one_kustomization() {
+    let (repository, registry) = (TestRepository::new(), start_registry().await);
+    commit_fleet(&repository, &registry);
+    let mut edit = change(&repository, "fleet/prod", "shop-web", SCALE);
+    edit.namespace = "shop".into();
+    edit.allowed_sources.push(registry.url.clone());
+    let found = edit.clone().preview().await.unwrap();
+    assert_eq!(found.files, ["fleet/prod/all.yaml"]);
+    assert!(found.diff.contains("replicaCount: 3"), "{found:?}");
+    assert_eq!(
+        registry
+            .requests("GET", "/v2/charts/web/manifests/1.1.0")
+            .len(),
+        1
+    );
+    edit.path = "shared/apps".into();
+    assert_refused(edit, "fleet/dev/all.yaml").await;
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_mesh_renders_the_deployed_chart_and_sees_the_other_cluster() {
+    let (repository, registry) = (TestRepository::new(), start_registry().await);
+    let mut objects = commit_fleet(&repository, &registry);
+    let listing = |id: &str| json!({"inventory": {"entries": [{"id": id}]}});
+    objects[0]["status"] = json!({"artifact": {"revision": "1.0.0@sha256:ab"}});
+    objects[1]["status"] = listing("shop_shop-web_apps_StatefulSet");
+    objects[2]["status"] = listing("shop_shop_helm.toolkit.fluxcd.io_HelmRelease");
+    let spec =
+        json!({"sourceRef": {"kind": "GitRepository", "name": "shop"}, "path": "fleet/prod"});
+    let mut root = flux("kustomize.toolkit", "Kustomization", &spec);
+    root["metadata"]["name"] = json!("flux-system");
+    root["status"] = listing("shop_shop_kustomize.toolkit.fluxcd.io_Kustomization");
+    objects.push(root);
+    let settings = allowing(&[repository.url(), registry.url.replace("http", "oci")]);
+    let work = action_on_service("StatefulSet/shop-web", limit(256));
+    let before = prepare(&repository, &settings, objects, &work)
+        .await
+        .unwrap();
+    assert_eq!(before.content["changes"][0]["path"], "fleet/prod/all.yaml");
+    assert_eq!(
+        registry.all_requests()[0].path,
+        "/v2/charts/web/manifests/sha256:ab"
+    );
+}
