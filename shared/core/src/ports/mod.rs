@@ -219,7 +219,8 @@ pub trait TargetInspector: Send + Sync {
     /// [`RemediationExecutor::prepare`], it needs no permission to write, and its result MUST NOT
     /// be used for a claim.
     fn inspect(&self, work: &Work) -> impl Future<Output = PortResult<TargetSnapshot>> + Send;
-    /// Returns the objects of Argo CD and Flux that the credentials may list.
+    /// Returns the objects of Argo CD and Flux that the credentials may list, and one of the kind
+    /// `Capabilities` with the cluster's `kubeVersion` and `apiVersions`.
     fn delivery_objects(&self) -> impl Future<Output = PortResult<Vec<serde_json::Value>>> + Send {
         std::future::ready(Ok(Vec::new()))
     }

@@ -82,9 +82,9 @@ impl ApiRequest {
         let path = self.path.trim_end_matches(WATCH_QUERY);
         let steps: Vec<_> = path.trim_matches('/').split('/').collect();
         let (group, rest) = if steps[0] == "api" {
-            ("", &steps[2..])
+            ("", steps.get(2..)?)
         } else {
-            (steps[1], steps.get(3..)?)
+            (*steps.get(1)?, steps.get(3..)?)
         };
         let (plural, named) = match rest {
             ["namespaces", "{name}"] => ("namespaces".to_owned(), true),
