@@ -1,7 +1,9 @@
-//! Pages when a violation or a regression has capped a cluster. The pages come from the
-//! coordinator's status and not from the bus, where the cluster itself could end them.
+//! Pages when the agents lose their autonomy: by the cap of a cluster, or by a STOP. The pages come
+//! from the coordinator's status and not from the bus, where a cluster could end them.
 
 use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
+use picket_chatops::bridge::stop::{announcement, last_ended_epoch};
+use picket_core::coordination::StopView;
 use picket_core::fleet::Fleet;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Coordinator, Notifier, PortResult};
@@ -50,15 +52,41 @@ pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) ->
 /// Sends each page to the pager until the future is dropped. Receivers treat the pages of several
 /// processes as one, because they have the same key.
 pub async fn forward(coordinator: impl Coordinator, pager: impl Notifier) {
-    let mut sent = BTreeMap::new();
+    let (mut sent, mut stop_epoch) = (BTreeMap::new(), None);
     loop {
-        if let Ok(status) = coordinator.status().await
-            && let Err(error) = send_unsent(&status.fleet, &mut sent, &pager).await
-        {
-            tracing::warn!(%error, "failed to page about a capped cluster; retrying");
+        if let Ok(status) = coordinator.status().await {
+            if let Err(error) = send_unsent(&status.fleet, &mut sent, &pager).await {
+                tracing::warn!(%error, "failed to page about a capped cluster; retrying");
+            }
+            if let Err(error) = send_stop(&status.stop, &mut stop_epoch, &pager).await {
+                tracing::warn!(%error, "failed to page about the STOP; retrying");
+            }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// `sent` is the last epoch that needs no page. The end of a STOP gets none, because the receiver
+/// cannot tell a resolution from a page.
+async fn send_stop(
+    stop: &StopView,
+    sent: &mut Option<u64>,
+    pager: &impl Notifier,
+) -> PortResult<()> {
+    let sent = sent.get_or_insert(last_ended_epoch(stop));
+    if *sent != stop.epoch {
+        let notice = announcement(stop);
+        let state = match stop.set {
+            true => notice.body.as_str(),
+            false => "It has ended; `picket phase show` lists what the agents may do now.",
+        };
+        // Receivers may split a key at the bar, as those of incidents and caps have one.
+        let key = format!("{}|mesh", notice.id);
+        let text = format!("{}. {state}", notice.title);
+        pager.notify(&key, &text).await?;
+        *sent = stop.epoch;
+    }
+    Ok(())
 }
 
 /// `sent` holds the time of each cluster's last cap that was paged.
@@ -94,6 +122,22 @@ mod tests {
         async fn notify(&self, _key: &str, text: &str) -> PortResult<()> {
             self.0.lock().unwrap().push(text.to_owned());
             Ok(())
+        }
+    }
+
+    #[tokio::test]
+    async fn each_new_stop_pages_once_even_if_it_ends_between_two_reads() {
+        let (pager, mut sent) = (RecordingPager::default(), None);
+        for (set, epoch, count) in [(false, 3, 0), (true, 4, 1), (false, 4, 1), (false, 5, 2)] {
+            let stop = StopView {
+                set,
+                epoch,
+                ..StopView::default()
+            };
+            for _ in 0..2 {
+                send_stop(&stop, &mut sent, &pager).await.unwrap();
+            }
+            assert_eq!(pager.0.lock().unwrap().len(), count, "{set} {epoch}");
         }
     }
 

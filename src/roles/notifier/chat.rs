@@ -75,7 +75,7 @@ pub fn connect_to_bus(
         pace: NotifierIntervals::default(),
     };
     if chat.has_routes() {
-        tokio::spawn(pages::watch_namespaces(bus.clone(), chat.surroundings()));
+        tokio::spawn(pages::watch_names(bus.clone(), chat.surroundings()));
     }
     let pages = pages::watch_pages(
         bus,

@@ -11,7 +11,7 @@ use picket_core::steering::{IncidentRef, Steering};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_store::services_named_in;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -20,6 +20,8 @@ use tokio::sync::watch;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Real time between two reads of the mutes, while a page is open.
 const MUTES_INTERVAL: Duration = Duration::from_secs(5);
+/// Names are read anew this often, so that those which the bus has deleted do not pile up.
+const NAMES_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the
 /// observer, so that a pager that is down does not delay the observer's reports.
@@ -155,17 +157,23 @@ pub fn watch_pages<B: Bus + 'static, C: Coordinator + 'static>(
     Arc::new(move || receiver.borrow().clone())
 }
 
-/// Tells the channels which namespaces exist, until they are closed. It runs apart from the pages,
+/// Tells the channels which workloads exist, until they are closed. It runs apart from the pages,
 /// which must not wait for the names of a large fleet.
-pub async fn watch_namespaces<B: Bus>(bus: B, surroundings: watch::Sender<Surroundings>) {
-    let mut revision = 0;
+pub async fn watch_names<B: Bus>(bus: B, surroundings: watch::Sender<Surroundings>) {
+    let (mut revision, mut began_at) = (0, Instant::now());
     while !surroundings.is_closed() {
+        if began_at.elapsed() >= NAMES_LIFETIME {
+            (revision, began_at) = (0, Instant::now());
+        }
+        let reads_all = revision == 0;
         if let Ok(names) = topics::NAMES.all().read_new(&bus, &mut revision).await {
-            let found = BTreeSet::from_iter(names.map(|one| ServiceId {
-                name: String::new(),
-                ..one.workload
-            }));
-            surroundings.send_modify(|all| all.namespaces.get_or_insert_default().extend(found));
+            let found = Vec::from_iter(names.map(|one| one.workload));
+            surroundings.send_modify(|all| {
+                if reads_all && !found.is_empty() {
+                    all.names = None;
+                }
+                all.names.get_or_insert_default().add_all(found);
+            });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -18,6 +18,27 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
 const ID_PREFIX: &str = "stop-";
 
+/// Returns the message about the last STOP.
+#[must_use]
+pub fn announcement(stop: &StopView) -> Notice {
+    Notice {
+        id: format!("{ID_PREFIX}{}", stop.epoch).into(),
+        kind: NoticeKind::Stop,
+        event: None,
+        title: format!("STOP: {} has stopped Picket", stop.by),
+        body: "Picket starts no repair in any cluster, and has cancelled those that waited. Pages \
+               still arrive. `picket resume` ends the STOP."
+            .to_owned(),
+        is_over: false,
+    }
+}
+
+/// Returns the last epoch that a process which has just started need not announce.
+#[must_use]
+pub fn last_ended_epoch(stop: &StopView) -> u64 {
+    stop.epoch.saturating_sub(u64::from(stop.set))
+}
+
 /// Runs until it is dropped. One read of the status serves both.
 pub async fn announce_stops_and_suspensions(
     coordinator: &impl Coordinator,
@@ -66,48 +87,28 @@ fn notices(
     channel: NotificationChannel,
     heard: &mut Option<u64>,
 ) -> Vec<Notice> {
-    let id = EntryId::from(format!("{ID_PREFIX}{}", stop.epoch));
-    let heard = heard.get_or_insert(stop.epoch.saturating_sub(u64::from(stop.set)));
-    if sent.is_open(&id, channel) {
+    let last = announcement(stop);
+    let heard = heard.get_or_insert(last_ended_epoch(stop));
+    if sent.is_open(&last.id, channel) {
         *heard = stop.epoch;
     }
-    let notice = |id: &EntryId, title: String, body: &str, is_over: bool| Notice {
+    let end = |id: &EntryId, title: &str, body: &str| Notice {
         id: id.clone(),
         kind: NoticeKind::Stop,
         event: None,
-        title,
+        title: title.to_owned(),
         body: body.to_owned(),
-        is_over,
+        is_over: true,
     };
-    let earlier = (sent.ids()).filter(|one| one.as_str().starts_with(ID_PREFIX) && **one != id);
-    let mut all = Vec::from_iter(earlier.map(|one| {
-        notice(
-            one,
-            "A later STOP has replaced this one".to_owned(),
-            "",
-            true,
-        )
-    }));
+    let earlier = (sent.ids()).filter(|id| id.as_str().starts_with(ID_PREFIX) && **id != last.id);
+    let mut all = Vec::from_iter(earlier.map(|id| end(id, "A later STOP replaces this one", "")));
     all.push(if stop.set || *heard != stop.epoch {
-        let body = "Picket starts no repair in any cluster, and has cancelled those that waited. \
-                    Pages still arrive. `picket resume` ends the STOP.";
-        notice(
-            &id,
-            format!("STOP: {} has stopped Picket", stop.by),
-            body,
-            false,
-        )
+        last
     } else {
-        let title = format!(
-            "Resolved: {} has ended the STOP by {}",
-            stop.released_by, stop.by
-        );
-        notice(
-            &id,
-            title,
-            "`picket phase show` lists what the agents may do now.",
-            true,
-        )
+        let (by, released_by) = (&stop.by, &stop.released_by);
+        let title = format!("Resolved: {released_by} has ended the STOP by {by}");
+        let body = "`picket phase show` lists what the agents may do now.";
+        end(&last.id, &title, body)
     });
     all
 }

@@ -181,8 +181,8 @@ impl Channel {
             return;
         }
         let mut surroundings = self.surroundings.clone();
-        let known = surroundings
-            .wait_for(|all| all.namespaces.is_some() && parties_of(subject, all).is_some());
+        let known =
+            surroundings.wait_for(|all| all.names.is_some() && parties_of(subject, all).is_some());
         if tokio::time::timeout(WAIT_FOR_INCIDENT, known)
             .await
             .is_err()

@@ -1,7 +1,7 @@
 //! Removes from a message what concerns namespaces outside a receiver's routes.
 
 use super::routes::Routes;
-use super::surroundings::{Parties, Surroundings};
+use super::surroundings::{FleetNames, Parties, Surroundings};
 use crate::bridge::notice::{Notice, NoticeKind};
 use crate::bridge::pending::MessageSubject;
 use crate::bridge::problems::WorkloadProblem;
@@ -16,6 +16,9 @@ const ALL_LEFT_OUT: &str =
 const SOME_LEFT_OUT: &str = "Details about other teams' workloads are left out.";
 const SHARED: &str = "It is part of an incident that also involves another team's workload.";
 const NEXT_STEP: &str = "look at the workload on the dashboard";
+const HIDDEN_NAME: &str = "(hidden)";
+/// Most clusters have a Service or a namespace of these names, which say nothing about a team.
+const PUBLIC_NAMES: [&str; 2] = ["kubernetes", "picket"];
 
 /// Returns the subject as the receiver may read it.
 #[must_use]
@@ -57,8 +60,12 @@ pub fn confine(
                 }));
             };
             let problem = &mut update.problem;
+            if has_team(&problem.workload) {
+                (problem.summary, problem.next_step) = (SHARED.to_owned(), NEXT_STEP.to_owned());
+            } else {
+                TextFilter::new(own, &shows, parties, surroundings).apply_to_problem(problem);
+            }
             problem.workload = own.clone();
-            (problem.summary, problem.next_step) = (SHARED.to_owned(), NEXT_STEP.to_owned());
             problem.has_recovered &= parties.is_some_and(|one| one.has_recovered);
         }
         MessageSubject::Gone(_) | MessageSubject::Part(_) | MessageSubject::Notice(_) => {}
@@ -82,11 +89,25 @@ pub(super) fn parties_of<'a>(
     }
 }
 
-/// Drops whole sentences, because one without its name still has the other team's figures.
-#[derive(Default)]
+/// Outside hosts have no namespace. Nodes and whole clusters have the namespace `_`.
+fn has_team(one: &ServiceId) -> bool {
+    !matches!(one.namespace.as_str(), "" | "_")
+}
+
+/// Returns the longest first, because a pod's name begins with that of its workload.
+fn prefixes(name: &str) -> impl Iterator<Item = &str> {
+    let shorter = name.rmatch_indices('-').map(move |(end, _)| &name[..end]);
+    std::iter::once(name)
+        .chain(shorter)
+        .filter(|one| !one.is_empty())
+}
+
 struct TextFilter<'a> {
-    /// False if Picket cannot tell which names are foreign.
-    knows_names: bool,
+    /// The workload that the message is about.
+    own: ServiceId,
+    shows: &'a dyn Fn(&ServiceId) -> bool,
+    /// `None` if Picket cannot tell which names are foreign.
+    fleet: Option<&'a FleetNames>,
     /// False if the incident's texts may describe a foreign workload without a name that shows it.
     is_own_story: bool,
     own_names: BTreeSet<&'a str>,
@@ -99,29 +120,31 @@ struct TextFilter<'a> {
 impl<'a> TextFilter<'a> {
     fn new(
         own: &ServiceId,
-        shows: &dyn Fn(&ServiceId) -> bool,
+        shows: &'a dyn Fn(&ServiceId) -> bool,
         parties: Option<&'a Parties>,
-        surroundings: &Surroundings,
+        surroundings: &'a Surroundings,
     ) -> Self {
-        let mut filter = Self::default();
-        let (Some(parties), Some(namespaces)) = (parties, &surroundings.namespaces) else {
+        let mut filter = Self {
+            own: own.clone(),
+            shows,
+            fleet: None,
+            is_own_story: false,
+            own_names: BTreeSet::new(),
+            foreign_names: BTreeSet::new(),
+            foreign_namespaces: BTreeSet::new(),
+        };
+        let (Some(parties), Some(fleet)) = (parties, &surroundings.names) else {
             return filter;
         };
-        // Nodes and outside hosts have no namespace, and belong to no team.
-        let is_foreign = |one: &ServiceId| {
-            let is_beside = one.cluster == own.cluster && one.namespace == own.namespace;
-            !(one.namespace.is_empty() || shows(one) || (is_beside && shows(own)))
-        };
-        for one in parties.named.iter().filter(|one| !one.namespace.is_empty()) {
-            let names = match is_foreign(one) {
+        for one in parties.named.iter().filter(|one| has_team(one)) {
+            let names = match filter.is_foreign(one) {
                 true => &mut filter.foreign_names,
                 false => &mut filter.own_names,
             };
             names.extend([one.namespace.as_str(), one.workload_name()]);
         }
-        filter.foreign_names.remove("");
-        for one in namespaces.iter().chain(&parties.named) {
-            if is_foreign(one) {
+        for one in fleet.namespaces.iter().chain(&parties.named) {
+            if filter.is_foreign(one) {
                 let foreign = &mut filter.foreign_namespaces;
                 foreign.insert(format!("{}/{}", one.cluster, one.namespace));
                 foreign.extend((one.cluster == own.cluster).then(|| one.namespace.clone()));
@@ -129,14 +152,30 @@ impl<'a> TextFilter<'a> {
         }
         let has_own_name = |one: &&ServiceId| filter.own_names.contains(one.workload_name());
         let namesakes = parties.named.iter().filter(has_own_name);
-        let is_own_story = !namesakes.chain(&parties.retold).any(is_foreign);
-        (filter.knows_names, filter.is_own_story) = (true, is_own_story);
+        let is_own_story = !namesakes
+            .chain(&parties.retold)
+            .any(|one| filter.is_foreign(one));
+        (filter.fleet, filter.is_own_story) = (Some(fleet), is_own_story);
         filter
+    }
+
+    fn is_foreign(&self, one: &ServiceId) -> bool {
+        let is_beside = one.cluster == self.own.cluster && one.namespace == self.own.namespace;
+        let is_shown = (self.shows)(one) || (is_beside && (self.shows)(&self.own));
+        has_team(one) && !is_shown
+    }
+
+    /// Returns true for a word that the receiver may read even if another team also uses it.
+    fn is_own_word(&self, word: &str) -> bool {
+        self.own_names.contains(word)
+            || word == self.own.cluster.as_str()
+            || PUBLIC_NAMES.contains(&word)
     }
 
     fn apply_to_problem(&self, problem: &mut WorkloadProblem) {
         problem.summary = self.filter(&problem.summary, self.is_own_story);
-        if !self.is_own_story || self.names_foreign(&problem.next_step) {
+        // A command with a gap would not run.
+        if self.filter(&problem.next_step, self.is_own_story) != problem.next_step {
             NEXT_STEP.clone_into(&mut problem.next_step);
         }
     }
@@ -147,8 +186,11 @@ impl<'a> TextFilter<'a> {
             entry.proposal.sentence = self.filter(&entry.proposal.sentence, self.is_own_story);
         }
         for one in &mut entry.violations {
-            let may_show = self.knows_names || one.rule == LimitRule::DeniedByHuman;
-            let reason = self.filter(&one.reason, may_show);
+            let reason = match one.rule {
+                // The person's name may also be that of a workload.
+                LimitRule::DeniedByHuman => self.drop_sentences(&one.reason, str::to_owned),
+                _ => self.filter(&one.reason, self.fleet.is_some()),
+            };
             *one = Violation::new(one.rule, one.invariant, reason.as_str());
         }
         if let Some(
@@ -161,7 +203,7 @@ impl<'a> TextFilter<'a> {
             *why = self.filter(why, self.is_own_story);
         }
         if let Some(Report::NoEffect { why } | Report::CannotTell { why, .. }) = &mut entry.report {
-            *why = self.filter(why, self.knows_names);
+            *why = self.filter(why, self.fleet.is_some());
         }
     }
 
@@ -169,13 +211,48 @@ impl<'a> TextFilter<'a> {
         if !may_show {
             return ALL_LEFT_OUT.to_owned();
         }
+        self.drop_sentences(text, |kept| self.hide_names(kept))
+    }
+
+    /// Drops whole sentences, because one without its name still has the other team's figures.
+    fn drop_sentences(&self, text: &str, edit_rest: impl Fn(&str) -> String) -> String {
         let sentences = text.split_inclusive(". ");
         let kept: String = sentences.filter(|one| !self.names_foreign(one)).collect();
-        if kept.len() == text.len() {
+        let kept = edit_rest(&kept);
+        if kept == text {
             return kept;
         }
         let noted = format!("{} {SOME_LEFT_OUT}", kept.trim_end());
         noted.trim_start().to_owned()
+    }
+
+    /// Hides the bare names of foreign workloads outside the incident. Their sentences stay, because
+    /// in a large fleet many ordinary words are names, such as `cache`.
+    fn hide_names(&self, text: &str) -> String {
+        let ends_word = |c: char| !(c.is_alphanumeric() || c == '-');
+        let mut shown = String::new();
+        for piece in text.split_inclusive(ends_word) {
+            let word = piece.trim_end_matches(ends_word);
+            shown.push_str(if self.is_foreign_in_fleet(word) {
+                HIDDEN_NAME
+            } else {
+                word
+            });
+            shown.push_str(&piece[word.len()..]);
+        }
+        shown
+    }
+
+    fn is_foreign_in_fleet(&self, word: &str) -> bool {
+        // `DNS` and `API` are no names, but `Ledger` may be one.
+        if word.len() <= 3 && !word.contains(char::is_lowercase) {
+            return false;
+        }
+        let name = word.to_lowercase();
+        prefixes(&name)
+            .take_while(|one| !self.is_own_word(one))
+            .find_map(|one| self.fleet?.by_name.get(one))
+            .is_some_and(|namesakes| namesakes.iter().all(|one| self.is_foreign(one)))
     }
 
     fn names_foreign(&self, text: &str) -> bool {
@@ -192,8 +269,11 @@ impl<'a> TextFilter<'a> {
             }
             let word = word.trim_end_matches('.');
             let scope = Vec::from_iter(word.split('/').take(2)).join("/");
-            let is_foreign_namespace =
-                |name: &str| may_be_namespace && self.foreign_namespaces.contains(name);
+            let is_foreign_namespace = |name: &str| {
+                may_be_namespace
+                    && self.foreign_namespaces.contains(name)
+                    && !self.is_own_word(name)
+            };
             is_foreign_namespace(&scope)
                 || self.is_foreign_name(word)
                 || (parts.iter())
@@ -201,13 +281,9 @@ impl<'a> TextFilter<'a> {
         })
     }
 
-    /// A pod's name begins with that of its workload, so the longest known prefix decides.
     fn is_foreign_name(&self, name: &str) -> bool {
         let name = name.to_lowercase();
-        let ends = name.rmatch_indices('-').map(|(end, _)| end);
-        let prefixes = std::iter::once(name.len()).chain(ends);
-        prefixes
-            .map(|end| &name[..end])
+        prefixes(&name)
             .take_while(|one| !self.own_names.contains(*one))
             .any(|one| self.foreign_names.contains(one))
     }

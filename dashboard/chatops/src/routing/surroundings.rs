@@ -1,4 +1,4 @@
-//! Which workloads each incident involves, which namespaces exist, and what is muted.
+//! Which workloads each incident involves, which others exist, and what is muted.
 
 use crate::bridge::problems::WorkloadProblem;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
@@ -12,14 +12,37 @@ use std::collections::{BTreeMap, BTreeSet};
 /// about one of them says that its details are left out.
 const INCIDENTS_MAX: usize = 8192;
 
-/// What the bus says about incidents and namespaces, and the coordinator about mutes.
+/// What the bus says about incidents and workloads, and the coordinator about mutes.
 #[derive(Clone, Debug, Default)]
 pub struct Surroundings {
     pub incidents: BTreeMap<IncidentId, Parties>,
-    /// Each namespace, as a service without a name. `None` until the bus has been read.
-    pub namespaces: Option<BTreeSet<ServiceId>>,
+    /// `None` until the bus has been read.
+    pub names: Option<FleetNames>,
     /// With the coordinator's present time. Nothing is muted until it has answered.
     pub mutes: Option<(Steering, Timestamp)>,
+}
+
+/// The workloads, Services and nodes of all clusters.
+#[derive(Clone, Debug, Default)]
+pub struct FleetNames {
+    /// Each namespace, as a service without a name.
+    pub(super) namespaces: BTreeSet<ServiceId>,
+    /// By their name up to its first dot, because a dot ends a word.
+    pub(super) by_name: BTreeMap<String, Vec<ServiceId>>,
+}
+
+impl FleetNames {
+    pub fn add_all(&mut self, found: impl IntoIterator<Item = ServiceId>) {
+        for one in found {
+            let namespace = ServiceId::new(one.cluster.clone(), &one.namespace, "");
+            self.namespaces.insert(namespace);
+            let name = one.workload_name().split('.').next().unwrap_or_default();
+            let namesakes = self.by_name.entry(name.to_owned()).or_default();
+            if let Err(at) = namesakes.binary_search(&one) {
+                namesakes.insert(at, one);
+            }
+        }
+    }
 }
 
 /// The workloads of an incident. The sets only grow, because a page keeps its first words.

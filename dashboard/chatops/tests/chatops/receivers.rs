@@ -10,7 +10,7 @@ use picket_chatops::bridge::problems::WorkloadProblem;
 use picket_chatops::routing::channel::ChannelOpener;
 use picket_chatops::routing::confine::confine;
 use picket_chatops::routing::routes::{Event, Routes};
-use picket_chatops::routing::surroundings::{Parties, Surroundings};
+use picket_chatops::routing::surroundings::{FleetNames, Parties, Surroundings};
 use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::summary::MessageContent;
@@ -53,14 +53,15 @@ fn shared_incident(fault: &str) -> Surroundings {
         has_recovered: true,
         ..Parties::default()
     };
+    let all = "east/shop/db east/shop/report-ui east/batch/db east/batch/CronJob/report \
+               east/batch/dns west/shop/Service/stock east/default/Service/kubernetes \
+               east/picket/picket-agent east/_/Node/n-1";
+    let mut names = FleetNames::default();
+    names.add_all(all.split(' ').map(service));
     Surroundings {
         mutes: None,
         incidents: [("inc-3".into(), parties)].into(),
-        namespaces: Some(
-            ["east/shop/", "east/batch/", "west/shop/"]
-                .map(service)
-                .into(),
-        ),
+        names: Some(names),
     }
 }
 
@@ -142,6 +143,11 @@ fn sentences_about_other_teams_are_left_out() {
     let own_fault = shared_incident("east/shop/cart");
     for (sentence, is_shown) in [
         ("A batch of east/shop/cart fails.", true),
+        ("Its db and report-ui-5d8 on n-1 have no DNS.", true),
+        ("Kubernetes keeps the label picket.dev/tier.", true),
+        ("It logs: Report refuses.", false),
+        ("It logs: STOCK_URL is not set.", false),
+        ("It waits for report-29-x2.", false),
         ("Ledger fails 38 % of its calls.", false),
         ("The pod ledger-5d8-x2 restarted.", false),
         ("It cannot reach db.batch.svc:5432.", false),
@@ -154,6 +160,8 @@ fn sentences_about_other_teams_are_left_out() {
         assert_eq!(text.contains(sentence), is_shown, "{text}");
         assert_ne!(text.contains("left out"), is_shown, "{text}");
     }
+    let text = shown("http://stock:80 is down.", "shop", &own_fault);
+    assert!(text.contains("http://(hidden):80 is down."), "{text}");
     for unsafe_to_tell in [
         shared_incident("east/pay-eu/ledger"),
         Surroundings::default(),
@@ -161,6 +169,21 @@ fn sentences_about_other_teams_are_left_out() {
         assert!(!shown("", "shop", &unsafe_to_tell).contains("leaks"));
         assert!(shown("", "default", &unsafe_to_tell).contains("leaks"));
     }
+}
+
+#[test]
+fn a_node_is_no_other_team() {
+    let (routes, node) = (Routes::new(&parse(ROUTES).routes), "east/_/Node/n-1");
+    let page = WorkloadProblem {
+        summary: "Node n-1 is full. ledger slows.".into(),
+        ..problem(node)
+    };
+    let subject = MessageSubject::Problem(Box::new(page.into()));
+    let subject = confine(subject, "shop", &routes, &shared_incident(node));
+    let shown = MessageContent::for_subject(MessageKind::Page, &subject, START_TIME);
+    assert_eq!(shown.title, "Sev-1: east/shop/cart is broken");
+    assert!(shown.body.starts_with("Node n-1 is full."), "{shown:?}");
+    assert!(!format!("{shown:?}").contains("ledger"), "{shown:?}");
 }
 
 #[test]
