@@ -152,11 +152,14 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
         })
     }
 
-    /// Returns true if Picket may use a git repository of the object's owners.
+    /// Returns true if Picket may use a git repository of the object's owner, or of that one's owner.
+    /// A repository further up is not enough to render the object.
     pub(crate) fn has_access(&self, task: &Task) -> bool {
         let mut named = task
             .owners
             .iter()
+            .rev()
+            .take(2)
             .flat_map(|owner| owners::repositories(owner, &task.objects));
         named.any(|(url, _)| self.git.sources.allowed(url).is_some())
     }

@@ -93,7 +93,8 @@ impl<'a> Search<'a> {
     /// Returns the differences that are neither random nor in the owners that lead to the workload.
     pub(super) fn real_differences(&mut self, one: &[Level], other: &[Level]) -> Vec<Difference> {
         let mut found = differences(one, other);
-        found.retain(|one| self.app.links.get(one.level) != Some(&one.key));
+        // Flux deploys its own folder, so an owner can appear on two levels.
+        found.retain(|one| !self.app.links[one.level..].contains(&one.key));
         let is_real = |random: &BTreeSet<_>, one: &Difference| {
             !random.contains(&one.clone().without_random_name())
         };

@@ -23,6 +23,12 @@ pub struct Renderable {
     pub file: PathBuf,
     /// The file whose values override the chart's own.
     pub values: Option<PathBuf>,
+    /// Values that override that file too, as YAML.
+    pub inline_values: Option<String>,
+    /// True if the chart's own values do not count.
+    pub replaces_defaults: bool,
+    /// `None` for the chart's name.
+    pub release_name: Option<String>,
     /// The files that mean nothing without the rendering.
     pub parts: BTreeSet<PathBuf>,
     /// Those of them that are plain manifests.
@@ -121,6 +127,9 @@ impl Workspace {
         let mut found = Renderable {
             file: self.root.join(file),
             values: None,
+            inline_values: None,
+            replaces_defaults: false,
+            release_name: None,
             parts: BTreeSet::new(),
             resources: BTreeSet::new(),
             top: self.root.clone(),
@@ -247,12 +256,13 @@ impl Renderable {
             .filter(|c| c.is_ascii_alphanumeric() || *c == '-')
             .collect();
         let values = Vec::from_iter(self.values.as_deref().map(copied));
-        let mut release = Release::new(
-            Chart::Local(folder),
-            &name.to_lowercase(),
-            namespace,
-            values,
-        );
+        let name = self
+            .release_name
+            .clone()
+            .unwrap_or_else(|| name.to_lowercase());
+        let mut release = Release::new(Chart::Local(folder), &name, namespace, values);
+        release.values.extend(self.inline_values.clone());
+        release.replaces_defaults = self.replaces_defaults;
         release.options = vec!["--skip-tests=false".into(), "--include-crds".into()];
         workspace.helm(&release, fetched)
     }

@@ -27,6 +27,8 @@ pub(crate) struct Release {
     pub namespace: String,
     /// Later files override earlier ones.
     pub value_files: Vec<String>,
+    /// True if the chart's `values.yaml` counts only where it is listed, as with Flux's `valuesFiles`.
+    pub replaces_defaults: bool,
     /// Texts that override the files.
     pub values: Vec<String>,
     /// Where the owner has its values, or would have them. Empty without an owner.
@@ -44,6 +46,7 @@ impl Release {
             name: name.to_owned(),
             namespace: namespace.to_owned(),
             value_files,
+            replaces_defaults: false,
             values: Vec::new(),
             values_pointer: String::new(),
             options: Vec::new(),
@@ -196,6 +199,12 @@ impl Workspace {
     ) -> EditResult<String> {
         let folders = self.charts_of(release, Some(charts))?;
         let chart = &folders[0].1;
+        if release.replaces_defaults
+            && let Some(defaults) = self.resolve(&join(chart, "values.yaml"))
+            && !release.value_files.contains(&defaults)
+        {
+            self.write(&defaults, Some("{}"))?;
+        }
         let mut args = vec![
             "template".into(),
             "--skip-tests".into(),

@@ -4,6 +4,7 @@
 mod artifact;
 mod cluster;
 mod confine;
+mod declared;
 mod folders;
 mod helm;
 mod kustomize;

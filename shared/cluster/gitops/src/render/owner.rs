@@ -550,6 +550,7 @@ impl Workspace {
                 found => release.value_files.extend(found?),
             }
         }
+        release.replaces_defaults = !release.value_files.is_empty();
         for reference in array_at(spec, "/valuesFrom") {
             let found = referenced(
                 reference,

@@ -102,6 +102,10 @@ impl Workspace {
             });
             paths = next.filter(|path| seen.insert(path.clone())).collect();
         }
+        // Argo CD visits files and folders in one order then.
+        if pattern.ends_with("/**") {
+            paths.sort_by(|one, other| one.split('/').cmp(other.split('/')));
+        }
         paths
     }
 }

@@ -45,8 +45,9 @@ pub(crate) struct Workspace {
     pub checkouts: Vec<Checkout>,
     /// The objects of Argo CD and Flux in the cluster, and its `Capabilities`.
     pub live: Vec<Value>,
-    /// Those that the first checkout declares.
-    declared: Option<Arc<[(String, Value)]>>,
+    /// Those that git declares, and how many checkouts were searched for them.
+    pub(super) declared: Arc<[(String, Value)]>,
+    pub(super) searched_checkouts: usize,
     /// If set, only files below this folder of the first checkout may change.
     pub home: Option<String>,
     /// The history of the user's own folder, and that folder's path in it.
@@ -112,7 +113,8 @@ impl Workspace {
             sources,
             checkouts: Vec::new(),
             live,
-            declared: None,
+            declared: Vec::new().into(),
+            searched_checkouts: 0,
             home: None,
             local_git: None,
             folders: HashMap::new(),
@@ -413,26 +415,6 @@ impl Workspace {
         seen.into_iter()
             .filter(|path| self.root.join(path).is_file())
             .collect()
-    }
-
-    /// Returns the objects of Argo CD and Flux that the first checkout declares, each after its file.
-    pub(crate) fn declared(&mut self) -> Arc<[(String, Value)]> {
-        // A source of Flux is looked up before anything is checked out.
-        if self.declared.is_none() && self.exists("0") {
-            let is_theirs =
-                |text: &str| text.contains("argoproj.io/v1") || text.contains(".fluxcd.io/v");
-            let mut all = Vec::new();
-            for path in self.files_below("0").iter().filter(|path| is_yaml(path)) {
-                let Some(text) = self.read(path).filter(|text| is_theirs(text)) else {
-                    continue;
-                };
-                let mut found = yaml::documents(&text).unwrap_or_default();
-                found.retain(|one| one["apiVersion"].as_str().is_some_and(is_theirs));
-                all.extend(found.into_iter().map(|one| (path.clone(), one)));
-            }
-            self.declared = Some(all.into());
-        }
-        self.declared.clone().unwrap_or_default()
     }
 
     /// Makes room for a file until [`Self::restore`].

@@ -260,6 +260,39 @@ fn flux(group: &str, kind: &str, spec: &Value) -> Value {
     json!({"apiVersion": format!("{group}.fluxcd.io/v1"), "kind": kind, "metadata": metadata, "spec": spec})
 }
 
+/// Returns the Kustomization that deploys the folder of the cluster `prod`.
+fn bootstrap() -> Value {
+    let spec =
+        json!({"sourceRef": {"kind": "GitRepository", "name": "shop"}, "path": "fleet/prod"});
+    let mut root = flux("kustomize.toolkit", "Kustomization", &spec);
+    root["metadata"]["name"] = json!("flux-system");
+    root
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn the_values_files_of_flux_replace_the_defaults_of_the_chart() {
+    let chart = json!({"chart": "chart", "valuesFiles": ["own.yaml"], "sourceRef": {"kind": "GitRepository", "name": "shop"}});
+    let release = flux(
+        "helm.toolkit",
+        "HelmRelease",
+        &json!({"chart": {"spec": chart}}),
+    )
+    .to_string();
+    let repository = with(&CHART);
+    repository.commit(
+        "values",
+        &[
+            ("apps/shop.yaml", release.as_str()),
+            ("own.yaml", CHART[1].1),
+            ("chart/values.yaml", "web: {replicaCount: 3}\n"),
+        ],
+    );
+    let mut edit = change(&repository, "apps", "shop-web", SCALE);
+    edit.namespace = "shop".into();
+    assert_eq!(edit.preview().await.unwrap().files, ["own.yaml"]);
+}
+
 /// Commits two clusters that deploy the same release from an artifact, and returns their objects.
 fn commit_fleet(repository: &TestRepository, registry: &MockServer) -> Vec<Value> {
     let url = format!("{}/charts/web", registry.url.replace("http", "oci"));
@@ -323,6 +356,19 @@ async fn a_release_that_clusters_share_gets_a_patch_in_one_kustomization() {
             .len(),
         1
     );
+
+    let own = [
+        ("fleet/prod/sync.yaml", bootstrap().to_string()),
+        (
+            "fleet/prod/kustomization.yaml",
+            "resources: [all.yaml, sync.yaml]".to_owned(),
+        ),
+    ];
+    repository.commit(
+        "bootstrap",
+        &own.each_ref().map(|(path, text)| (*path, text.as_str())),
+    );
+    assert_eq!(edit.clone().preview().await.unwrap().diff, found.diff);
     edit.path = "shared/apps".into();
     assert_refused(edit, "fleet/dev/all.yaml").await;
 }
@@ -336,10 +382,7 @@ async fn a_mesh_renders_the_deployed_chart_and_sees_the_other_cluster() {
     objects[0]["status"] = json!({"artifact": {"revision": "1.0.0@sha256:ab"}});
     objects[1]["status"] = listing("shop_shop-web_apps_StatefulSet");
     objects[2]["status"] = listing("shop_shop_helm.toolkit.fluxcd.io_HelmRelease");
-    let spec =
-        json!({"sourceRef": {"kind": "GitRepository", "name": "shop"}, "path": "fleet/prod"});
-    let mut root = flux("kustomize.toolkit", "Kustomization", &spec);
-    root["metadata"]["name"] = json!("flux-system");
+    let mut root = bootstrap();
     root["status"] = listing("shop_shop_kustomize.toolkit.fluxcd.io_Kustomization");
     objects.push(root);
     let settings = allowing(&[repository.url(), registry.url.replace("http", "oci")]);

@@ -72,7 +72,11 @@ impl<W: ApiTransport> ApiObjects<W> {
     }
 
     pub(super) async fn list_delivery_objects(&self) -> PortResult<Vec<Value>> {
-        let mut objects = vec![self.capabilities().await?];
+        let mut objects = match self.capabilities().await {
+            // A proxy or a stricter role may hide them. Charts then get Helm's defaults.
+            Err(PortError::NotFound { .. } | PortError::Refused { .. }) => Vec::new(),
+            answer => vec![answer?],
+        };
         for collection in COLLECTIONS {
             let mut next = String::new();
             for _ in 0..PAGES_MAX {
