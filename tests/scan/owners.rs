@@ -52,6 +52,19 @@ fn values_are_used_or_listed() {
 }
 
 #[test]
+fn values_without_a_chart_neither_fail_nor_pass_a_gate() {
+    let folder = folder();
+    write(folder.path(), &[("values.yaml", "image: app:2")]);
+    for (path, expected) in [(".", 0), ("values.yaml", 1)] {
+        let (status, _, errors) = scan(folder.path(), &format!("{path} --fail-on critical"));
+        assert!(
+            status == expected && errors.contains("values.yaml: it looks like"),
+            "{path}: {status} {errors}"
+        );
+    }
+}
+
+#[test]
 #[ignore = "needs helm"]
 fn a_local_chart_is_scanned_as_its_owner_installs_it() {
     let (folder, url) = (repository(), "https://git.example/shop/deploy");

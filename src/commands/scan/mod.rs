@@ -215,7 +215,7 @@ fn explain_gaps(options: &ScanOptions, report: &ScanReport) -> anyhow::Result<()
     if let Some(more @ 1..) = report.skipped.len().checked_sub(shown) {
         eprintln!("skipped {more} more, which --all lists");
     }
-    if report.objects == 0 && report.skipped.is_empty() {
+    if report.objects == 0 && report.skipped.iter().all(|one| one.is_notice) {
         let why = match options.namespace.join(" or ") {
             names if names.is_empty() => "the input has no Kubernetes manifest".to_owned(),
             names => format!("no manifest is in namespace {names}"),

@@ -181,12 +181,9 @@ impl ChartOwner {
         values::merge(&mut release.values, inline);
         for one in array_at(helm, "/parameters") {
             let (path, text) = (plain_text(&one["name"]), expand(&one["value"]));
-            values::set(
-                &mut release.values,
-                &path,
-                &text,
-                one["forceString"] == true,
-            )?;
+            // Image Updater writes the key in lower case.
+            let is_text = one["forceString"] == true || one["forcestring"] == true;
+            values::set(&mut release.values, &path, &text, is_text)?;
         }
         Ok(release)
     }
@@ -229,9 +226,7 @@ impl ChartOwner {
                 None => self.gaps.push(missing_file(&path)),
             }
         }
-        if !release.files.is_empty() {
-            release.defaults = Some(std::mem::replace(&mut release.values, json!({})));
-        }
+        release.replaces_defaults = !release.files.is_empty();
         let mut single_values = Vec::new();
         for (from, text) in array_at(spec, "/valuesFrom")
             .iter()

@@ -20,6 +20,14 @@ const OTHER_TOOLS: [&str; 4] = [".github/", ".gitlab", ".circleci/", "compose."]
 const POD_WORDS: [&str; 4] = ["securitycontext", "hostnetwork", "image:", "resources:"];
 const WHY: &str = "it looks like the values of a chart, but the scan has not used it; scan the chart with --values";
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fit {
+    /// The file would change a chart of the scan.
+    Likely,
+    /// It may belong to another tool or to a chart elsewhere, and `--values` would not help then.
+    Doubtful,
+}
+
 /// The charts of a scan.
 pub(super) struct Charts<'a> {
     folders: BTreeSet<&'a Path>,
@@ -73,39 +81,40 @@ impl<'a> Charts<'a> {
         if is_own
             || !matches!(file.extension()?.to_str()?, "yaml" | "yml" | "json")
             || OTHER_TOOLS.iter().any(|part| shown.contains(part))
-            || !self.has_values(file)
         {
             return None;
         }
+        let fit = self.fit_of(file)?;
         // No choice of paths could leave out the files in the chart's own folder.
         let mut inside = self
             .folders
             .iter()
             .filter_map(|one| file.strip_prefix(one).ok());
-        let is_notice = inside.any(|path| {
-            has_chosen_values
-                || ["ci", "tests", "examples", "files"]
-                    .iter()
-                    .any(|one| path.starts_with(one))
-        });
+        let is_notice = fit == Fit::Doubtful
+            || inside.any(|path| {
+                has_chosen_values
+                    || ["ci", "tests", "examples", "files"]
+                        .iter()
+                        .any(|one| path.starts_with(one))
+            });
         Some(Skipped {
             is_notice,
             ..Skipped::new(Place::new(shown, None), WHY.to_owned())
         })
     }
 
-    fn has_values(&self, file: &Path) -> bool {
+    fn fit_of(&self, file: &Path) -> Option<Fit> {
         let is_called_values = file
             .file_name()
             .is_some_and(|name| name.to_string_lossy().contains("values"))
             || file.parent().is_some_and(|one| one.ends_with("values"));
         if self.folders.is_empty() && !is_called_values {
-            return false;
+            return None;
         }
         let text = text_of(file);
         let parsed = values::parse(&text).unwrap_or_default();
         if parsed["apiVersion"].is_string() && parsed["kind"].is_string() {
-            return false;
+            return None;
         }
         let own = parsed.as_object().into_iter().flatten();
         let (known, unknown): (Vec<_>, Vec<_>) =
@@ -113,9 +122,14 @@ impl<'a> Charts<'a> {
         let lower = text.to_lowercase();
         let describes_pods = POD_WORDS.iter().any(|word| lower.contains(word));
         if known.is_empty() {
-            is_called_values && describes_pods
+            (is_called_values && describes_pods).then_some(Fit::Doubtful)
+        } else if is_called_values
+            || known.len() > unknown.len()
+            || lower.contains("securitycontext")
+        {
+            Some(Fit::Likely)
         } else {
-            is_called_values || known.len() >= unknown.len() || lower.contains("securitycontext")
+            (known.len() == unknown.len()).then_some(Fit::Doubtful)
         }
     }
 }
