@@ -5,6 +5,8 @@
 //! JSON. The release of each level made its own recording. Before a release with a new level,
 //! create it with `cargo test --test random -- --ignored recorded::record`.
 
+mod scripted;
+
 use crate::acts::CheckedWorld;
 use crate::autonomy_samples::*;
 use crate::moves::{Move, arbitrary_move_with_roles, insert_pauses_before_posting_facts};
@@ -301,64 +303,6 @@ fn send_commands_of_a_small_team(world: &mut World) {
     world.propose(restart_proposal(service("shop", 6)));
 }
 
-/// Saves limits for a place, and lets a team cap and freeze its namespace and end both.
-fn send_commands_with_selectors(world: &mut World) {
-    use serde_json::{from_value, json};
-    let (in_force, team) = (world.state.policy(), Principal::Human("pay".into()));
-    let own = json!({ "places": [{ "workloads": "s7", "limits": { "min_confidence": 0.99 } }] });
-    let mut policy = in_force
-        .clone()
-        .with_agent(AgentKind::Sre, from_value(own).unwrap());
-    policy.version += 1;
-    world.send(&human(), policy.into_command(&in_force));
-    let scope = json!({ "namespaces": ["pay"] });
-    let binding = json!({ "subject": "human:pay", "role": "operator", "scope": scope });
-    let binding = from_value(binding).unwrap();
-    world.send(
-        &human(),
-        picket_core::access::AccessChange::GrantRole { binding }.into(),
-    );
-    let when = json!({ "kind": "between", "from": 0, "until": world.now.plus_ms(60_000) });
-    for (n, rule) in [
-        (8, json!({ "cap": { "at_most": "observe" } })),
-        (
-            7,
-            json!({ "freeze": { "namespace": "*p*", "when": when, "why": "sale" } }),
-        ),
-    ] {
-        let rule = from_value(rule).unwrap();
-        world.send(&team, Command::Restrict { rule });
-        world.propose(restart_proposal(service("pay", n)));
-        world.propose(restart_proposal(service("shop", n)));
-    }
-    let view = world.state.policy_view(&world.state.access_of(&team));
-    for one in view.restrictions {
-        world.send(&team, Command::EndRestriction { id: one.id });
-    }
-}
-
-/// Steers an incident whose repair a person has denied.
-fn send_steering_steps(world: &mut World) {
-    use serde_json::{from_value, json};
-    let mut proposal = restart_proposal(service("shop", 9));
-    proposal.cause = MITIGATION;
-    let (entry, why) = (world.propose(proposal.clone()).0, String::new());
-    world.send(&human(), Command::Deny { entry, why });
-    let incident = json!({ "id": "inc-s9", "service": "east/shop/s9", "agent": "sre" });
-    let pages = json!({ "workloads": { "namespaces": "sh*" } });
-    for step in [
-        json!({ "step": "acknowledge", "incident": incident }),
-        json!({ "step": "note", "incident": incident, "text": "the disk is full" }),
-        json!({ "step": "ask_again", "incident": incident }),
-        json!({ "step": "mute", "pages": pages, "duration_ms": 5_400_000, "why": "known" }),
-        json!({ "step": "unmute", "id": "none" }),
-    ] {
-        let step = from_value(step).unwrap();
-        world.send(&human(), Command::Steer { step });
-    }
-    world.propose(proposal);
-}
-
 /// Runs one random sequence of commands, and returns the world with its command log.
 fn play_random_run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
@@ -412,27 +356,7 @@ fn play_random_run(seed: u8) -> World {
     }
     send_commands_of_a_joined_cluster(&mut watched.w);
     send_commands_of_a_small_team(&mut watched.w);
-    send_commands_with_selectors(&mut watched.w);
-    send_steering_steps(&mut watched.w);
     watched.w
-}
-
-/// Runs a playbook unattended until it is suspended, resumes it, and edits it.
-fn play_playbook() -> World {
-    use crate::playbook_samples::{NAME, worker};
-    use picket_core::playbook::PlaybookStep;
-    use serde_json::json;
-    let mut w = World::with_standing_approval(&json!({ "max_runs": 1 }));
-    let id = w.propose_and_apply(w.playbook_proposal());
-    w.grade(&id, recovered_outcome());
-    for step in [PlaybookStep::Resume, PlaybookStep::Revoke] {
-        w.advance_ms(600_000);
-        w.advance_and_post_facts();
-        w.propose(w.playbook_proposal());
-        w.send(&human(), step.into_command(NAME, &worker()));
-    }
-    w.send(&human(), w.saving_playbook(&json!({})));
-    w
 }
 
 fn recordings_dir() -> PathBuf {
@@ -445,11 +369,8 @@ fn record() {
     let mut text = String::new();
     let mut put = |line: &RecordingLine| text += &(serde_json::to_string(line).unwrap() + "\n");
     let mut level = RuleLevel::FIRST;
-    for seed in 0..=RUNS_PER_RECORDING {
-        let world = match seed {
-            RUNS_PER_RECORDING => play_playbook(),
-            _ => play_random_run(seed),
-        };
+    let random = (0..RUNS_PER_RECORDING).map(play_random_run);
+    for (run, world) in (1_u8..).zip(random.chain(scripted::play_all())) {
         let mut group = ReplayedGroup::new(demo_settings());
         put(&RecordingLine::Founded(Box::new(demo_settings())));
         for (said, at) in &world.log {
@@ -458,11 +379,11 @@ fn record() {
         }
         assert_eq!(
             group.state, world.state,
-            "seed {seed}: replaying the log does not reproduce the state"
+            "run {run}: replaying the log does not reproduce the state"
         );
         put(&group.digests());
         level = group.state.rule_level();
-        if seed >= RUNS_PER_RECORDING - 1 {
+        if run >= RUNS_PER_RECORDING {
             put(&RecordingLine::Snapshot(Box::new(group.state)));
         }
     }
@@ -537,6 +458,8 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::SEVENTEENTH, 43),
         (RuleLevel::EIGHTEENTH, 44),
         (RuleLevel::MITIGATIONS, 45),
+        // No release has level 20 or 21 as its newest.
+        (RuleLevel::PLAYBOOKS, 52),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);
