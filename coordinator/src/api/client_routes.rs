@@ -165,6 +165,9 @@ async fn get_status(
         .map_err(|_| Problem::too_many_calls("status"))?;
     let access = reads::begin_read(&node, &principal, "status").await?;
     let mut status = node.machine.read(|state| state.status_for(&access));
+    if principal == Principal::Dashboard {
+        status.approval_refusals = node.machine.read(|state| state.approval_refusals());
+    }
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))
 }

@@ -98,7 +98,9 @@ pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
 /// Returns true if a needed approval is missing. A rising severity can make one approval
 /// insufficient.
 pub(crate) fn lacks_approval(state: &State, entry: &Entry) -> bool {
-    needs_approval(state, entry) && !has_approval(state, entry)
+    // A standing approval waives nothing, because nobody would see the violation.
+    let needs_waiver = || entry.is_playbook() && !waived_violations(state, entry).is_empty();
+    (needs_approval(state, entry) || needs_waiver()) && !has_approval(state, entry)
 }
 
 /// Returns true if enough operators approved exactly this action, and no STOP was set since.
@@ -127,9 +129,11 @@ pub(crate) fn waived_violations(state: &State, entry: &Entry) -> Vec<Violation> 
 fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) -> bool {
     let proposal = &entry.view.proposal;
     let known = facts::of_service(state, &proposal.action.service);
-    // A standing approval waives nothing, because nobody sees the violation.
-    let is_offered_playbook =
-        entry.is_playbook() && (needs_approval(state, entry) || has_approval(state, entry));
+    // An unattended run waits for the warm-up, which is no reason to wake a person.
+    let is_offered_playbook = entry.is_playbook()
+        && (violation.rule != LimitRule::ColdStart
+            || needs_approval(state, entry)
+            || has_approval(state, entry));
     state.rule_level() >= RuleLevel::SIXTH
         && is_left_to_approver(
             violation.rule,

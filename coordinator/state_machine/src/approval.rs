@@ -1,6 +1,6 @@
 //! Approvals and denials by operators. After an approval the agent reads its evidence again.
 
-use crate::entry::Approval;
+use crate::entry::{Approval, Entry};
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::propose::decision_reply;
@@ -16,6 +16,31 @@ use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
+
+impl State {
+    /// Returns the waiting entries that a limit would deny if someone approved them now, each with
+    /// the first such limit.
+    #[must_use]
+    pub fn approval_refusals(&self) -> BTreeMap<EntryId, Violation> {
+        let open = self.open.iter().filter_map(|id| self.entries.get(id));
+        open.filter(|e| {
+            e.view.state == EntryState::AwaitingApproval && e.view.pull_request().is_none()
+        })
+        .filter_map(|e| Some((e.id().clone(), foresee_refusal(self, e.clone())?)))
+        .collect()
+    }
+}
+
+/// Checks the limits as [`decide_after_evidence_refresh`] would with fresh evidence.
+fn foresee_refusal(state: &State, mut entry: Entry) -> Option<Violation> {
+    entry.evidence_echo = state.now();
+    entry.view.severity = admission::current_severity(state, &entry);
+    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
+    admission::limit_violations(state, &entry)
+        .into_iter()
+        .find(|one| !obstacles::will_pass(state, &entry, std::slice::from_ref(one)))
+}
 
 fn require_entry_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
     match state.entries.get(id) {

@@ -1,8 +1,8 @@
 //! Decides whether a user's role allows a command (docs/guides/roles.md).
 
 use crate::planted::{Fault, is_planted};
-use crate::restrictions;
 use crate::state::State;
+use crate::{requested, restrictions};
 use picket_core::access::{AccessChange, Permission, Target};
 use picket_core::coordination::Command;
 use picket_core::fleet::FleetChange;
@@ -143,7 +143,8 @@ fn need_of_verdict(state: &State, verdict: &Adjudication) -> Need {
     let named = service.map_or_else(Target::mesh, |service| Target::service(&service));
     let entries = state.entries.values().map(|entry| &entry.view);
     let entries = entries.filter(|entry| {
-        entry.proposal.incident == verdict.incident && !entry.proposal.is_requested()
+        entry.proposal.incident == verdict.incident
+            && !requested::has_reserved_cause(state, &entry.proposal)
     });
     let targets = std::iter::once(named.of_agent(verdict.agent)).chain(entries.map(Target::entry));
     Need::new(Permission::Judge, targets)

@@ -8,7 +8,7 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::track_record::TrackRecord;
-use crate::{authority, bounds, cluster_cap, confinement, sample, second_offer, standing, taken};
+use crate::{authority, bounds, cluster_cap, confinement, policy, sample, standing, taken};
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{LimitRule, Violation, Wording};
@@ -144,16 +144,7 @@ pub(crate) fn return_to_observe(state: &mut State, agent: AgentKind, because: &s
 
 /// Cancels the selected entries that no actuator has claimed, except undos.
 pub(crate) fn cancel_unclaimed(state: &mut State, is_selected: impl Fn(&Entry) -> bool) {
-    let pending = state.open.iter().filter(|id| {
-        state
-            .entries
-            .get(*id)
-            .is_some_and(|e| is_selected(e) && !e.is_undo() && e.is_before_claim())
-    });
-    let pending: Vec<EntryId> = pending.cloned().collect();
-    for id in pending {
-        second_offer::cancel(state, &id);
-    }
+    policy::cancel_unclaimed(state, |_, entry| is_selected(entry));
 }
 
 /// Sets an agent's autonomy phase at an operator's request. Lowering is always allowed. Raising

@@ -79,7 +79,7 @@ pub(crate) fn check_user_rules(
 /// Decides on a proposal and records it. The checks follow the order of the table in
 /// docs/internals/protocol.md.
 pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Ruled>) -> Reply {
-    if proposal.is_requested() && state.rule_level() >= RuleLevel::STEERING {
+    if requested::has_reserved_cause(state, proposal) {
         return requested::refuse_agent(state, proposal, rules);
     }
     let same = state.entries.values().rev().find(|e| {

@@ -332,6 +332,9 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
         guard::attach_approval_reasons(state, &mut entry);
         let elsewhere = first_cluster::approval_reason(state, &entry);
         entry.view.violations.extend(elsewhere);
+        if entry.is_playbook() && entry.view.violations.is_empty() {
+            entry.view.violations = admission::waived_violations(state, &entry);
+        }
         let _ = ledger::transition_with(state, id, LedgerEvent::NeedApproval, |e| {
             e.view.severity = severity;
             e.view.violations = entry.view.violations;

@@ -1,7 +1,8 @@
-//! Decides on the actions that people ask for. They exist from [`crate::RuleLevel::STEERING`] on,
+//! Decides on the actions that people ask for. They exist from [`RuleLevel::STEERING`] on,
 //! and follow the SRE agent's phase, limits and rules.
 
 use crate::entry::{Approval, Entry, new_entry};
+use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
@@ -14,7 +15,7 @@ use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::proposal::{Proposal, Work};
-use picket_core::requested::{ActionRequest, RequestCheck, check_requested};
+use picket_core::requested::{ActionRequest, REQUESTED, RequestCheck, check_requested};
 use picket_core::rules::Ruled;
 
 impl State {
@@ -57,6 +58,12 @@ pub(crate) fn request_action(
     }
     let proposal = request.to_proposal(state.now());
     decide(state, who, proposal, ruled)
+}
+
+/// Returns true if the proposal has the cause of a request. At earlier levels, that is a cause like
+/// any other.
+pub(crate) fn has_reserved_cause(state: &State, proposal: &Proposal) -> bool {
+    proposal.cause == REQUESTED && state.rule_level() >= RuleLevel::STEERING
 }
 
 /// Answers an agent whose proposal looks like a request.

@@ -32,10 +32,7 @@ impl TrackRecord {
         if mitigation::is_meant_by(state, verdict.agent, verdict.cause()) {
             return Self::Mitigations;
         }
-        let mut entries = state
-            .entries
-            .values()
-            .filter(|e| !e.view.proposal.is_requested() && !e.is_playbook());
+        let mut entries = state.entries.values().filter(|e| !e.is_chosen_by_people());
         let newest = entries
             .rfind(|e| !e.is_undo() && state.is_for_incident(e, verdict.agent, &verdict.incident));
         newest

@@ -95,6 +95,7 @@ impl State {
             holds: self.holds.clone(),
             steering: self.steering.view.clone(),
             playbooks: self.playbooks.clone(),
+            approval_refusals: BTreeMap::new(),
         }
     }
 

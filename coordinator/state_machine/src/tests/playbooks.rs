@@ -167,6 +167,17 @@ fn claim_checks_trigger_expiry_and_all_that_needs_a_person() {
     }
 }
 
+#[test]
+fn limit_that_only_a_person_can_waive_turns_a_run_into_an_offer() {
+    let mut w = World::with_standing_approval(&json!({ "action": "scale", "replicas": 6 }));
+    let known = w.facts.services.get_mut(&worker()).unwrap();
+    (known.ready, known.total, known.desired) = (0, 0, 0);
+    w.advance_and_post_facts();
+    let (id, _) = w.propose(w.playbook_proposal());
+    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+    assert_eq!(w.violated_rules(&id), [L::ReplicaCeiling]);
+}
+
 fn cap_cluster(w: &mut World, at_most: Phase) {
     let change = Box::new(FleetChange::CapCluster {
         cluster: CLUSTER.into(),

@@ -156,6 +156,11 @@ fn agent_neither_forges_nor_withdraws_a_request() {
     let mut w = world(json!({}));
     let (entry, why) = (ask(&mut w), String::new());
     let proposal = Box::new(w.entry(&entry).proposal);
+    let mut of_other = proposal.clone();
+    of_other.agent = AgentKind::FinOps;
+    let forged = Command::Propose { proposal: of_other };
+    let reply = w.send(&Principal::Agent(AgentKind::FinOps), forged);
+    assert_eq!(refusal_rules(reply), [L::NotAllowed]);
     for command in [
         Command::Propose { proposal },
         scale(4, 6).into_command(0),

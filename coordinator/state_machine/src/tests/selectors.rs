@@ -1,13 +1,17 @@
 //! Patterns and lists in the policy, limits for places, and clients that know neither.
 
 use super::agent_limits::{run_and_wait, save};
+use super::requested::approve;
 use super::workload_kinds::world_at_rule_level;
 use super::world::*;
 use crate::{Reply, RuleLevel};
 use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState as S;
 use picket_core::limits::LimitRule as L;
+use picket_core::phase::Phase;
 use picket_core::policy::Policy;
+use picket_core::requested::ActionRequest;
 use serde_json::{Value, json};
 
 pub(super) fn policy_with(key: &str, value: Value) -> Policy {
@@ -136,4 +140,44 @@ fn limits_of_a_place_apply_and_count_only_there() {
     assert_eq!(decisions(&mut w), [S::AwaitingApproval, S::Permitted]);
     let (_, looser) = world(json!({ "min_confidence": 0.5 }));
     assert_eq!(refusal_rules(looser), [L::Malformed]);
+}
+
+#[test]
+fn foresees_the_limit_that_would_deny_an_approved_entry() {
+    for (limits, other, expected) in [
+        (json!({}), 2, None),
+        (json!({}), 1, Some(L::Cooldown)),
+        (json!({ "min_confidence": 0.99 }), 2, Some(L::Confidence)),
+        (json!({ "max_actions_per_hour": 1 }), 2, Some(L::RateLimit)),
+    ] {
+        let mut w = World::new();
+        save(&mut w, policy_with("allow_requests", json!(true)));
+        w.set_phase(AgentKind::Sre, Phase::Assist);
+        let (id, _) = w.propose(restart_proposal(service("shop", 1)));
+        let request = ActionRequest {
+            action: restart_proposal(service("shop", other)).action,
+            incident: None,
+            why: String::new(),
+        };
+        let Reply::Decided { entry, .. } = w.send(&human(), request.into_command(0)) else {
+            panic!("the request was refused");
+        };
+        w.claim(&entry);
+        w.report(&entry, applied_report());
+        w.grade(&entry, recovered_outcome());
+        let own = json!({ "sre": { "places": [{ "namespaces": "shop", "limits": limits }] } });
+        assert_eq!(save(&mut w, policy_with("agents", own)), Reply::Done);
+        // The evidence and the facts are then both old, which denies nothing.
+        w.advance_ms(180_000);
+        let foreseen = w.state.approval_refusals().remove(&id);
+        assert_eq!(foreseen.map(|one| one.rule), expected);
+        assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
+        let refresh = Command::Refresh {
+            entry: id.clone(),
+            digest: w.entry(&id).digest,
+            evidence_echo: w.state.now(),
+        };
+        w.send(&Principal::Agent(AgentKind::Sre), refresh);
+        assert_eq!(w.entry_state(&id) == S::Denied, expected.is_some());
+    }
 }

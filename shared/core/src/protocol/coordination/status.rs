@@ -2,8 +2,9 @@
 
 use crate::fleet::Fleet;
 use crate::hold::Hold;
-use crate::ids::{AgentKind, ClusterName, ServiceId};
+use crate::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use crate::invariants::Invariant;
+use crate::limits::Violation;
 use crate::phase::{GateReading, HeldAutonomy, JudgementDue, PhaseState};
 use crate::playbook::Playbooks;
 use crate::restore::RestoreView;
@@ -154,4 +155,8 @@ pub struct CoordinatorStatus {
     /// The playbooks, with their runs, suspensions and standing approvals.
     #[serde(default, skip_serializing_if = "Playbooks::is_empty")]
     pub playbooks: Playbooks,
+    /// The waiting entries that a limit would deny if someone approved them now. Only the dashboard
+    /// gets them, because each takes a check of all limits.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub approval_refusals: BTreeMap<EntryId, Violation>,
 }

@@ -219,9 +219,10 @@ impl<'a> Replay<'a> {
             desired: asked.desired,
             ..ServiceFacts::default()
         };
-        let is_mitigation = proposal.cause == MITIGATION;
+        let lacks_diagnosis =
+            proposal.cause == MITIGATION || proposal.is_requested() || proposal.is_playbook();
         broken.retain(|violation| {
-            !is_left_to_approver(violation.rule, proposal, is_mitigation, Some(&known))
+            !is_left_to_approver(violation.rule, proposal, lacks_diagnosis, Some(&known))
         });
         broken
     }
