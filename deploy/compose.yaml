@@ -17,7 +17,7 @@ x-role: &role
 
 services:
   nats:
-    image: docker.io/library/nats:2.10
+    image: docker.io/library/nats:2.14.5
     command: ["-js", "-sd", "/data"]
     volumes: ["nats:/data"]
   coordinator-1: { <<: *role, command: ["coordinator", "--id", "1"] }
