@@ -20,6 +20,7 @@ use picket_core::parts::Part;
 use picket_core::ports::HealthReporter as _;
 use picket_core::topics;
 use picket_detection::exporters::queried_series_names;
+use picket_files::TokenFile;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -101,12 +102,20 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     } else {
         0
     };
+    let mut ingest_token: Option<TokenFile> = None;
     crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, async || {
         reporter.set_blind_spots("observer", observer.blind_spots());
         if marker.shows_loss(&bus).await? {
             observer.forget_published();
+        }
+        // After an upgrade the file arrives late. Until then, each offer says that it is missing.
+        if ingest_token.is_none() {
+            ingest_token = TokenFile::open(&configured.ingest_token_file).ok();
+        }
+        if let Some(file) = &ingest_token {
+            observer.set_ingest_token(&file.current());
         }
         observer.step(wiring.clock.now()).await?;
         let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());

@@ -302,6 +302,7 @@ pub const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "foldhash",
     "futures",
     "hex",
+    "hmac",
     // Formats times as text. The crate's own clippy.toml forbids jiff's clock.
     "jiff",
     // The time zones, as constants.

@@ -46,6 +46,7 @@ pub use detector::learned::LearnedServiceState;
 pub use detector::published_weeks::{PublishedWeek, WeekFeed};
 pub use detector::{Acceptance, Detector, NodeLoad};
 pub use graph::edges;
+pub use intake::alerts::signed::SignedAlerts;
 pub use intake::{exporters, measure};
 pub use methods::baseline::Baseline;
 pub use methods::idleness::Idleness;

@@ -367,8 +367,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .names
                 .update(&self.bus, &self.settings.cluster, &names, now)
                 .await?;
-            news.into_iter()
-                .for_each(|names| self.detector.register_workload(names));
+            for names in news {
+                self.triggers.signed.register_workload(names.clone(), now);
+                self.detector.register_workload(names);
+            }
             let before = (self.graph.version(), self.graph.has_source());
             self.edges
                 .resolve_probe_flows(&mut self.graph, &self.detector);
@@ -475,7 +477,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn read_telemetry(&mut self, now: Timestamp) -> PortResult<Option<Timestamp>> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
-        let activity = &mut self.activity;
+        let (activity, signed) = (&mut self.activity, &mut self.triggers.signed);
         let (suspects, isolated) = (&mut self.suspects, &mut self.isolated);
         let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
         let mut backlog =
@@ -498,6 +500,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                     detector.tick(at);
                 }
                 detector.observe(signal);
+                signed.observe(signal);
                 edges.observe(signal, graph, detector);
                 if let Signal::Flow(flow) = signal {
                     let ungraded = suspects.values_mut().filter_map(|one| one.check.watch.as_mut());

@@ -1,5 +1,5 @@
-//! Attests the triggers of playbooks, and follows them after an action. No word of an agent counts
-//! towards an attestation.
+//! Attests the triggers of playbooks, and follows them after an action. An agent can write to the
+//! bus, so only signed alerts and the cluster's API prove a trigger for an unattended run.
 
 use super::{Observer, TELEMETRY_AGE_MS_MAX, mark_if_due};
 use crate::grading::{WatchedAction, WatchedTrigger};
@@ -9,12 +9,14 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::facts::ServiceFacts;
 use picket_core::ids::ServiceId;
 use picket_core::log_patterns::NewLogPatterns;
-use picket_core::playbook::{Attestation, PlaybookAction, Playbooks, Trigger};
+use picket_core::playbook::{Attestation, Playbook, PlaybookAction, Playbooks, Trigger, Unproven};
 use picket_core::ports::{Coordinator, Readings};
+use picket_core::secret::Secret;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_core::topics::PublishedLogs;
 use picket_core::trigger::{TriggerState, is_harm};
+use picket_detection::SignedAlerts;
 use std::collections::{BTreeMap, BTreeSet};
 
 const READ_INTERVAL_MS: i64 = 15_000;
@@ -29,6 +31,7 @@ pub(super) struct TriggerInputs {
     playbooks: Playbooks,
     read_at: Option<Timestamp>,
     logs: BTreeMap<ServiceId, NewLogPatterns>,
+    pub signed: SignedAlerts,
 }
 
 impl TriggerInputs {
@@ -41,6 +44,11 @@ impl TriggerInputs {
 }
 
 impl<B, C: Coordinator, R> Observer<B, C, R> {
+    /// Sets the token that proves the alerts of the next steps.
+    pub fn set_ingest_token(&mut self, token: &str) {
+        self.triggers.signed.ingest_token = Some(Secret::new(token));
+    }
+
     /// A quiet cluster saves the request. An old copy is safe, because an attestation names a digest.
     pub(super) async fn read_playbooks(&mut self, now: Timestamp) {
         let is_needed = !self.troubled_workloads().is_empty() || !self.watches.is_empty();
@@ -51,6 +59,7 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
             }
         }
         self.detector.set_playbooks(&self.triggers.playbooks);
+        self.triggers.signed.update(&self.triggers.playbooks, now);
     }
 
     fn harmful_problems(&self) -> impl Iterator<Item = &ClusterProblem> {
@@ -93,12 +102,35 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
                         .filter(|_| playbook.action == PlaybookAction::Rollback);
                     let previous_revision =
                         current.and_then(|known| self.revision_before_release(id, known));
-                    facts
-                        .triggers
-                        .insert(listed.digest.clone(), Attestation { previous_revision });
+                    let is_chosen = previous_revision != current.and_then(last_revision);
+                    let unproven = self
+                        .missing_proof(playbook, id, now)
+                        .or(is_chosen.then_some(Unproven::Revision));
+                    let attested = Attestation {
+                        previous_revision,
+                        unproven,
+                    };
+                    facts.triggers.insert(listed.digest.clone(), attested);
                 }
             }
         }
+    }
+
+    fn missing_proof(
+        &self,
+        playbook: &Playbook,
+        id: &ServiceId,
+        now: Timestamp,
+    ) -> Option<Unproven> {
+        if let Trigger::Alert { name } = &playbook.trigger {
+            let is_due = self.triggers.signed.is_due(id, name, playbook.for_ms, now);
+            return (!is_due).then_some(Unproven::Alert);
+        }
+        // No signature would prove measured harm: withholding true telemetry can also feign it.
+        let is_due = self
+            .harmful_problems()
+            .any(|one| one.workload == *id && now.since_ms(one.since) >= playbook.for_ms);
+        (!is_due).then_some(Unproven::Harm)
     }
 
     /// Returns `None` after a rollback, because a second one could bring the bad release back.
@@ -227,6 +259,13 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         }
         self.watches = watches;
     }
+}
+
+/// Returns the revision before the latest release, by the cluster's API alone.
+fn last_revision(current: &Readings) -> Option<i64> {
+    let history = &current.circumstances.history;
+    history.latest_release()?;
+    history.restorable().next().map(|one| one.number)
 }
 
 #[cfg(test)]

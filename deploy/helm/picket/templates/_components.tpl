@@ -22,6 +22,7 @@ observer:
   kind: Deployment
   args: [observer, --cluster, {{ quote $cluster }}]
   principals: ["observer:{{ $cluster }}"]
+  files: [ingest.token]
   bus: picket
   api: true
 {{- if .Values.writes.enabled }}

@@ -254,7 +254,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
 
 /// Returns the bearer token or the password of basic authentication. Senders such as Falco cannot
 /// set headers, but can have a password in their URL.
-fn request_token(headers: &HeaderMap) -> Option<String> {
+pub(super) fn request_token(headers: &HeaderMap) -> Option<String> {
     let (scheme, credentials) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     let credentials = credentials.trim();
     if scheme.eq_ignore_ascii_case("bearer") {

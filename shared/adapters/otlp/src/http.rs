@@ -1,6 +1,6 @@
 //! OTLP over HTTP, the webhooks, and the route of remote write.
 
-use super::accept::{ExportRequest, RequestIntake, RequestRefusal};
+use super::accept::{ExportRequest, RequestIntake, RequestRefusal, request_token};
 use super::alertmanager::parse_alerts;
 use super::body::{BodyEncoding, read_body};
 use super::falco::parse_falco_events;
@@ -20,9 +20,10 @@ use axum::routing::{get, post};
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use picket_core::alert_signature;
 use picket_core::ids::ClusterName;
 use picket_core::ports::TelemetryIngestor;
-use picket_core::signal::SignalBatch;
+use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use prost::Message;
 use std::sync::Arc;
@@ -155,9 +156,16 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
     let taken = async {
         let (grant, _slot): (TokenGrant, _) =
             intake.admit(request.headers(), Priority::Essential)?;
+        let token = request_token(request.headers()).unwrap_or_default();
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
-        let batches = read(&body, &grant.cluster, intake.now())
+        let mut batches = read(&body, &grant.cluster, intake.now())
             .map_err(|why| RequestRefusal::new(RejectionReason::Malformed, why))?;
+        // Logs that come over OTLP stay unsigned, because a collector forwards those of any pod.
+        for signal in batches.iter_mut().flat_map(|batch| &mut batch.signals) {
+            if let Signal::Log(alert) = signal {
+                alert_signature::sign(alert, &token);
+            }
+        }
         intake.publish(&grant, batches).await
     };
     match taken.await {

@@ -1,6 +1,7 @@
 //! Telemetry, and what detection derives from it.
 
 pub mod alert;
+pub mod alert_signature;
 pub mod anomaly;
 pub mod blind_spot;
 pub mod clues;

@@ -3,16 +3,21 @@ use crate::ObserverSettings;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::alert::{FINGERPRINT_ATTRIBUTE, Level, STATUS_ATTRIBUTE};
+use picket_core::alert_signature::sign;
 use picket_core::anomaly::Symptom;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::EntryId;
 use picket_core::log_patterns::LogPattern;
 use picket_core::outcome::Receipt;
-use picket_core::playbook::{ListedPlaybook, Playbook};
+use picket_core::playbook::ListedPlaybook;
 use picket_core::ports::{Bus as _, ClusterReader, PortResult};
+use picket_core::revisions::{Revision, TemplateId};
 use picket_core::selector::Selector;
 use picket_core::signal::{LogRecord, Resource, Signal, SignalBatch, SignalKind};
+use picket_core::topics;
 use picket_test_kit::ScriptedCoordinator;
+
+const TOKEN: &str = "token";
 
 fn id(name: &str) -> ServiceId {
     ServiceId::new("east", "mail", name)
@@ -20,6 +25,18 @@ fn id(name: &str) -> ServiceId {
 
 fn at(second: i64) -> Timestamp {
     Timestamp(1_800_000_000_000 + second * 1000)
+}
+
+fn three_releases() -> Readings {
+    let revisions = [3, 2, 1].map(|number: i64| Revision {
+        number,
+        template: TemplateId::from_template(&number.to_string()),
+        created: Some(at(number - 1000)),
+        ready_since: None,
+    });
+    let mut readings = Readings::default();
+    readings.circumstances.history.revisions = revisions.into();
+    readings
 }
 
 struct Cluster(Vec<ClusterProblem>);
@@ -30,7 +47,7 @@ impl ClusterReader for Cluster {
         _: &BTreeMap<EntryId, u32>,
         _: &BTreeSet<ServiceId>,
     ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
-        let known = |name: &str| (id(name), ServiceFacts::default(), Readings::default());
+        let known = |name: &str| (id(name), ServiceFacts::default(), three_releases());
         Ok(["worker", "web", "db"].map(known).into())
     }
 
@@ -81,7 +98,7 @@ fn observer(problems: Vec<ClusterProblem>) -> Watcher {
             },
             trigger,
             for_ms: 60_000,
-            action: PlaybookAction::Restart,
+            action: PlaybookAction::Rollback,
             max_runs: 2,
             per_ms: 86_400_000,
         })
@@ -96,36 +113,42 @@ fn observer(problems: Vec<ClusterProblem>) -> Watcher {
         monitor_window_ms: 600_000,
         detection: Default::default(),
     };
-    Observer::new(
+    let mut observer = Observer::new(
         settings,
         InMemoryBus::default(),
         coordinator,
         Cluster(problems),
-    )
+    );
+    observer.set_ingest_token(TOKEN);
+    observer
 }
 
-/// Runs a round, and returns what the coordinator has accepted, as `workload:playbook`.
+/// Runs a round, and returns what the coordinator has accepted, as `workload:playbook?Unproven`.
 async fn attested(observer: &mut Watcher, second: i64) -> String {
     observer.coordinator.lock().status.now = at(second);
     Box::pin(observer.step(at(second))).await.unwrap();
     let mut found = Vec::new();
     for (service, facts) in &observer.posted.as_ref().unwrap().services {
         for one in &observer.triggers.playbooks.listed {
-            if facts.triggers.contains_key(&one.digest) {
-                found.push(format!("{}:{}", service.name, one.playbook.name));
+            if let Some(attested) = facts.triggers.get(&one.digest) {
+                let doubt = attested
+                    .unproven
+                    .map(|what| format!("?{what:?}"))
+                    .unwrap_or_default();
+                found.push(format!("{}:{}{doubt}", service.name, one.playbook.name));
             }
         }
     }
     found.join(" ")
 }
 
-async fn send_alert(bus: &InMemoryBus, workload: &str, status: &str, second: i64) {
+fn signed_alert(workload: &str, status: &str, second: i64) -> LogRecord {
     let attributes = [
         (STATUS_ATTRIBUTE, status),
         (FINGERPRINT_ATTRIBUTE, workload),
         ("alert.label.alertname", "Stalled"),
     ];
-    let alert = LogRecord {
+    let mut alert = LogRecord {
         resource: Resource {
             service: id(workload),
             ..Resource::default()
@@ -137,6 +160,12 @@ async fn send_alert(bus: &InMemoryBus, workload: &str, status: &str, second: i64
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into(),
     };
+    sign(&mut alert, TOKEN);
+    alert
+}
+
+async fn send(bus: &InMemoryBus, alert: LogRecord) {
+    let key = Digest::of(format!("{alert:?}").as_bytes());
     let batch = SignalBatch {
         cluster: "east".into(),
         namespace: "mail".into(),
@@ -144,7 +173,6 @@ async fn send_alert(bus: &InMemoryBus, workload: &str, status: &str, second: i64
         replay: false,
         signals: vec![Signal::Log(alert)],
     };
-    let key = Digest::of(format!("{workload} {status}").as_bytes());
     bus.publish(&batch, &key).await.unwrap();
 }
 
@@ -152,13 +180,75 @@ async fn send_alert(bus: &InMemoryBus, workload: &str, status: &str, second: i64
 async fn attests_an_alert_only_for_its_playbook_and_workload_and_only_while_it_is_due() {
     let mut observer = observer(Vec::new());
     for workload in ["worker", "db"] {
-        send_alert(&observer.bus, workload, "firing", 0).await;
+        send(&observer.bus, signed_alert(workload, "firing", 0)).await;
     }
     for (second, expected) in [(0, ""), (59, ""), (60, "worker:stalled")] {
         assert_eq!(attested(&mut observer, second).await, expected, "{second}");
     }
-    send_alert(&observer.bus, "worker", "resolved", 70).await;
+    send(&observer.bus, signed_alert("worker", "resolved", 70)).await;
     assert_eq!(attested(&mut observer, 70).await, "");
+}
+
+#[tokio::test]
+async fn only_a_recent_alert_as_the_gateway_signed_it_is_proof() {
+    let edits: [fn(&mut LogRecord); 6] = [
+        |alert| alert.attributes.retain(|key, _| key != "alert.signature"),
+        |alert| sign(alert, "token of another cluster"),
+        |alert| alert.at = at(-1),
+        |alert| *alert = signed_alert("worker", "firing", -3_601),
+        |alert| {
+            *alert = signed_alert("web", "firing", 0);
+            alert.resource.service = id("worker");
+        },
+        |alert| {
+            *alert = signed_alert("worker", "resolved", 0);
+            alert
+                .attributes
+                .insert(STATUS_ATTRIBUTE.into(), "firing".into());
+        },
+    ];
+    for (case, edit) in edits.into_iter().enumerate() {
+        let mut observer = observer(Vec::new());
+        let mut alert = signed_alert("worker", "firing", 0);
+        edit(&mut alert);
+        send(&observer.bus, alert).await;
+        attested(&mut observer, 0).await;
+        assert_eq!(
+            attested(&mut observer, 60).await,
+            "worker:stalled?Alert",
+            "{case}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn telemetry_is_no_proof_of_harm() {
+    let mut observer = observer(Vec::new());
+    send(&observer.bus, signed_alert("worker", "firing", 0)).await;
+    attested(&mut observer, 0).await;
+    let measured = &mut observer.active[0];
+    (measured.symptom, measured.alert) = (Symptom::CrashLoop, None);
+    measured.detector = picket_core::anomaly::DetectorKind::Direct;
+    assert_eq!(
+        attested(&mut observer, 60).await,
+        "worker:stalled worker:harm?Harm"
+    );
+}
+
+#[tokio::test]
+async fn history_on_the_bus_is_no_proof_of_a_revision() {
+    let (mut observer, mut readings) = (observer(Vec::new()), three_releases());
+    readings.circumstances.history.healthy = vec![TemplateId::from_template("1")];
+    let left = topics::PublishedService {
+        service: id("worker"),
+        facts: Some(ServiceFacts::default()),
+        readings,
+    };
+    let topic = topics::SERVICE.of_service(&left.service);
+    topic.put(&observer.bus, &left).await.unwrap();
+    send(&observer.bus, signed_alert("worker", "firing", 0)).await;
+    attested(&mut observer, 0).await;
+    assert_eq!(attested(&mut observer, 60).await, "worker:stalled?Revision");
 }
 
 #[tokio::test]

@@ -91,6 +91,7 @@ async fn alerts_become_logs_and_a_resend_is_published_once() {
         ),
         ("KubePodCrashLooping", "firing")
     );
+    assert!(picket_core::alert_signature::is_signed(log, "east-token"));
     assert_eq!(
         post(&gateway, "/alertmanager", r#"{"version":"3","alerts":[]}"#).await,
         400

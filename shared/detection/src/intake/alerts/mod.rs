@@ -3,6 +3,7 @@
 mod heartbeat;
 mod meaning;
 mod nodes;
+pub(crate) mod signed;
 #[cfg(test)]
 mod tests;
 mod triggers;

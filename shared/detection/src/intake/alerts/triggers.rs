@@ -106,7 +106,7 @@ impl Subject {
 }
 
 impl FiringAlert {
-    fn is_about(&self, workload: &ServiceId) -> bool {
+    pub(super) fn is_about(&self, workload: &ServiceId) -> bool {
         self.service == *workload && self.subject.allows(workload)
     }
 }
