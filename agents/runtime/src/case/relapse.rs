@@ -20,6 +20,10 @@ impl IncidentCase {
         self.flapped_at = (self.paged || self.flapped_at.is_some()).then_some(now);
         self.forget_deny_rules();
         self.hide_request();
+        // The symptoms had gone, so these are no remains of the fault that a request repaired.
+        if let Some(request) = &mut self.request {
+            request.helped_at = None;
+        }
         (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
     }
 

@@ -19,7 +19,7 @@ pub(crate) struct FollowedRequest {
     /// `None` once there is a later decision.
     decision: Option<CaseDecision>,
     is_open: bool,
-    helped_at: Option<Timestamp>,
+    pub helped_at: Option<Timestamp>,
 }
 
 /// Says how far a requested action has got.

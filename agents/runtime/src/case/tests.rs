@@ -460,12 +460,12 @@ fn adds_no_replicas_once_each_pod_has_its_usual_load() {
 }
 
 #[test]
-fn only_a_finding_is_proposed_again_after_stop_and_a_promotion() {
+fn only_a_finding_returns_after_a_cancellation_that_names_no_obstacle() {
     for (id, expected) in [("ep-1", true), ("inc-1", false)] {
         let mut case = sample_case();
         case.incident.id = id.into();
         case.apply_ledger_entry(&withdrawn_entry(LimitRule::Stopped, None), Timestamp(0), 3);
-        assert_eq!(case.waits_for_promotion(), expected, "{id}");
+        assert_eq!(case.blockage.awaited.is_some(), expected, "{id}");
     }
 }
 
