@@ -1,20 +1,22 @@
 // What the browser's scripts on real pods share.
 import { readFileSync } from "node:fs";
 
-/** The observer watches an action for ten minutes at most. */
-export const GRADE_MS = 660_000;
+/** The observer needs one quiet minute for these grades. */
+export const GRADE_MS = 240_000;
 
-/** Opens an incident, signs in with the password from standard input, and returns what a person does on the pages. */
-export async function signIn(page, base, user, incident) {
-  const open = (id) => page.goto(`${base}/incidents/${encodeURIComponent(id)}`);
-  await open(incident);
+/** Opens the incident of the arguments, signs in with the password from standard input, and returns what a person does on the pages. */
+export async function signIn(page) {
+  const [base, user, incident] = process.argv.slice(2);
+  // The browser gets only the CPU that the node leaves.
+  page.setDefaultTimeout(60_000);
+  await page.goto(`${base}/incidents/${encodeURIComponent(incident)}`, { waitUntil: "commit" });
   await page.fill("input[name=name]", user);
   await page.fill("input[name=password]", readFileSync(0, "utf8"));
   await page.click("button#local");
+  const main = page.locator("main");
   return {
-    open,
-    press: (name, timeout) => page.locator("main").getByRole("button", { name, exact: true }).click({ timeout }),
-    see: (text) => page.getByText(text).first().waitFor(),
+    press: (name, timeout) => main.getByRole("button", { name, exact: true }).click({ timeout }),
+    see: (text) => main.getByText(text).first().waitFor(),
     dialog: page.locator("dialog[open]"),
   };
 }

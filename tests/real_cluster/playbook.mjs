@@ -4,10 +4,8 @@
 import { confirm, run } from "../browser/browser.mjs";
 import { GRADE_MS, signIn } from "./person.mjs";
 
-const [base, user, incident] = process.argv.slice(2);
-
 await run(async (page) => {
-  const { press, see, dialog } = await signIn(page, base, user, incident);
+  const { press, see, dialog } = await signIn(page);
   await press("Restart…");
   await dialog.getByLabel("Reason").fill("it has stalled again");
   await confirm(page);
@@ -21,6 +19,8 @@ await run(async (page) => {
   await confirm(page);
 
   await page.getByRole("link", { name: "Playbooks", exact: true }).click();
+  // Rows keep still under the pointer.
+  await page.mouse.move(0, 0);
   await press("Give a standing approval…");
   await confirm(page);
   await see("Runs unattended");

@@ -3,14 +3,13 @@
 import http.client
 import json
 import secrets
-import shutil
 import subprocess
 import urllib.parse
 from pathlib import Path
 from typing import Any
 
 from mesh import get_json
-from node import CACHE, ENDS_WITH_PARENT, ENVIRONMENT, HERE, Failure, eventually, run, wait_until
+from node import ENDS_WITH_PARENT, ENVIRONMENT, Failure, eventually, run, wait_until
 from release import NAME, READY_TIMEOUT_S, Release, in_network
 from workloads import Json
 
@@ -81,12 +80,6 @@ class Session:
         self.choose_password(password, self.picket("user", "add", name)["link"])
         self.picket("login", URL, "--user", name, stdin=password, user=name)
         return password
-
-    def browse(self, script: str, user: str, password: str, *arguments: str, timeout_s: float) -> None:
-        """Runs a script of this folder in Chromium."""
-        self.connect()
-        browser = [f"XDG_CACHE_HOME={CACHE.parent.parent}", shutil.which("node") or "node", str(HERE / script)]
-        run(in_network(self.hub.node, *browser, URL, user, *arguments), password, timeout_s)
 
     def status(self) -> Json:
         return dict(eventually(lambda: self.get("cli/v1/status"), 60, "the coordinator's status"))
