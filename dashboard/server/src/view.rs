@@ -286,6 +286,7 @@ impl View {
             &mut shown.patch,
             &mut shown.patch_lines,
             &mut shown.patch_note,
+            &mut shown.obstacle,
         ];
         for text in reasons.chain(texts) {
             *text = mask.apply(text);

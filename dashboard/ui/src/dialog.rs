@@ -71,6 +71,16 @@ impl Question {
         explanation: &'static str,
         compose: impl Fn(&[String]) -> Request + Send + Sync + 'static,
     ) -> Self {
+        Self::composed_by(title, verb, explanation, Arc::new(compose))
+    }
+
+    /// It is not generic, so the download has one copy for all dialogs.
+    fn composed_by(
+        title: &str,
+        verb: &'static str,
+        explanation: &'static str,
+        compose: Compose,
+    ) -> Self {
         Self {
             title: title.to_owned(),
             explanation,
@@ -84,7 +94,7 @@ impl Question {
             verb,
             class: "primary",
             answer: None,
-            compose: Arc::new(compose),
+            compose,
             next: None,
         }
     }
@@ -200,7 +210,8 @@ fn form(question: Question) -> AnyView {
         let label = if is_sending.get() { "Sending…" } else { verb };
         view! { <button id="confirm" type="submit" class=class>{label}</button> }.into_any()
     });
-    let cancel = button("", "Cancel", || app().question.set(None));
+    let way_out = if verb.is_empty() { "Close" } else { "Cancel" };
+    let cancel = button("", way_out, || app().question.set(None));
     let copy = match question.snippet.as_str() {
         "" => nothing(),
         text => copy_button("Copy", text),

@@ -59,13 +59,7 @@ fn in_force(view: &View, is_wanted: impl Fn(&Mute) -> bool) -> Vec<api::Mute> {
 pub fn of_service(view: &View, service: &ServiceId) -> Vec<api::Mute> {
     in_force(view, |one| match &one.pages {
         MutedPages::Incident(own) => own.service == *service,
-        MutedPages::Workloads(place) => {
-            place.matches(service)
-                && one
-                    .scopes
-                    .iter()
-                    .any(|scope| scope.shows(&Target::service(service)))
-        }
+        MutedPages::Workloads(place) => place.matches(service) && one.reaches(service),
     })
 }
 

@@ -72,8 +72,9 @@ pub fn describe(view: &View, services: &[&ServiceId]) -> RequestOptions {
     let (mut targets, mut seen) = (Vec::new(), BTreeSet::new());
     for &service in services {
         let target = Target::service(service).of_agent(AgentKind::Sre);
-        // Nodes and outside hosts have no namespace.
-        if !service.namespace.is_empty()
+        // Outside hosts, nodes and bare alerts are no workloads.
+        if !matches!(service.namespace.as_str(), "" | "_")
+            && service.kind() != Some("Alert")
             && view.access.may(Permission::RequestAction, &target)
             && seen.insert(service)
         {

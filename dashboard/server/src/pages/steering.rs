@@ -19,7 +19,7 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::steering::{IncidentRef, Remark, SteeringStep};
+use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, Remark, SteeringStep};
 use picket_core::time::Timestamp;
 use picket_dashboard_api::steering::{self as api, NoteRequest, ServiceControls, Steering};
 use std::time::Duration;
@@ -112,6 +112,7 @@ pub async fn of_incident(
         .filter(|_| is_open && has_repair);
     // A blocked repair returns by itself.
     let has_given_up = is_open
+        && !record.is_from_api()
         && blocker.is_none()
         && (has_repair || record.entry.is_some())
         && entries.iter().all(|one| one.state.is_terminal());
@@ -177,6 +178,11 @@ pub async fn note(
     Json(act): Json<NoteRequest>,
 ) -> Reply<CommandResult> {
     let record = find(&caller, &id, Permission::Respond).await?;
+    // The dialog keeps its request id, which a refusal of the coordinator would use up.
+    if act.text.chars().count() > NOTE_CHARS_MAX {
+        let message = format!("A note can have at most {NOTE_CHARS_MAX} characters. Shorten it.");
+        return Err(Failure::bad_request(message));
+    }
     let (incident, text) = (IncidentRef::from(&record.incident), act.text);
     let step = SteeringStep::Note { incident, text };
     submit(&caller, "note", &act.request_id, step.into()).await

@@ -118,6 +118,7 @@ fn next_step(detail: &IncidentDetail) -> AnyView {
         allows(&detail.steering.can, "ask-again"),
     );
     let has_advice = can_ask
+        || !obstacle.is_empty()
         || !words.next_step.is_empty()
         || !words.next_command.is_empty()
         || !words.notes.is_empty();
