@@ -7,9 +7,14 @@ mod cached_packages;
 mod fake;
 mod fleet;
 
-use fake::{RunningDashboard, samples};
+use fake::{RunningDashboard, samples, scenes};
+use picket_core::access::{AccessChange, Role};
+use picket_core::blocker::Blocker;
 use picket_core::ledger::EntryState;
+use picket_core::ports::Bus as _;
 use picket_core::severity::Severity;
+use picket_core::topics::{PublishedService, service_topic};
+use serde_json::json;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Stdio;
@@ -76,6 +81,57 @@ async fn person_acknowledges_mutes_and_requests() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium, node"]
+async fn team_reads_its_part_and_admin_saves_a_drafted_playbook() {
+    let running = fake::start_dashboard_with_sign_in().await;
+    for binding in [
+        scenes::binding("user:admin", Role::Admin, &[]),
+        scenes::binding("user:clerk", Role::Operator, &["shop"]),
+    ] {
+        scenes::change_access(&running, AccessChange::GrantRole { binding }).await;
+    }
+    let worker = PublishedService {
+        service: samples::service_id("worker"),
+        facts: None,
+        readings: Default::default(),
+    };
+    let (topic, value) = (
+        service_topic(&worker.service),
+        serde_json::to_vec(&worker).unwrap(),
+    );
+    running.bus.put(&topic, value).await.unwrap();
+    let when = json!({ "kind": "weekly", "days": ["friday"], "from_minute": 1080, "minutes": 480 });
+    let own = json!({
+        "places": [{ "namespaces": ["shop", "treasury"], "limits": { "cooldown_ms": 3_600_000 } }],
+        "settings": [{ "name": "detection_sensitivity", "workloads": "worker", "value": 0.5 }],
+        "caps": [{ "namespace": "shop", "at_most": "assist" }],
+        "freezes": [{ "workloads": "work*", "when": when, "except": [], "why": "the backup" }],
+    });
+    scenes::save_policy(&running, own, None).await;
+    scenes::list_suspended_playbook(&running, "user:admin");
+    // It is another team's, because a waiting repair would displace the overview's note.
+    let mut in_git = samples::undiagnosed_incident("inc-1", "books");
+    "treasury".clone_into(&mut in_git.incident.service.namespace);
+    running.coordinator.put(scenes::pull_request(&in_git, None));
+    scenes::publish_shadowed_repair(&running, "inc-2", "act-2", Some(Blocker::Observe)).await;
+    scenes::publish_shadowed_repair(&running, "inc-3", "act-3", None).await;
+    scenes::publish_request_that_helped(&running).await;
+    scenes::publish_shared_incident(&running).await;
+    run_script(
+        "teams.mjs",
+        &running,
+        OsStr::new("teams"),
+        ("PICKET_WORKLOADS", "1"),
+    )
+    .await;
+    assert_eq!(
+        running.mesh.rules.clone_state().policy().playbooks().len(),
+        1
+    );
+    running.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn every_page_is_usable_with_a_large_fleet() {
     let running = fake::start_dashboard().await;
     fleet::publish(&running).await;
@@ -87,15 +143,7 @@ async fn every_page_is_usable_with_a_large_fleet() {
         ("PICKET_WORKLOADS", &workloads),
     )
     .await;
-    // From here on, the policy comes from a file.
-    let in_force = running.mesh.rules.clone_state().policy();
-    let mut next = in_force.clone();
-    (next.version, next.file) = (in_force.version + 1, Some("values.yaml".to_owned()));
-    let root = picket_core::ids::Principal::Human("root".into());
-    running
-        .mesh
-        .submit_as(root, "policy", next.into_command(&in_force))
-        .await;
+    scenes::save_policy(&running, json!({}), Some("values.yaml")).await;
     run_script(
         "freezes.mjs",
         &running,

@@ -3,6 +3,7 @@
 
 pub mod mesh;
 pub mod samples;
+pub mod scenes;
 
 use mesh::{FakeMesh, FakeSignIn};
 use picket_adapters::in_memory::InMemoryBus;

@@ -3,13 +3,7 @@
 use super::pages::{get_as, parse, post_as, wait_for};
 use super::roles::start_with_teams;
 use super::*;
-use picket_core::action::Remediation;
-use picket_core::ids::ServiceId;
-use picket_core::playbook::{
-    ListedPlaybook, Playbook, PlaybookRecord, PlaybookRun, RunResult, StandingApproval, Suspension,
-    SuspensionReason,
-};
-use picket_core::requested::ActionRequest;
+use fake::scenes;
 use picket_dashboard_api::playbooks as api;
 use picket_dashboard_api::policy::{PolicyPage, Validation};
 use picket_dashboard_api::routes;
@@ -19,23 +13,7 @@ use serde_json::json;
 #[tokio::test]
 async fn request_that_helped_becomes_a_playbook_which_an_older_form_keeps() {
     let running = start_with_teams().await;
-    let mut record = samples::incident_with_abstention("inc-7", "worker");
-    record.diagnosis.as_mut().unwrap().details.ended_alerts = ["Stalled".to_owned()].into();
-    samples::publish_incident(&running.bus, &record).await;
-    let request = ActionRequest {
-        action: picket_core::action::Action {
-            service: samples::service_id("worker"),
-            remediation: Remediation::RolloutRestart,
-        },
-        incident: None,
-        why: String::new(),
-    };
-    let mut entry = samples::requested_entry(&request, "user:clerk".to_owned());
-    (entry.state, entry.outcome) = (
-        EntryState::Settled,
-        Some(Outcome::Recovered { why: String::new() }),
-    );
-    running.coordinator.put(entry);
+    scenes::publish_request_that_helped(&running).await;
     let path = routes::ENTRY.of("act-900");
     wait_for(&running, "clerk", &path, "Only an admin").await;
     let shown: Entry = parse(get_as(&running, "admin", &path).await);
@@ -77,42 +55,8 @@ async fn request_that_helped_becomes_a_playbook_which_an_older_form_keeps() {
 #[tokio::test]
 async fn team_sees_its_own_runs_and_the_audit_names_the_playbook_and_the_admin() {
     let running = start_with_teams().await;
-    let playbook = json!({
-        "name": "stalled", "namespaces": "*", "workloads": "*", "trigger": "harm", "for_ms": 0,
-        "action": "restart", "max_runs": 1, "per_ms": 3_600_000,
-    });
-    let listed = ListedPlaybook::from(serde_json::from_value::<Playbook>(playbook).unwrap());
-    let (now, admin) = (fake::now(), "user:ann@example.com");
-    let record = |service: ServiceId| PlaybookRecord {
-        playbook: "stalled".to_owned(),
-        service,
-        runs: vec![PlaybookRun {
-            entry: "act-1".into(),
-            at: now,
-            is_unattended: true,
-            result: Some(RunResult::Succeeded),
-        }],
-        counted_from: now,
-        suspension: Some(Suspension {
-            since: now,
-            why: SuspensionReason::Rate,
-        }),
-        approval: Some(StandingApproval {
-            by: admin.to_owned(),
-            digest: listed.digest.clone(),
-            since: now,
-            until: now.plus_ms(3_600_000),
-            ended_by: None,
-        }),
-    };
-    let services = [
-        samples::service_id("StatefulSet/db"),
-        ServiceId::new("east", "treasury", "vault-ledger"),
-    ];
-    running.coordinator.lock().status.playbooks = picket_core::playbook::Playbooks {
-        listed: vec![listed.clone()],
-        records: services.map(record).into(),
-    };
+    let admin = "user:ann@example.com";
+    let listed = scenes::list_suspended_playbook(&running, admin);
     for (user, count, can) in [
         ("admin", 3, "approve revoke resume"),
         ("shopper", 2, "revoke resume"),

@@ -3,7 +3,8 @@
 use super::pages::{get_as, post_as, publish_team, wait_for};
 use super::*;
 use fake::mesh::user;
-use picket_core::access::{AccessChange, AccessScope, Binding, Role, SecondAdmin};
+use fake::scenes::{binding, change_access};
+use picket_core::access::{AccessChange, Role, SecondAdmin};
 use picket_core::coordination::Answer;
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
@@ -35,28 +36,6 @@ const FOR_PEOPLE: [Route; 14] = [
     routes::GRANT_ASSIST,
     routes::APPROVE_REQUEST,
 ];
-
-async fn change_access(running: &RunningDashboard, change: AccessChange) {
-    let (id, root) = (
-        picket_core::action::Digest::of(change.summary().as_bytes()),
-        Principal::Human("root".into()),
-    );
-    let answer = running.mesh.submit_as(root, &id.0, change.into()).await;
-    assert_eq!(answer, Answer::Done);
-}
-
-fn binding(subject: &str, role: Role, namespaces: &[&str]) -> Binding {
-    let scope = AccessScope {
-        namespaces: namespaces.iter().map(|name| (*name).to_owned()).collect(),
-        ..AccessScope::default()
-    };
-    let subject = subject.parse().unwrap();
-    Binding {
-        subject,
-        role,
-        scope,
-    }
-}
 
 /// Starts a dashboard with sign-in, with the records of the teams `shop` and `treasury`.
 pub async fn start_with_teams() -> RunningDashboard {

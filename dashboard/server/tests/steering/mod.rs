@@ -3,11 +3,9 @@
 use super::pages::{get_as, parse, post_as, wait_for};
 use super::roles::start_with_teams;
 use super::*;
+use fake::scenes;
 use picket_core::blocker::Blocker;
 use picket_core::ids::Principal;
-use picket_core::ledger::Obstacle;
-use picket_core::limits::{LimitRule, Violation};
-use picket_core::preview::{Preview, PullRequestPreview};
 use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::routes;
 use picket_dashboard_api::steering::{ActionReview, Mute, RequestSwitch};
@@ -35,6 +33,9 @@ async fn remarks_and_mutes_reach_the_incident_and_the_audit_but_no_earlier_incid
             400
         );
     }
+    let essay = json!({ "request_id": "steer-001", "text": "a".repeat(2001) });
+    let (status, _) = post_as(&running, "clerk", &routes::NOTE.of("inc-1"), &essay).await;
+    assert_eq!(status, 400);
     body["duration"] = json!("1h 30m");
     for route in [routes::ACKNOWLEDGE, routes::NOTE, routes::MUTE] {
         let (status, text) = post_as(&running, "clerk", &route.of("inc-1"), &body).await;
@@ -124,15 +125,7 @@ async fn blocked_repair_names_its_obstacle_and_keeps_its_old_value() {
     let running = start_with_teams().await;
     for (id, blocker, obstacle) in [("7", Some(Blocker::Stop), "STOP is set"), ("8", None, "")] {
         let (id, act) = (format!("inc-{id}"), format!("act-{id}"));
-        let mut record = samples::with_diagnosis(samples::undiagnosed_incident(&id, "web"), "");
-        let details = &mut record.diagnosis.as_mut().unwrap().details;
-        (details.is_filled, details.blocker) = (true, blocker);
-        details.reached_limit_bytes = Some(f64::from(512 << 20));
-        let mut entry =
-            samples::entry_for_incident(&act, &record, EntryState::Shadowed, Severity::Two);
-        entry.obstacle = Some(Obstacle::Observe);
-        running.coordinator.put(entry);
-        samples::publish_incident(&running.bus, &record).await;
+        scenes::publish_shadowed_repair(&running, &id, &act, blocker).await;
         let shown = incident_with(&running, &id, &act).await;
         assert_eq!(shown.steering.obstacle, obstacle);
         assert_eq!(
@@ -150,27 +143,7 @@ async fn blocked_repair_names_its_obstacle_and_keeps_its_old_value() {
 
 fn pull_request(merged_by: Option<&str>) -> Entry {
     let record = samples::undiagnosed_incident("inc-1", "cart");
-    let mut entry = samples::entry_for_incident(
-        "act-1",
-        &record,
-        EntryState::AwaitingApproval,
-        Severity::Two,
-    );
-    let note = "A person must merge it.";
-    entry.violations = vec![Violation::new(LimitRule::NeedsPerson, None, note)];
-    entry.preview = Some(Box::new(Preview {
-        note: note.to_owned(),
-        diff: "--- a/k.yaml\n+++ b/k.yaml\n@@ -1,2 +1,2 @@\n a: 1\n-tag: 3\n+tag: 2\n".to_owned(),
-        request: Some(PullRequestPreview {
-            url: "https://git.example/pulls/1".to_owned(),
-            number: 1,
-            repository: String::new(),
-            branch: String::new(),
-            receipt: Default::default(),
-            merged_by: merged_by.map(str::to_owned),
-        }),
-        ..Preview::default()
-    }));
+    let entry = scenes::pull_request(&record, merged_by);
     picket_dashboard_server::entry_view::to_entry_view(&entry, None)
 }
 

@@ -3,8 +3,8 @@
 use super::pages::{get_as, parse, post_as, wait_for};
 use super::roles::start_with_teams;
 use super::*;
-use picket_core::coordination::Answer;
-use picket_core::ids::{AgentKind, Principal, ServiceId};
+use fake::scenes;
+use picket_core::ids::Principal;
 use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::policy::{PolicyPage, Validation};
 use picket_dashboard_api::restrictions::{Restrictions, ServicePolicy};
@@ -22,19 +22,7 @@ async fn start_with_policy(file: Option<&str>) -> RunningDashboard {
         "settings": [{ "name": "detection_sensitivity", "workloads": "cart", "value": 0.5 }],
         "caps": [{ "namespace": "treasury", "at_most": "assist" }],
     });
-    let in_force = running.mesh.rules.clone_state().policy();
-    let mut next = in_force
-        .clone()
-        .with_agent(AgentKind::Sre, serde_json::from_value(own).unwrap());
-    (next.version, next.file) = (in_force.version + 1, file.map(str::to_owned));
-    let (root, command) = (
-        Principal::Human("root".into()),
-        next.into_command(&in_force),
-    );
-    assert_eq!(
-        running.mesh.submit_as(root, "policy", command).await,
-        Answer::Done
-    );
+    scenes::save_policy(&running, own, file).await;
     wait_for(
         &running,
         "admin",
@@ -166,20 +154,7 @@ async fn form_carries_selectors_and_only_previews_a_policy_from_a_file() {
 #[tokio::test]
 async fn team_opens_a_shared_incident_and_sees_only_its_part() {
     let running = start_with_teams().await;
-    let other = ServiceId::new("east", "treasury", "vault-ledger");
-    let mut record = samples::undiagnosed_incident("inc-9", "vault-ledger");
-    let incident = &mut record.incident;
-    (incident.service, incident.services[0]) = (other.clone(), other.clone());
-    incident.subgraph[0].1 = other.clone();
-    for anomaly in &mut incident.anomalies[..2] {
-        anomaly.service = other.clone();
-    }
-    incident.anomalies[2].peer = Some(other);
-    let mut record = samples::with_diagnosis(record, "Its last line is private.");
-    record.diagnosis.as_mut().unwrap().evidence[0].text = "private".to_owned();
-    record.investigation = Some(Box::new(samples::investigation("private")));
-    record.needs_person_since = Some(fake::now());
-    samples::publish_incident(&running.bus, &record).await;
+    scenes::publish_shared_incident(&running).await;
     running.mesh.record().await;
 
     let link = routes::INCIDENT.of("inc-9");
