@@ -19,7 +19,7 @@ const fn requests(failed: f64, ms: f64) -> RequestCounts {
 
 pub(super) const WELL: RequestCounts = requests(0.0, 20.0);
 pub(super) const FAILING: RequestCounts = requests(30.0, 20.0);
-const TIMING_OUT: RequestCounts = requests(30.0, 2_000.0);
+pub(super) const TIMING_OUT: RequestCounts = requests(30.0, 2_000.0);
 
 pub(super) fn pod(
     name: &str,

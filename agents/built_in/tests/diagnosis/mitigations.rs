@@ -1,6 +1,6 @@
 //! Harm without a catalogued cause: what is offered, and what speaks against it.
 
-use super::comparisons::{FAILING, WELL, failing, offer, pod};
+use super::comparisons::{FAILING, TIMING_OUT, WELL, failing, offer, pod};
 use super::*;
 use picket_core::action::RemediationKind::{Rollback, RolloutRestart, Scale};
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
@@ -192,4 +192,18 @@ fn error_of_a_silent_stores_exporter_does_not_blame_the_client() {
         .logging("TimeoutError: timed out")
         .logging_in("db", "use of closed network connection");
     assert_eq!(scene.remedy(), offer("db", RolloutRestart));
+}
+
+#[test]
+fn silent_database_is_next_if_a_restart_does_not_refill_its_clients_pool() {
+    let scene = broken()
+        .logging("PoolError: connection pool exhausted")
+        .edit_clues("pricing", |clues| {
+            clues.calls = [(service_id("db"), TIMING_OUT)].into()
+        });
+    assert_eq!(scene.remedy(), offer("pricing", RolloutRestart));
+    assert_eq!(
+        scene.after_useless_offer().remedy(),
+        offer("db", RolloutRestart)
+    );
 }
