@@ -86,6 +86,9 @@ pub async fn run(wiring: &Wiring, command: &PlaybookCommand) -> anyhow::Result<(
             "note: Picket still asks wherever Autonomous would, such as for a critical alert"
         );
         let policy = client.policy_view().await?;
+        if let Some(limit) = playbook.trigger.unattended_limit() {
+            eprintln!("warning: {limit}");
+        }
         for why in playbook.obstacles(&service, None, &status, &policy) {
             eprintln!("warning: it cannot run unattended now: {why}");
         }

@@ -270,6 +270,9 @@ fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
     let copies: BTreeMap<_, _> = option("--copy=")
         .filter_map(|one| one.split_once('='))
         .collect();
+    // This token signs the alerts that start unattended runs.
+    assert!(copies["ops-picket-observer-keys"].contains("ingest.token"));
+    assert!(!copies["ops-picket-agent-keys"].contains("ingest.token"));
     let mut private_keys = BTreeSet::from(["ca.key"]);
     for file in copies.values().flat_map(|files| files.split(',')) {
         let is_made = folder.path().join(file).exists() || list("--random=").any(|one| one == file);

@@ -2,12 +2,12 @@
 
 use picket_core::action::{Action, RemediationKind};
 use picket_core::alert::Level;
-use picket_core::anomaly::Anomaly;
+use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::playbook::{PlaybookRecord, PlaybookRef, RunResult};
+use picket_core::playbook::{PlaybookRecord, PlaybookRef, RunResult, Trigger};
 use picket_core::time::Timestamp;
 use picket_core::trigger::is_harm;
 use std::collections::BTreeMap;
@@ -125,6 +125,22 @@ pub(crate) fn match_playbooks(
                 continue;
             }
             let approval = record.and_then(|one| one.approval.as_ref());
+            // No page may wait for a run that will need a person anyway.
+            let shows_in_api = |one: &Anomaly| {
+                one.service == *service
+                    && matches!(
+                        one.symptom,
+                        Symptom::CrashLoop | Symptom::OomKilled | Symptom::ReplicasUnavailable
+                    )
+            };
+            let expects_proof = match known.triggers.get(&listed.digest) {
+                _ if is_running => true,
+                Some(attested) => attested.unproven.is_none(),
+                None => {
+                    matches!(playbook.trigger, Trigger::Alert { .. })
+                        || incident.anomalies.iter().any(shows_in_api)
+                }
+            };
             candidates.push(Match {
                 playbook: listed.reference(),
                 service: service.clone(),
@@ -133,6 +149,7 @@ pub(crate) fn match_playbooks(
                 due_at: onset.plus_ms(playbook.for_ms),
                 is_unattended: approval.is_some_and(|one| one.is_in_force(status.now))
                     && incident.severity.number() > 2
+                    && expects_proof
                     && !known.protected
                     && !incident.anomalies.iter().any(is_beyond),
             });

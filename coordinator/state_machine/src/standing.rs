@@ -12,7 +12,9 @@ use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal, ServiceId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
 use picket_core::phase::Phase;
-use picket_core::playbook::{ApprovalEnd, PlaybookRecord, PlaybookStep, StandingApproval};
+use picket_core::playbook::{
+    ApprovalEnd, PlaybookRecord, PlaybookStep, StandingApproval, Unproven,
+};
 use picket_core::time::Timestamp;
 
 pub(crate) fn control(
@@ -127,7 +129,16 @@ pub(crate) fn approval_reason(state: &State, entry: &Entry) -> Option<Violation>
             wording.standing_approval_capped(&service.cluster)
         }
         _ if phase::is_capped(state, entry) => wording.standing_approval_capped(service),
-        _ => return None,
+        // Without an attestation, `playbook::violation` stops the entry.
+        _ => match facts::of_service(state, service)?
+            .triggers
+            .get(digest)?
+            .unproven?
+        {
+            Unproven::Alert => wording.unproven_alert(),
+            Unproven::Harm => wording.unproven_harm(),
+            Unproven::Revision => wording.unproven_revision(),
+        },
     };
     Some(Violation::new(LimitRule::NeedsPerson, None, why))
 }

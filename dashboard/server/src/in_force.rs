@@ -6,6 +6,7 @@ use picket_core::access::{Access, Target};
 use picket_core::coordination::LedgerEntry;
 use picket_core::freeze::FreezeTime;
 use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::limits::LimitRule;
 use picket_core::phase::Phase;
 use picket_core::policy::{PolicyView, Restriction, RestrictionRule};
 use picket_core::selector::Selector;
@@ -173,11 +174,14 @@ pub fn obstacle_to_approval(view: &View, entry: &LedgerEntry) -> Option<String> 
             }
         });
     }
-    let mut limits = policy
-        .policy
-        .agents
-        .get(&agent)?
-        .limits_for(&action.service);
-    let is_forbidden = limits.any(|own| !own.allows(action.kind()));
-    is_forbidden.then(|| "The agent's policy no longer allows this repair here.".to_owned())
+    let limit = status.approval_refusals.get(&entry.id)?;
+    let why = match limit.rule {
+        // Its reason counts the seconds, and each new text reloads the page's data.
+        LimitRule::Cooldown => "the cooldown after the last such action has not ended",
+        // These reasons can name the workloads and clusters of other teams.
+        LimitRule::BlastRadius => "a failure would reach further than the policy allows",
+        LimitRule::OtherCluster => "the same action has no good grade in another cluster",
+        _ => limit.reason.as_str(),
+    };
+    Some(format!("{why}."))
 }

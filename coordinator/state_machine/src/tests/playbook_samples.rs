@@ -67,6 +67,7 @@ impl World {
         };
         let attested = Attestation {
             previous_revision: Some(7),
+            unproven: None,
         };
         for known in self.facts.services.values_mut() {
             known.triggers = [(digest.clone(), attested)].into();

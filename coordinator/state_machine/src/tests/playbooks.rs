@@ -178,6 +178,27 @@ fn limit_that_only_a_person_can_waive_turns_a_run_into_an_offer() {
     assert_eq!(w.violated_rules(&id), [L::ReplicaCeiling]);
 }
 
+#[test]
+fn unproven_trigger_needs_a_person() {
+    let lose_proof: Event = |w| {
+        let known = w.facts.services.get_mut(&worker()).unwrap();
+        for attested in known.triggers.values_mut() {
+            attested.unproven = Some(picket_core::playbook::Unproven::Alert);
+        }
+        w.advance_and_post_facts();
+    };
+    let mut w = world();
+    let id = w.expect_permitted(w.playbook_proposal());
+    lose_proof(&mut w);
+    assert!(w.try_claim(w.claim_request(&id)).is_err());
+
+    let mut w = world();
+    lose_proof(&mut w);
+    let (id, _) = w.propose(w.playbook_proposal());
+    assert_eq!(w.entry(&id).state, S::AwaitingApproval);
+    assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
+}
+
 fn cap_cluster(w: &mut World, at_most: Phase) {
     let change = Box::new(FleetChange::CapCluster {
         cluster: CLUSTER.into(),

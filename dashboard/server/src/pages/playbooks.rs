@@ -152,6 +152,7 @@ impl Listing<'_> {
                 "it matches {more} more without a run; search for a workload to see it"
             ));
         }
+        notes.extend(playbook.trigger.unattended_limit().map(str::to_owned));
         if !playbook.trigger.can_run_unattended() {
             notes.push(
                 "it never runs unattended, because outsiders can put its error into a log"

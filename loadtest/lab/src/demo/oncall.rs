@@ -84,6 +84,9 @@ async fn forward_page(
     State(forwarder): State<PageForwarder>,
     Json(page): Json<Page>,
 ) -> axum::http::StatusCode {
+    if page.key.starts_with("stop-") {
+        return axum::http::StatusCode::ACCEPTED;
+    }
     let service = page.key.rsplit('|').next().unwrap_or_default().to_owned();
     let cluster = service.split('/').next().unwrap_or_default();
     let Some(address) = forwarder.simulators.get(cluster) else {

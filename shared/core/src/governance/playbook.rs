@@ -96,6 +96,18 @@ pub struct Attestation {
     /// The only revision to which the playbook may roll back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_revision: Option<i64>,
+    /// If this is set, a standing approval does not count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unproven: Option<Unproven>,
+}
+
+/// The part of an attestation that rests on data which an agent could have written.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Unproven {
+    Alert,
+    Harm,
+    Revision,
 }
 
 /// A playbook with its digest, which a reader cannot compute if some names are hidden.
@@ -121,6 +133,13 @@ impl Trigger {
     #[must_use]
     pub const fn can_run_unattended(&self) -> bool {
         !matches!(self, Self::Harm { error: Some(_) })
+    }
+
+    /// Says which runs a standing approval does not cover, because they are [`Unproven`].
+    #[must_use]
+    pub fn unattended_limit(&self) -> Option<&'static str> {
+        matches!(self, Self::Harm { error: None })
+            .then_some("a standing approval counts only while pods crash or are missing")
     }
 
     fn mistake(&self) -> Option<(&'static str, Message)> {

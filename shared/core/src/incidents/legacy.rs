@@ -33,6 +33,9 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
     let mut details = Details {
         is_filled: true,
         assessment: diagnosis.details.assessment.clone(),
+        blocker: diagnosis.details.blocker.clone(),
+        requested_entry: diagnosis.details.requested_entry.clone(),
+        ended_alerts: diagnosis.details.ended_alerts.clone(),
         api: api_of_record(record, diagnosis).map(Box::new),
         measurements: diagnosis.evidence.iter().filter_map(measured).collect(),
         clause: clause.map(str::to_owned),

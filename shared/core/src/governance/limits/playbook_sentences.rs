@@ -52,6 +52,19 @@ messages! {
     standing_approval_capped(place) {
         current: "a cap on {place} asks for a person, also with a standing approval",
     }
+    unproven_alert() {
+        current: "the standing approval does not count, because no signed alert of the last hour \
+            names this workload: check the alert's labels, and that the observer can read \
+            `ingest_token_file`",
+    }
+    unproven_harm() {
+        current: "the standing approval does not count, because only telemetry shows the harm, and \
+            an agent could forge that: for unattended runs, use an alert as the trigger",
+    }
+    unproven_revision() {
+        current: "the standing approval covers only a rollback to the revision before the latest \
+            release, and this one goes further back",
+    }
     pattern_needs_person(name) {
         current: "the playbook {name} has an error pattern, and outsiders can put text into a log, \
             so a person must approve each run: use an alert as its trigger instead",
