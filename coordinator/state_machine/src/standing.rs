@@ -125,6 +125,9 @@ pub(crate) fn approval_reason(state: &State, entry: &Entry) -> Option<Violation>
     let why = match newest_approval(state, name, service) {
         None => wording.no_standing_approval(name, service),
         Some(one) if !holds(one) => wording.standing_approval_ended(name),
+        Some(one) if is_used_up(state, name, service, one) => {
+            wording.standing_approval_used_up(name)
+        }
         _ if state.fleet.cap_of(&service.cluster) < Phase::Autonomous => {
             wording.standing_approval_capped(&service.cluster)
         }
@@ -141,6 +144,20 @@ pub(crate) fn approval_reason(state: &State, entry: &Entry) -> Option<Violation>
         },
     };
     Some(Violation::new(LimitRule::NeedsPerson, None, why))
+}
+
+/// An operator's resume resets the playbook's rate, but must not widen what an admin approved.
+fn is_used_up(state: &State, name: &str, service: &ServiceId, approval: &StandingApproval) -> bool {
+    let (all, now) = (&state.playbooks, state.now());
+    let (Some(listed), Some(record)) = (all.find(name), all.record(name, service)) else {
+        return false;
+    };
+    let runs = record.runs.iter().filter(|run| {
+        run.is_unattended
+            && run.at >= approval.since
+            && now.since_ms(run.at) < listed.playbook.per_ms
+    });
+    runs.count() >= listed.playbook.max_runs as usize
 }
 
 /// Returns whose standing approval an entry that has passed all checks relies on.

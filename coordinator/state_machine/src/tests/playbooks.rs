@@ -87,7 +87,9 @@ fn playbook_runs_unattended_up_to_its_rate_and_is_then_suspended() {
     w.reload_second_replica_from_snapshot();
     assert_eq!(w.expect_denied(w.playbook_proposal()), [L::RateLimit]);
     w.send(&human(), PlaybookStep::Resume.into_command(NAME, &worker()));
-    assert!(w.runs_unattended(w.playbook_proposal()));
+    // An operator can bring the offer back, but not add unattended runs.
+    let (id, _) = w.propose(w.playbook_proposal());
+    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
 }
 
 #[test]

@@ -49,6 +49,9 @@ messages! {
         current: "the playbook {name} has no standing approval for {service}",
     }
     standing_approval_ended(name) { current: "the standing approval of the playbook {name} has ended" }
+    standing_approval_used_up(name) {
+        current: "the playbook {name} has already run unattended as often as its rate allows",
+    }
     standing_approval_capped(place) {
         current: "a cap on {place} asks for a person, also with a standing approval",
     }
