@@ -1,6 +1,6 @@
 //! Tests that the OpenAPI document matches the API.
 
-use crate::group::{TestCluster, acquire_lease_command, http_client};
+use crate::group::{TestCluster, http_client};
 use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::api::client_routes::openapi_document;
 use picket_core::coordination::{Command, Decision, Request};
@@ -163,10 +163,14 @@ async fn responses_match_their_schemas() {
         );
         value
     };
+    let acquire = Command::AcquireLease {
+        scopes: vec!["ns:east/other".parse().unwrap()],
+        ttl_ms: 60_000,
+    };
     for (id, command, answer) in [
         ("register", Command::Register, "epoch"),
-        ("acquire", acquire_lease_command("a"), "leased"),
-        ("acquire again", acquire_lease_command("a"), "refused"),
+        ("acquire", acquire.clone(), "leased"),
+        ("acquire again", acquire, "refused"),
         ("stop", Command::Stop { keep_undos: false }, "refused"),
     ] {
         let request = serde_json::to_value(Request {

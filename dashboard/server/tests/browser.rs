@@ -91,7 +91,7 @@ async fn team_reads_its_part_and_admin_saves_a_drafted_playbook() {
     }
     let worker = PublishedService {
         service: samples::service_id("worker"),
-        facts: None,
+        facts: Some(Default::default()),
         readings: Default::default(),
     };
     let (topic, value) = (

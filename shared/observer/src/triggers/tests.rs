@@ -4,7 +4,7 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::alert::{FINGERPRINT_ATTRIBUTE, Level, STATUS_ATTRIBUTE};
 use picket_core::alert_signature::sign;
-use picket_core::anomaly::Symptom;
+use picket_core::anomaly::{DetectorKind, Direction, Symptom};
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::EntryId;
 use picket_core::log_patterns::LogPattern;
@@ -226,9 +226,24 @@ async fn telemetry_is_no_proof_of_harm() {
     let mut observer = observer(Vec::new());
     send(&observer.bus, signed_alert("worker", "firing", 0)).await;
     attested(&mut observer, 0).await;
-    let measured = &mut observer.active[0];
-    (measured.symptom, measured.alert) = (Symptom::CrashLoop, None);
-    measured.detector = picket_core::anomaly::DetectorKind::Direct;
+    observer.tick_at = Some(at(60));
+    observer.active = vec![Anomaly {
+        service: id("worker"),
+        pod: None,
+        symptom: Symptom::CrashLoop,
+        detector: DetectorKind::Direct,
+        series: String::new(),
+        score: 10.0,
+        direction: Direction::Up,
+        value: 1.0,
+        expected: 0.0,
+        onset: at(0),
+        last_seen: at(60),
+        peer: None,
+        object: None,
+        alert: None,
+        harm: None,
+    }];
     assert_eq!(
         attested(&mut observer, 60).await,
         "worker:stalled worker:harm?Harm"
