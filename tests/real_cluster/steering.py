@@ -169,8 +169,8 @@ def steering(fleet: Fleet) -> None:
     # The faults develop meanwhile.
     playbook.start_monitoring(fleet)
     admin.picket("role", "grant", "operator", f"user:{USER}", "--namespaces=locked,down,blocked")
-    password, admins_password = admin.add_user(USER), admin.add_user(playbook.ADMIN)
     admin.picket("role", "grant", "admin", f"user:{playbook.ADMIN}")
+    password, admins_password = admin.add_user(USER), admin.add_user(playbook.ADMIN)
     # The end of the container can also end the command, which then reports a failure.
     with contextlib.suppress(subprocess.CalledProcessError):
         hub.kubernetes.kubectl("--namespace=locked", "exec", "deployment/api", "--", "touch", "/data/lock")
