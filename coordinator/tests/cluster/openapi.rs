@@ -5,6 +5,7 @@ use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::api::client_routes::openapi_document;
 use picket_core::coordination::{Command, Decision, Request};
 use picket_core::ids::Principal;
+use picket_core::scope::Scope;
 use picket_test_kit::eventually;
 use serde_json::{Value, json};
 
@@ -164,7 +165,7 @@ async fn responses_match_their_schemas() {
         value
     };
     let acquire = Command::AcquireLease {
-        scopes: vec!["ns:east/other".parse().unwrap()],
+        scopes: vec![Scope::Namespace("east".into(), "other".into())],
         ttl_ms: 60_000,
     };
     for (id, command, answer) in [
