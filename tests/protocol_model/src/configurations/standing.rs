@@ -27,7 +27,7 @@ pub const STANDING: Setup = Setup {
         ..ZERO_BOUNDS
     },
     witnesses: &[Witness::ApprovedClaim, Witness::Applied],
-    states_min: 100,
+    states_min: 7_000,
     ..Setup::DEFAULTS
 };
 
@@ -39,7 +39,7 @@ pub const STANDING_AND_STOP: Setup = Setup {
         severity_rises: true,
         ..STOP.bounds
     },
-    states_min: 100,
+    states_min: 12_000,
     ..STOP
 };
 
@@ -53,6 +53,6 @@ pub const STANDING_AND_RESTORE: Setup = Setup {
             ..APPROVED
         },
     ],
-    states_min: 100,
+    states_min: 35_000,
     ..RESTORE
 };
