@@ -32,7 +32,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
         36,
     ),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 3),
-    (PermitUnverified, &[Invariant::I9], 18),
+    (PermitUnverified, &[Invariant::I9], 19),
     (Port(planted::Fault::MonitorSkipped), &[Invariant::I10], 1),
     (Port(planted::Fault::TokenNotStamped), &[Invariant::I3], 1),
     (
@@ -40,7 +40,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
         &[Invariant::I7],
         10,
     ),
-    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 40),
+    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 48),
     (
         Port(planted::Fault::TargetReadAfterClaim),
         &[Invariant::I8],
@@ -52,9 +52,9 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
         4,
     ),
     (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 182),
-    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 37),
+    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 38),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
-    (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 7),
+    (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 8),
     (Port(planted::Fault::LeaseNotNamed), &[Invariant::I1], 2),
 ];
 
