@@ -14,6 +14,7 @@ use picket_core::kinds::restart::RESTARTED_AT_POINTER;
 use picket_core::outcome::Receipt;
 use serde_json::Value;
 use similar::{Algorithm, DiffOp, capture_diff_slices};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -21,6 +22,8 @@ use std::ops::Range;
 const VERSIONS_MAX: usize = 50;
 /// Maximum number of files that are brought back for one commit that deleted them.
 const DELETED_FILES_MAX: usize = 50;
+/// Maximum number of blocks of added lines whose deletion is rendered.
+const BLOCKS_MAX: usize = 32;
 const TEMPLATE: &str = "/spec/template";
 
 /// Lines of a file, and the earlier lines in their place.
@@ -61,6 +64,32 @@ fn hunks_of(path: &str, now: &str, earlier: Option<&str>) -> Vec<Hunk> {
         hunks.push(hunk(now, Some(earlier[then].concat())));
     }
     hunks
+}
+
+/// Returns the keys and list items that are a part of the added lines, each with the lines below it,
+/// and whether it is one of several outermost items.
+fn blocks_in(text: &str, added: &Range<usize>) -> Vec<(Range<usize>, bool)> {
+    // An item may stand in the column of its list's key, so it counts as deeper.
+    let depth_of = |line: &str| {
+        let rest = line.trim_start();
+        (!rest.is_empty() && !rest.starts_with('#'))
+            .then(|| (line.len() - rest.len(), rest.starts_with("- ")))
+    };
+    let depths: Vec<_> = text.lines().map(depth_of).collect();
+    let items = depths[added.clone()].iter().flatten().filter(|one| one.1);
+    let outermost = items.clone().min();
+    let has_several = items.filter(|one| Some(*one) == outermost).count() > 1;
+    let blocks = added.clone().filter_map(|start| {
+        let depth = depths[start]?;
+        let last = (start + 1..depths.len())
+            .filter(|n| depths[*n].is_some())
+            .take_while(|n| depths[*n] > Some(depth))
+            .last();
+        let lines = start..last.unwrap_or(start) + 1;
+        (lines.end <= added.end && lines != *added)
+            .then_some((lines, has_several && outermost == Some(&depth)))
+    });
+    blocks.collect()
 }
 
 /// Compares only images, because the cluster adds defaults and containers to a template. An image
@@ -145,8 +174,42 @@ impl Search<'_> {
                 open.extend([range.start..middle, middle..range.end]);
             }
         }
-        let edits = self.apply(&chosen(&needed));
-        self.attempt(key, fields, None, &edits)
+        self.ways_to_apply(&chosen(&needed))
+            .iter()
+            .any(|edits| self.attempt(key, fields, None, edits))
+    }
+
+    /// Added lines form one hunk even if they hold several changes, so one block may stand for it.
+    /// Large blocks come first, to leave no empty patch. One of several patches even precedes its
+    /// hunk: its neighbour may change only an owner, which `attempt` does not notice.
+    fn ways_to_apply(&self, hunks: &[&Hunk]) -> Vec<Edits> {
+        let mut blocks = Vec::new();
+        for (n, hunk) in hunks.iter().enumerate() {
+            if hunk.earlier.as_deref() == Some("") {
+                let found = blocks_in(&self.text(&hunk.path).unwrap_or_default(), &hunk.lines);
+                blocks.extend(
+                    found
+                        .into_iter()
+                        .map(|(lines, is_item)| (is_item, n, lines)),
+                );
+            }
+        }
+        blocks.sort_by_key(|(is_item, _, lines)| Reverse((*is_item, lines.len())));
+        blocks.truncate(BLOCKS_MAX);
+        let items = blocks.partition_point(|(is_item, ..)| *is_item);
+        let mut ways = Vec::new();
+        for (_, n, lines) in blocks {
+            let block = Hunk {
+                path: hunks[n].path.clone(),
+                lines,
+                earlier: Some(String::new()),
+            };
+            let mut narrowed: Vec<&Hunk> = hunks.to_vec();
+            narrowed[n] = &block;
+            ways.push(self.apply(&narrowed));
+        }
+        ways.insert(items, self.apply(hunks));
+        ways
     }
 
     /// Returns the commits of the checkouts that the application reads, newest first.
@@ -282,6 +345,7 @@ impl Search<'_> {
         };
         let all = without(|at| is_checksum(at) || at.ends_with("chart"));
         let mut fields = without(|at| is_derived(at) || at == RESTARTED_AT_POINTER);
+        let mut note = format!("This takes back its lines of {name}.");
         self.may_change_chart = true;
         if fields.is_empty() {
             fields = without(|_| false);
@@ -298,6 +362,9 @@ impl Search<'_> {
             self.set_fields(key, &fields).map_err(|why| {
                 format!("{name} made the release, but {}", obstacle.unwrap_or(why))
             })?;
+            note = format!(
+                "This sets the values that it had before {name}, because Picket cannot take back only its lines of that commit."
+            );
         }
         let (template, last) = (
             value_at(self.object(key), TEMPLATE).to_string(),
@@ -320,7 +387,7 @@ impl Search<'_> {
                 "the earlier pods need {gone}, which git no longer has: revert {name}"
             ));
         }
-        Ok((fields, format!("This takes back its lines of {name}.")))
+        Ok((fields, note))
     }
 
     /// Restores the fields of an action, which must be Picket's last change of the object [M5].

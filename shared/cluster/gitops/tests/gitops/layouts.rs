@@ -210,6 +210,40 @@ async fn a_rollback_leaves_the_other_workloads_of_its_commit_alone() {
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
+async fn a_rollback_deletes_only_its_patch_or_says_that_it_overrides_it() {
+    let (file, plain) = ("base/kustomization.yaml", "resources: [web.yaml]\n");
+    let patch = |path: &str, value: &str| {
+        format!(
+            "- target: {{kind: Deployment}}\n  patch: |\n    - {{op: add, path: {path}, value: {value}}}\n"
+        )
+    };
+    let image = patch("/spec/template/spec/containers/1/image", "bad");
+    let released = format!("{plain}patches:\n{image}");
+    let overlay = "resources: [../base]\n";
+    let repository = with(&[
+        ("base/web.yaml", WEB),
+        (file, plain),
+        ("prod/kustomization.yaml", overlay),
+    ]);
+    let rollback = change(&repository, "prod", "web", ROLLBACK);
+    let scaled = released.clone() + &patch("/spec/replicas", "3");
+    let only_scaled = scaled.replace(&image, "");
+    for (now, expected) in [(&released, plain), (&scaled, only_scaled.as_str())] {
+        repository.commit("release", &[(file, now.as_str())]);
+        assert_eq!(apply(&repository, rollback.clone()).await, [file]);
+        assert_eq!(repository.read_file(file).unwrap(), expected);
+    }
+    repository.commit(
+        "a shared release",
+        &[(file, scaled.as_str()), ("dev/kustomization.yaml", overlay)],
+    );
+    let found = rollback.preview().await.unwrap();
+    assert_eq!(found.files, ["prod/kustomization.yaml"]);
+    assert!(found.notes[0].starts_with("This sets"), "{found:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_chart_gets_the_key_that_reaches_only_the_field() {
     let repository = with(
         &[
