@@ -41,9 +41,14 @@ mod tests {
 
     #[test]
     fn reports_only_a_resize_that_waits() {
-        for (condition, count) in [("PodResizePending", 1), ("PodResizeInProgress", 0)] {
-            let conditions = json!([{"type": condition, "status": "True", "reason": "Infeasible"}]);
-            let pod = json!({"kind": "Pod", "metadata": {"name": "web"}, "status": {"conditions": conditions}});
+        let condition = |name: &str| json!({"conditions": [{"type": name, "status": "True", "reason": "Infeasible"}]});
+        for (status, count) in [
+            (condition("PodResizePending"), 1),
+            (condition("PodResizeInProgress"), 0),
+            (json!({"resize": "Deferred"}), 1),
+            (json!({"resize": "InProgress"}), 0),
+        ] {
+            let pod = json!({"kind": "Pod", "metadata": {"name": "web"}, "status": status});
             assert_eq!(CHECK.find_in(&[pod]).len(), count);
         }
     }

@@ -66,12 +66,7 @@ pub fn container_problem<'a>(
         PodProblem::new(pod, reason, with_reason(what, why), since).in_container(container)
     };
     match (reason, container.latest_end()) {
-        _ if BUSY_KUBELET_MESSAGES
-            .iter()
-            .any(|busy| message.contains(busy)) =>
-        {
-            None
-        }
+        _ if BUSY_KUBELET_MESSAGES.iter().any(|busy| why.contains(busy)) => None,
         ("" | "ContainerCreating" | "PodInitializing" | "ContainerStatusUnknown", ended) => {
             crash(ended.filter(|ended| is_current(pod, container, ended, context))?)
         }

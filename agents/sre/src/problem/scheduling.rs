@@ -12,19 +12,22 @@ const NEW_NODE_GRACE_MS: i64 = 5 * 60_000;
 /// Grace period for another controller to create the pod's volume, lift its gates or schedule it.
 const OTHER_CONTROLLER_GRACE_MS: i64 = 2 * 60_000;
 
+const DEVICE_ADVICE: &str = "Add a node with the devices that the pod claims, or free one";
+const SELECTOR_ADVICE: &str = "Correct the pod's node selector or affinity, or label a node";
 const VOLUME_ADVICE: &str = "Check which nodes can attach the pod's volumes";
 /// Parts of the scheduler's message, each with the advice for it. The scheduler names only the
 /// first check that each node fails. Its last checks come first here, because the nodes that got
 /// furthest show what is missing.
-const ADVICE_BY_OBSTACLE: [(&str, &str); 18] = [
+const ADVICE_BY_OBSTACLE: [(&str, &str); 20] = [
     (
         "persistentvolumeclaim",
         "Create the claim, or correct its name",
     ),
-    (
-        "cannot allocate all claims",
-        "Add a node with the devices that the pod claims, or free one",
-    ),
+    ("cannot allocate all claims", DEVICE_ADVICE),
+    // The same obstacle in Kubernetes 1.30.
+    ("resourceclaim cannot be allocated", DEVICE_ADVICE),
+    // Despite its words, this is about the pod's node affinity.
+    ("pod affinity terms conflict", SELECTOR_ADVICE),
     (
         "pod anti-affinity",
         "Add a node, or relax the pod's anti-affinity",
@@ -59,10 +62,7 @@ const ADVICE_BY_OBSTACLE: [(&str, &str); 18] = [
         "free ports",
         "Choose another hostPort, or stop the pod that holds it",
     ),
-    (
-        "node affinity",
-        "Correct the pod's node selector or affinity, or label a node",
-    ),
+    ("node affinity", SELECTOR_ADVICE),
     ("taint", "Give the pod a toleration, or remove the taint"),
     ("unschedulable", "Uncordon a node"),
 ];
@@ -105,7 +105,7 @@ pub fn scheduling_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<
         };
         let advice = ADVICE_BY_OBSTACLE
             .iter()
-            .find(|(obstacle, _)| obstacles.contains(obstacle))
+            .find(|(obstacle, _)| names(obstacles, obstacle))
             .map_or("See its events", |(_, advice)| advice);
         let is_node_coming = pod.is_nominated
             || !context
@@ -121,6 +121,13 @@ pub fn scheduling_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<
         (grace_ms, finding)
     };
     (context.now.since_ms(since) >= grace_ms).then_some(finding)
+}
+
+/// Returns true if the scheduler's own words include `obstacle`. Older schedulers quote a taint as
+/// `{key: value}`, which can contain any word.
+fn names(obstacles: &str, obstacle: &str) -> bool {
+    let mut unquoted = obstacles.split(['{', '}']).step_by(2);
+    unquoted.any(|text| text.contains(obstacle))
 }
 
 /// Describes the claim that keeps the pod from a node, with its grace period.
@@ -140,7 +147,7 @@ fn describe_unbound_claim(
         match context.warnings.newest_about(kind, &key, &[]) {
             Some(event) => Some((SCHEDULING_GRACE_MS, with_reason(what, &event.message))),
             // Many claims are bound only after their pod has a node.
-            None => (obstacles.contains("unbound") || obstacles.contains("persistent volumes"))
+            None => (names(obstacles, "unbound") || obstacles.contains("persistent volumes"))
                 .then(|| (OTHER_CONTROLLER_GRACE_MS, with_reason(what, obstacles))),
         }
     });

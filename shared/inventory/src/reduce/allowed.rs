@@ -198,6 +198,10 @@ const CONTAINER_STATUS: Fields = &[
 ];
 
 fn why_resize_waits(status: &Value) -> Option<Value> {
+    // Before Kubernetes 1.33, the kubelet sets this field instead of a condition.
+    if let Some(reason @ ("Deferred" | "Infeasible")) = status["resize"].as_str() {
+        return Some(reason.into());
+    }
     let mut conditions = array_at(status, "/conditions").iter();
     let pending = conditions.find(|c| c["type"] == "PodResizePending" && c["status"] == "True")?;
     Some(pending["reason"].as_str().unwrap_or("Deferred").into())

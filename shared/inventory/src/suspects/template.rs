@@ -68,7 +68,13 @@ fn weigh(case: &Case<'_>, field: &FieldChange) -> Option<Support> {
 
         (Trouble::Unscheduled, "resources") => likely_if(target.says("Insufficient")),
         (Trouble::Unscheduled, "ports" | "hostNetwork") => likely_if(target.says("free ports")),
-        (Trouble::Unscheduled, "volumes") => likely_if(says_any(&["olume", "claim"])),
+        // Not "claim": from Kubernetes 1.34, any pod can get "no new claims to deallocate".
+        (Trouble::Unscheduled, "volumes") => likely_if(says_any(&[
+            "olume",
+            "pvc(s)",
+            "free storage",
+            "available disk",
+        ])),
         (Trouble::Unscheduled, "tolerations") => likely_if(!is_new && target.says("taint")),
         (Trouble::Unscheduled, "labels") => target.says("affinity rules").then_some(Support::Weak),
         (

@@ -359,6 +359,22 @@ fn taint_is_blamed_instead_of_the_rollout_that_meets_it() {
 }
 
 #[test]
+fn new_volume_is_blamed_only_if_the_scheduler_names_storage() {
+    for (message, count) in [
+        ("1 node(s) did not have enough free storage.", 1),
+        ("1 Insufficient cpu. no new claims to deallocate", 0),
+    ] {
+        let mut shop = Shop::new();
+        let mut spec = deployment("api")["spec"]["template"]["spec"].clone();
+        spec["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
+        let waiting = json!({"type": "PodScheduled", "status": "False", "message": message});
+        shop.roll_out("/spec", spec, json!({"conditions": [waiting]}));
+        let suspects = shop.of_problem(ProblemReason::FailedScheduling);
+        assert_eq!(suspects.len(), count, "{message}");
+    }
+}
+
+#[test]
 fn change_after_the_symptom_is_no_suspect() {
     let mut shop = Shop::new();
     shop.wait(5);

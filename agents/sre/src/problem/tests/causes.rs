@@ -196,10 +196,16 @@ fn advice_for_an_unscheduled_pod_follows_the_obstacle() {
             "lower the pod's",
         ),
         (
-            "3 node(s) had untolerated taint {gpu: }.",
+            "3 node(s) had untolerated taint {dedicated: volumes}.",
             "taint",
             "toleration",
         ),
+        (
+            "3 resourceclaim cannot be allocated for the node (unsuitable).",
+            "resourceclaim",
+            "the devices",
+        ),
+        ("pod affinity terms conflict.", "conflict", "node selector"),
         (
             "3 node(s) didn't match Pod's node affinity/selector.",
             "selector",
@@ -301,6 +307,10 @@ fn starting_pods_are_no_problem_but_failures_are_reported_at_once() {
             "{state}"
         );
     }
+    let silent = waiting("ImagePullBackOff", "Back-off pulling image \"app:2\"");
+    let busy = "Failed to pull image \"app:2\": pull QPS exceeded";
+    let events = [("Warning", "Failed", busy)];
+    assert_eq!(problem_of(&new_pod("web", 30, &silent), &events), None);
     let mut slow = new_pod("web", 400, &running(390));
     assert!(problem_of(&slow, &[]).is_some());
     slow["spec"]["containers"][0]["startupProbe"] = json!({"failureThreshold": 60});
