@@ -181,7 +181,7 @@ impl Search<'_> {
 
     /// Added lines form one hunk even if they hold several changes, so one block may stand for it.
     /// Large blocks come first, to leave no empty patch. One of several patches even precedes its
-    /// hunk: its neighbour may change only an owner, which `attempt` does not notice.
+    /// hunk: its neighbour may have no effect yet, so `attempt` would not miss it.
     fn ways_to_apply(&self, hunks: &[&Hunk]) -> Vec<Edits> {
         let mut blocks = Vec::new();
         for (n, hunk) in hunks.iter().enumerate() {

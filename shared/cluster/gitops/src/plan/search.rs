@@ -9,6 +9,26 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// The fields of an owner's `spec` whose effect rendering shows. It cannot judge others, such as `prune`.
+const RENDERED_FIELDS: [&str; 16] = [
+    "chart",
+    "chartRef",
+    "commonMetadata",
+    "components",
+    "images",
+    "patches",
+    "patchesJson6902",
+    "patchesStrategicMerge",
+    "path",
+    "postBuild",
+    "postRenderers",
+    "source",
+    "sourceRef",
+    "sources",
+    "values",
+    "valuesFrom",
+];
+
 pub(super) struct Search<'a> {
     pub workspace: &'a mut Workspace,
     pub app: App,
@@ -27,6 +47,13 @@ pub(super) struct Search<'a> {
     random: BTreeSet<Difference>,
     /// Why the first edit that had the intended effect was not kept.
     pub obstacle: Option<String>,
+}
+
+fn is_rendered(pointer: &str) -> bool {
+    let field = pointer
+        .strip_prefix("/spec/")
+        .and_then(|rest| rest.split('/').next());
+    field.is_some_and(|field| RENDERED_FIELDS.contains(&field))
 }
 
 pub(super) fn object_in<'a>(levels: &'a [Level], key: &Key) -> &'a Value {
@@ -90,11 +117,15 @@ impl<'a> Search<'a> {
         self.workspace.render(&self.app, &edits)
     }
 
-    /// Returns the differences that are neither random nor in the owners that lead to the workload.
+    fn is_in_owner(&self, difference: &Difference) -> bool {
+        // Flux deploys its own folder, so an owner can appear on two levels.
+        self.app.links[difference.level..].contains(&difference.key)
+    }
+
+    /// Returns the differences that are neither random nor in what the workload's owners render it from.
     pub(super) fn real_differences(&mut self, one: &[Level], other: &[Level]) -> Vec<Difference> {
         let mut found = differences(one, other);
-        // Flux deploys its own folder, so an owner can appear on two levels.
-        found.retain(|one| !self.app.links[one.level..].contains(&one.key));
+        found.retain(|one| !self.is_in_owner(one) || !is_rendered(&one.pointer));
         let is_real = |random: &BTreeSet<_>, one: &Difference| {
             !random.contains(&one.clone().without_random_name())
         };
@@ -165,7 +196,7 @@ impl<'a> Search<'a> {
         let is_wide = self.may_change_chart && has_other_charts(&expected, after);
         let mut following = Vec::new();
         for other in self.real_differences(&expected, after) {
-            if is_wide || is_derived(&other.pointer) {
+            if (is_wide && !self.is_in_owner(&other)) || is_derived(&other.pointer) {
                 continue;
             }
             let objects = [self.object(key), object_in(after, key)];

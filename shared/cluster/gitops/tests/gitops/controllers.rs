@@ -82,6 +82,29 @@ async fn an_owner_replaces_the_image_and_prefix_of_its_overlay() {
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
+async fn a_rollback_keeps_a_setting_of_the_owner_beside_the_release() {
+    let (file, setting) = (
+        "apps/shop.yaml",
+        "  syncPolicy: {automated: {prune: false}}\n",
+    );
+    let owner =
+        |more: &str| application(&format!("repoURL: https://git.test/a\npath: chart{more}"));
+    for before in ["", "\nhelm:\n  valuesObject:\n    tag: 2"] {
+        let repository = with(&CHART);
+        repository.commit("owner", &[(file, &owner(before))]);
+        let released = owner("\nhelm:\n  valuesObject:\n    tag: 3") + setting;
+        repository.commit("release", &[(file, &released)]);
+        apply(
+            &repository,
+            change(&repository, "apps", "shop-web", ROLLBACK),
+        )
+        .await;
+        assert_eq!(repository.read_file(file).unwrap(), owner(before) + setting);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
 async fn value_files_have_patterns_and_variables() {
     let owner = application(
         "repoURL: https://git.test/a\npath: chart\nhelm:\n  valueFiles: ['../$ARGOCD_APP_NAME/**/*.yaml']",
