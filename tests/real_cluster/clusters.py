@@ -89,7 +89,9 @@ def upgrade(fleet: Fleet) -> None:
 
     def records() -> set[str]:
         incidents = (record["incident"]["id"] for record in admin.picket("incident", "ls"))
-        return {*(entry["id"] for entry in admin.ledger()), *incidents, *map(str, admin.get("audit")["items"])}
+        # A row's sentence is not stored: each release words it from the other fields.
+        audit = (str(row | {"sentence": ""}) for row in admin.get("audit")["items"])
+        return {*(entry["id"] for entry in admin.ledger()), *incidents, *audit}
 
     before = records()
     # Helm reuses the earlier image's values, and `null` would delete the chart's defaults with them.
