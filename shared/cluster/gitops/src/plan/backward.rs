@@ -13,7 +13,7 @@ use picket_core::action::RemediationKind;
 use picket_core::kinds::restart::RESTARTED_AT_POINTER;
 use picket_core::outcome::Receipt;
 use serde_json::Value;
-use similar::{Algorithm, DiffOp, capture_diff_slices};
+use similar::{Algorithm, DiffOp, capture_diff, capture_diff_slices};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -38,6 +38,13 @@ fn lines_of(text: &str) -> Vec<&str> {
     text.split_inclusive('\n').collect()
 }
 
+fn keys_of<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    lines
+        .iter()
+        .filter_map(|line| line.split(": ").next())
+        .collect()
+}
+
 /// Neighbouring lines may belong to different workloads, so each changed line is a hunk.
 fn hunks_of(path: &str, now: &str, earlier: Option<&str>) -> Vec<Hunk> {
     let hunk = |lines, earlier| Hunk {
@@ -49,11 +56,24 @@ fn hunks_of(path: &str, now: &str, earlier: Option<&str>) -> Vec<Hunk> {
         return vec![hunk(0..0, None)];
     };
     let mut hunks = Vec::new();
-    for change in capture_diff_slices(Algorithm::Myers, &lines_of(now), &earlier) {
+    let lines = lines_of(now);
+    let (keys, earlier_keys) = (keys_of(&lines), keys_of(&earlier));
+    // Comparing the keys separates a changed value from lines that were added beside it.
+    let changes = capture_diff_slices(Algorithm::Myers, &lines, &earlier)
+        .into_iter()
+        .filter(|one| !matches!(one, DiffOp::Equal { .. }))
+        .flat_map(|one| match one {
+            DiffOp::Replace { .. } => capture_diff(
+                Algorithm::Myers,
+                &keys,
+                one.old_range(),
+                &earlier_keys,
+                one.new_range(),
+            ),
+            _ => vec![one],
+        });
+    for change in changes {
         let (mut now, mut then) = (change.old_range(), change.new_range());
-        if matches!(change, DiffOp::Equal { .. }) {
-            continue;
-        }
         while now.len() > 1 && then.len() > 1 {
             hunks.push(hunk(
                 now.start..now.start + 1,
