@@ -236,22 +236,7 @@ impl Sources {
             let url = Url::parse(&format!("{repository}/")).and_then(|base| base.join(file));
             url.map_err(|_| missing())?.to_string()
         } else {
-            let image = format!("{}/{name}", repository.trim_start_matches("oci://"));
-            let scheme = if image.starts_with("127.0.0.1:") {
-                "http"
-            } else {
-                "https"
-            };
-            let (host, path) = image
-                .trim_end_matches('/')
-                .split_once('/')
-                .ok_or_else(missing)?;
-            let host = if DOCKER_HUB_NAMES.contains(&host) {
-                DOCKER_HUB_API
-            } else {
-                host
-            };
-            let base = format!("{scheme}://{host}/v2/{path}");
+            let base = registry_url(repository, name).ok_or_else(missing)?;
             let reference = self
                 .reference_in_registry(&base, version)
                 .await?
@@ -304,6 +289,19 @@ async fn get(url: &Url, source: &Repository, bearer: Option<String>) -> PortResu
     }
 }
 
+/// Returns the address of a chart in the API of its registry.
+fn registry_url(repository: &str, name: &str) -> Option<String> {
+    let image = format!("{}/{name}", repository.trim_start_matches("oci://"));
+    let (host, path) = image.trim_end_matches('/').split_once('/')?;
+    Some(if DOCKER_HUB_NAMES.contains(&host) {
+        format!("https://{DOCKER_HUB_API}/v2/{path}")
+    } else if host.starts_with("127.0.0.1:") {
+        format!("http://{host}/v2/{path}")
+    } else {
+        format!("https://{host}/v2/{path}")
+    })
+}
+
 /// Returns where a registry sends a client for its token.
 fn token_url(response: &Response, asked: &Url) -> Option<Url> {
     let challenge = response
@@ -322,4 +320,21 @@ fn token_url(response: &Response, asked: &Url) -> Option<Url> {
         .filter_map(|name| Some((name, parameter(name)?)));
     url.query_pairs_mut().extend_pairs(pairs);
     Some(url)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::registry_url;
+
+    #[test]
+    fn only_docker_hub_has_its_api_on_another_host() {
+        assert_eq!(
+            registry_url("oci://docker.io/team", "redis").unwrap(),
+            "https://registry-1.docker.io/v2/team/redis"
+        );
+        assert_eq!(
+            registry_url("oci://charts.example/docker.io/redis", "").unwrap(),
+            "https://charts.example/v2/docker.io/redis"
+        );
+    }
 }

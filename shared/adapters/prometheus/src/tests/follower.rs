@@ -153,6 +153,16 @@ async fn catches_up_after_outage() {
 }
 
 #[tokio::test]
+async fn names_the_usual_series_that_the_server_lacks() {
+    let server = ScriptedTransport::server(reply_with_one_deployment);
+    let mut follower = new_poller(server, &InMemoryBus::default());
+    catch_up(&mut follower, NOW).await;
+    let spot = &follower.blind_spots(NOW)[0];
+    assert_eq!(spot.kind, "prometheus_missing_series");
+    assert!(spot.fix.contains("container_memory_working_set_bytes"));
+}
+
+#[tokio::test]
 async fn failing_query_does_not_block_others() {
     let bus = InMemoryBus::default();
     let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
