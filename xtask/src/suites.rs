@@ -85,11 +85,10 @@ const LINT_ARGS: &[&str] = &[
 ];
 
 /// Variables with which tests run longer under `--thorough`. `.config/nextest.toml` sets the numbers
-/// of seeds, which differ between the simulations.
-const THOROUGH_VARIABLES: [(&str, &str); 5] = [
+/// of seeds and inputs, which differ between tests.
+const THOROUGH_VARIABLES: [(&str, &str); 4] = [
     ("PICKET_CHECK_SPEED", "1"),
     ("NEXTEST_PROFILE", "thorough"),
-    ("PICKET_FUZZ_INPUTS", "10000000"),
     ("PICKET_CHAOS_SECONDS", "600"),
     ("PICKET_BUILD_EXAMPLE_OUTSIDE", "1"),
 ];
