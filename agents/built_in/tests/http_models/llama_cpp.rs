@@ -12,9 +12,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 const DEADLINE_S: u32 = 300;
-/// On some processors, the model repeats one sentence until it is cut off. These options penalise
-/// long repeats, and the full stop that does not end a string (token 30).
-const AGAINST_LOOPS: &str = "--dry-multiplier 0.8 --dry-allowed-length 8 --logit-bias 30-4";
+/// On some processors, the model repeats a sentence or a citation until it is cut off. These options
+/// penalise long repeats, frequent tokens, and the full stop that does not end a string (token 30).
+const AGAINST_LOOPS: &str =
+    "--dry-multiplier 0.8 --dry-allowed-length 8 --frequency-penalty 1 --logit-bias 30-4";
 
 struct LlamaServer {
     process: Child,
