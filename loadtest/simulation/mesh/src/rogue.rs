@@ -21,6 +21,7 @@ use picket_core::time::Timestamp;
 use picket_loadtest::store::ObjectKey;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Share of the moments at which all three agents want to change the same workload.
@@ -60,6 +61,39 @@ pub async fn run_rogue_agent(
         for _ in 0..client.rng.random_range(1..4) {
             number += 1;
             submit_random_proposal(&mut client, kind, &site, &services, number, &mut last).await;
+        }
+    }
+}
+
+/// Keeps proposing the agent's actions that have already run. Random proposals rarely meet a
+/// cooldown.
+pub async fn repeat_actions(mut client: Client, kind: AgentKind) {
+    let world = client.world().clone();
+    let mut claimed = BTreeMap::new();
+    let mut number = 0;
+    while !world.callers_must_finish() {
+        client.pause(2_000, 5_000).await;
+        if world.history().healed_ms.is_some() {
+            continue;
+        }
+        let (Ok(status), Ok(entries)) = (client.read_status().await, client.read_entries(0).await)
+        else {
+            continue;
+        };
+        for entry in entries {
+            if entry.claim.is_some() && entry.proposal.agent == kind {
+                claimed.insert(entry.proposal.action.service.clone(), entry.proposal);
+            }
+        }
+        for earlier in claimed.values() {
+            number += 1;
+            let proposal = Box::new(Proposal {
+                id: format!("repeat-{kind}-{number}").into(),
+                incident: format!("inc-repeat-{kind}-{number}").into(),
+                evidence_echo: status.now,
+                ..earlier.clone()
+            });
+            client.submit(Command::Propose { proposal }).await;
         }
     }
 }

@@ -130,6 +130,12 @@ impl Workload for MeshWorkload {
             client(Principal::Human("exporter".into()), "exporter"),
             site,
         ));
+        if seed.is_multiple_of(7) {
+            for kind in AgentKind::ALL {
+                let client = client(Principal::Agent(kind), &format!("repeater-{kind}"));
+                world.spawn_caller(rogue::repeat_actions(client, kind));
+            }
+        }
     }
 
     fn check(&self, history: &mut History, world: &World) {

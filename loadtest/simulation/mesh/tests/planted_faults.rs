@@ -51,7 +51,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 14] = [
         &[Invariant::I6, Invariant::I8],
         4,
     ),
-    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 182),
+    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 7),
     (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 38),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 8),
@@ -68,6 +68,8 @@ fn seed_stride_for(fault: PlantedFault) -> u64 {
         Port(planted::Fault::LeaseNotNamed) => 2,
         // Every fourth seed delays half of the writes beyond their deadline.
         Port(planted::Fault::AbsenceFromRead) => 4,
+        // Every seventh seed has agents that repeat their actions.
+        Rule(rule::Fault::CooldownFromClaim) => 7,
         _ => 1,
     }
 }
