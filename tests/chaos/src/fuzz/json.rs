@@ -97,10 +97,11 @@ fn unusual_value(rng: &mut ChaCha8Rng, old: &Value) -> Value {
 
 fn deeply_nested_value(rng: &mut ChaCha8Rng) -> Value {
     (0..rng.random_range(1..NESTING_DEPTH_MAX)).fold(json!(1), |inner, _| {
+        // `json!` would copy `inner` at each level, which costs more than the request itself.
         if rng.random_bool(0.5) {
-            json!([inner])
+            Value::Array(vec![inner])
         } else {
-            json!({ "a": inner })
+            Value::from_iter([("a", inner)])
         }
     })
 }
