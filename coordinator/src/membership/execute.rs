@@ -1,8 +1,8 @@
 //! Changes the group's members on the leader. The request is first recorded in the log. Each step
 //! is committed only if the membership has not changed since it was read.
 
-use super::members_view;
 use super::plan::{MembershipStep, next_step};
+use super::{is_member, members_view};
 use crate::api::error::Problem;
 use crate::api::{Node, writes};
 use crate::raft::addresses::Address;
@@ -191,6 +191,14 @@ async fn commit_membership_change<C: NodeEnvironment>(
     retain: bool,
     since: Option<LogId>,
 ) -> Result<(), Problem> {
+    // A node that is elected halfway through its own removal completes it, and then leads for a
+    // moment longer. openraft allows no change of members in that time.
+    if !is_member(node, node.id) {
+        return Err(Problem::unavailable(
+            CALL_NAME,
+            "this node has left the group: try another node",
+        ));
+    }
     let unchanged = [Precondition::LastMembershipLogId {
         last_membership_log_id: since,
     }];

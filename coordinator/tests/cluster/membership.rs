@@ -2,6 +2,8 @@
 
 use crate::group::{TestCluster, acquire_lease, test_timers};
 use crate::load::WriteLoad;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::{EntryPayload, Membership};
 use picket_coordinator::membership::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
 use picket_coordinator::{RaftTimers, serve};
 use picket_coordinator_client::CoordinatorClient;
@@ -9,6 +11,7 @@ use picket_core::ids::{AgentKind, Principal};
 use picket_core::membership::{MemberChange, MemberRole, MembersView};
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_test_kit::eventually;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 async fn change_members_or_panic(client: &CoordinatorClient, change: MemberChange) -> MembersView {
@@ -172,6 +175,31 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
         Some(to)
     );
     load.stop_and_verify_leases(&client).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_completes_its_own_removal_leaves_the_next_change_to_another() {
+    let mut group = TestCluster::start().await;
+    let leader = group.wait_for_leader().await;
+    group.start_unjoined_node(4).await;
+    let client = group.human_client(&[1, 2, 3]);
+    let raft = group.nodes[&leader].raft();
+    // A node finds this membership if it is elected halfway through its own removal.
+    let before = raft.metrics().borrow_watched().membership_config.clone();
+    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    let voters = vec![(1..=3).collect(), others.iter().copied().collect()];
+    let nodes: BTreeMap<_, _> = before.nodes().map(|(id, at)| (*id, at.clone())).collect();
+    let halfway = Membership::new(voters, nodes).unwrap();
+    eventually("the leader accepts a membership", || async {
+        let appending = raft.append_membership(halfway.clone(), EntryPayload::Blank, []);
+        appending.await.ok()
+    })
+    .await;
+
+    add_learner(&group, &client, 4).await;
+
+    assert_eq!(voter_ids(&client.members().await.unwrap()), others);
+    assert_eq!(raft.with_raft_state(|_| ()).await, Ok(()), "Raft ended");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -352,8 +352,8 @@ fn transfer_leadership(world: &Arc<World>, number: u32) {
 /// Asks the leader to change the members. New nodes first join as learners. If the leader fails
 /// halfway, a later change continues from there.
 ///
-/// The leader always stays a member: after a leader has left its group, assertions in openraft
-/// block the next change. To remove a leader, transfer the leadership first.
+/// As in the coordinator, a leader never asks for its own removal, and changes nothing more once it
+/// has completed a removal that an earlier leader began.
 fn change_members(world: &Arc<World>, members: Vec<u64>) {
     let Some(node) = world.leader().and_then(|id| world.running_node(id)) else {
         return;
@@ -366,18 +366,21 @@ fn change_members(world: &Arc<World>, members: Vec<u64>) {
             members.retain(|id| Some(*id) != other);
         }
         for id in &members {
-            if node
-                .raft
-                .add_learner(*id, BasicNode::new(format!("n{id}")), false)
-                .await
-                .is_err()
+            if !membership::is_member(&node, node.id)
+                || node
+                    .raft
+                    .add_learner(*id, BasicNode::new(format!("n{id}")), false)
+                    .await
+                    .is_err()
             {
                 return;
             }
         }
         // This fails if the node lost its leadership or another change is in progress. A
         // later fault tries again.
-        if node.raft.change_membership(members, false).await.is_ok() {
+        if membership::is_member(&node, node.id)
+            && node.raft.change_membership(members, false).await.is_ok()
+        {
             world::count_event(SimEvent::MembersChanged);
         }
     });
