@@ -179,6 +179,8 @@ def load_busybox(socket: Path) -> None:
             add_busybox(archive)
         load(socket, "busybox:local", Path(layer.name))
         load(socket, "pause:local", Path(layer.name), ["/bin/sleep", "2147483647"])
+        # The tests of the Kubernetes adapter name this image, so that they also run on other clusters.
+        load(socket, "registry.k8s.io/pause:3.10", Path(layer.name), ["sh", "-c", "trap exit TERM; sleep 9999d & wait"])
 
 
 def load_python(socket: Path, name: str, script: Path | None, packages: Path) -> None:
