@@ -82,11 +82,16 @@ impl Correlator {
                 && (has_impact(fault.symptom) || later_ms >= -recovery_ms)
                 && may_feed(&fault.service)
         };
-        self.open.iter().position(|o| {
-            o.subject.is_none()
-                && seen.since_ms(o.root_seen) <= recovery_ms
-                && o.other_faults().any(explains)
-        })
+        let first_with = |fits: &dyn Fn(&Anomaly) -> bool| {
+            self.open.iter().position(|o| {
+                o.subject.is_none()
+                    && seen.since_ms(o.root_seen) <= recovery_ms
+                    && o.other_faults().any(fits)
+            })
+        };
+        // An incident stays open for a while after its fault, and another may begin in that time.
+        first_with(&|fault| explains(fault) && fault.last_seen >= undone.onset)
+            .or_else(|| first_with(&explains))
     }
 
     /// Prefers a worker to its broker, and the head of a chain to the rest. An open incident keeps

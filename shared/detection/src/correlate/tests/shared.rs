@@ -5,6 +5,7 @@ mod alike;
 use super::*;
 use crate::{NodeLoad, PodUsage, Surroundings};
 use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError};
+use picket_core::harm::WORK_STOPPED;
 use picket_core::workload_names::NodeState;
 use std::sync::Arc;
 
@@ -164,6 +165,24 @@ fn callee_with_an_older_fault_is_not_blamed_for_calls_that_the_dns_loses() {
     let both = ["east/team0/api", "east/team9/coredns"];
     assert_eq!(cluster.run(300..350), both);
     assert_eq!(cluster.fixture.open_incidents()[0].services, [id(0, "api")]);
+}
+
+#[test]
+fn stopped_work_joins_the_current_fault_rather_than_one_that_was_over() {
+    let mut cluster = Cluster::new(true);
+    cluster.fixture.correlator.set_reporting_interval(60_000);
+    cluster.add(id(0, "api"), Symptom::ErrorRateHigh, 1.0, 0);
+    cluster.run(0..40);
+    cluster.anomalies.clear();
+    cluster.stall_dns(100);
+    cluster.run(100..150);
+    cluster.add(id(0, "api"), WORK_STOPPED, 0.0, 100).harm = Some(harm::confirmed());
+    let both = ["east/team0/api", "east/team9/coredns"];
+    assert_eq!(cluster.run(150..180), both);
+    for incident in cluster.fixture.open_incidents() {
+        let has_it = incident.anomalies.iter().any(|a| a.symptom == WORK_STOPPED);
+        assert_eq!(has_it, incident.service == id(9, "coredns"));
+    }
 }
 
 #[test]
