@@ -3,6 +3,7 @@
 use super::comparisons::{FAILING, TIMING_OUT, WELL, failing, offer, pod};
 use super::*;
 use picket_core::action::RemediationKind::{Rollback, RolloutRestart, Scale};
+use picket_core::harm::{Harm, Urgency, WORK_STOPPED};
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
 use picket_core::store_state::{StoreState, StoreTrouble};
 use picket_core::wiring::Wiring;
@@ -80,6 +81,22 @@ fn runbook_of_the_error_decides_between_an_offer_and_an_explanation() {
     );
     assert!(found.meaning.unwrap().contains("privilege"));
     assert!(found.check.is_some() && !found.rejected.is_empty());
+}
+
+#[test]
+fn work_that_stops_amid_a_shared_outage_gets_no_restart() {
+    for (is_amid, expected) in [(false, offer("pricing", RolloutRestart)), (true, None)] {
+        let harm = Harm {
+            urgency: Urgency::Page,
+            goes_on: true,
+            ..Harm::default()
+        };
+        let scene = broken()
+            .logging(NO_DESCRIPTORS)
+            .edit_last_anomaly(|a| (a.symptom, a.harm) = (WORK_STOPPED, Some(harm)))
+            .edit_clues("pricing", |c| c.is_amid_shared_outage = is_amid);
+        assert_eq!(scene.remedy(), expected);
+    }
 }
 
 #[test]

@@ -146,7 +146,9 @@ fn lies_around_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     if has(OneNodeOnly) || contrast.is_some_and(|c| matches!(c.by, Difference::Node(_))) {
         return Some("only its pods on one node suffer".to_owned());
     }
-    let has_own_fault = facts.odd_pods(one).is_some() || candidate.ground == Ground::Runbook;
+    // A victim whose work stands still logs errors too, such as a full queue.
+    let has_own_error = candidate.ground == Ground::Runbook && !facts.harm.is_work_undone;
+    let has_own_fault = facts.odd_pods(one).is_some() || has_own_error;
     let is_victim = scene.clues(&facts.place.origin).is_some_and(|clues| {
         clues.is_amid_shared_outage
             || (clues.is_amid_shared_fault
