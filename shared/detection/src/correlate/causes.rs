@@ -261,12 +261,16 @@ fn find_causes(
     };
     let recovering = |search: &mut Search<'_>, (cause, _): &(SharedCause, Timestamp)| {
         let root = (cause.root.clone(), cause.what.clone());
+        let soon = cause.onset.plus_ms(2 * search.together_ms);
         let mut same = search.take(root, cause.is_named, |one| {
             // The metrics of a victim may show the harm only when it is over.
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
+            // Nothing but timing links a workload that is down to its victims.
+            let is_in_time =
+                one.onset >= cause.onset && (cause.what.is_some() || one.onset <= soon);
             let may_follow = (cause.has_victim(one)
                 && (one.own < OwnFault::Release || cause.crowd.clears_release(one)))
-                || (is_late && one.onset >= cause.onset);
+                || (is_late && is_in_time);
             // A node does not explain a new workload whose pods on other nodes do as badly.
             let is_exposed = !is_node(&cause.root)
                 || cause.victims.contains(&one.root)

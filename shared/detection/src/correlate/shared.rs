@@ -317,7 +317,9 @@ impl<'a> Search<'a> {
         let is_plain =
             near.iter().all(|one| !one.waits()) && own.is_none_or(|own| own.services().len() == 1);
         let roots = near.iter().map(|one| one.root.clone()).collect();
-        near.retain(|one| one.is_settled);
+        // Neighbours may call each other unseen, so they are one witness.
+        let mut namespaces = BTreeSet::new();
+        near.retain(|one| one.is_settled && namespaces.insert(&one.root.namespace));
         let needed = if is_plain { 2 } else { UNNAMED_VICTIMS_MIN };
         self.are_unrelated(&near, needed).then_some(roots)
     }

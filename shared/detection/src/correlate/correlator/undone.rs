@@ -75,23 +75,26 @@ impl Correlator {
             other == service || callers.contains_key(other) || is_neighbour
         };
         let recovery_ms = RECOVERY_MS.max(self.settings.dedup_window_ms);
-        let explains = |fault: &Anomaly| {
+        // All work needs the DNS, and stops before the requests that wait for it have failed.
+        let failed_dns = (self.around.dns.as_ref())
+            .filter(|dns| self.around.dns_outage.is_some() || self.common.is_shared_fault(dns));
+        let explains = |root: &ServiceId, fault: &Anomaly| {
             let later_ms = fault.onset.since_ms(undone.onset);
             // A warning that has stood for days must not hide a worker that stops.
             later_ms <= 2 * self.later_ms
                 && (has_impact(fault.symptom) || later_ms >= -recovery_ms)
-                && may_feed(&fault.service)
+                && (may_feed(&fault.service) || failed_dns == Some(root))
         };
         let first_with = |fits: &dyn Fn(&Anomaly) -> bool| {
             self.open.iter().position(|o| {
                 o.subject.is_none()
                     && seen.since_ms(o.root_seen) <= recovery_ms
-                    && o.other_faults().any(fits)
+                    && o.other_faults()
+                        .any(|a| fits(a) && explains(&o.incident.service, a))
             })
         };
         // An incident stays open for a while after its fault, and another may begin in that time.
-        first_with(&|fault| explains(fault) && fault.last_seen >= undone.onset)
-            .or_else(|| first_with(&explains))
+        first_with(&|fault| fault.last_seen >= undone.onset).or_else(|| first_with(&|_| true))
     }
 
     /// Prefers a worker to its broker, and the head of a chain to the rest. An open incident keeps

@@ -1,6 +1,7 @@
 //! Twelve namespaces on one node, in each of which `front` calls `api`.
 
 mod alike;
+mod untraced;
 
 use super::*;
 use crate::{NodeLoad, PodUsage, Surroundings};
