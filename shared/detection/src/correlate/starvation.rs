@@ -6,31 +6,52 @@ use super::evidence::failing_share;
 use super::failure::{Failure, OwnFault};
 use super::shared::{Search, UNNAMED_VICTIMS_MIN};
 use picket_core::anomaly::STARVED_DELAY_MS;
+use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// A starved workload still serves some requests, and a broken one does not.
 const BROKEN_SHARE: f64 = 0.95;
 
-/// When each node was last seen to starve.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Starvation(BTreeMap<String, Timestamp>);
+pub(super) struct Starvation {
+    /// When each node was last seen to starve.
+    nodes: BTreeMap<String, Timestamp>,
+    /// When each victim last failed only some requests. At the peak of its queue, it fails them all
+    /// for a moment.
+    struggling: BTreeMap<ServiceId, Timestamp>,
+}
 
 impl Starvation {
     /// Sets [`Failure::is_starved`], also while the victims recover.
     pub fn mark_victims(&mut self, search: &mut Search<'_>) {
         let (now, together_ms) = (search.now, search.together_ms);
-        self.0.retain(|_, at| now.since_ms(*at) <= RECOVERY_MS);
+        self.nodes.retain(|_, at| now.since_ms(*at) <= RECOVERY_MS);
+        (self.struggling).retain(|_, at| now.since_ms(*at) <= 2 * together_ms);
         for (node, load) in &search.around.nodes {
             if starves(node, load.monitored, search) {
-                self.0.insert(node.clone(), now);
+                self.nodes.insert(node.clone(), now);
             }
         }
         for one in &mut search.failures {
-            let is_exposed = (self.0.iter())
+            let is_exposed = (self.nodes.iter())
                 .any(|(node, at)| one.runs_on(node) && one.onset.since_ms(*at) <= together_ms);
-            one.is_starved = is_exposed && !has_own_fault(one);
+            one.is_starved = is_exposed && !self.has_own_fault(one);
+            for (service, share) in failing_shares(one) {
+                if one.is_starved && share < BROKEN_SHARE {
+                    self.struggling.insert(service.clone(), now);
+                }
+            }
         }
+    }
+
+    fn has_own_fault(&self, one: &Failure<'_>) -> bool {
+        let is_broken =
+            |(service, share)| share >= BROKEN_SHARE && !self.struggling.contains_key(service);
+        one.own >= OwnFault::Release
+            || one.apart_since.is_some()
+            || one.fails_by_itself()
+            || failing_shares(one).any(is_broken)
     }
 }
 
@@ -44,9 +65,7 @@ fn starves(node: &str, monitored: usize, search: &Search<'_>) -> bool {
     2 * services >= monitored && search.are_unrelated(&slow, UNNAMED_VICTIMS_MIN)
 }
 
-fn has_own_fault(one: &Failure<'_>) -> bool {
-    one.own >= OwnFault::Release
-        || one.apart_since.is_some()
-        || one.fails_by_itself()
-        || (one.harm.iter()).any(|a| a.peer.is_none() && failing_share(a) >= Some(BROKEN_SHARE))
+fn failing_shares<'a>(one: &Failure<'a>) -> impl Iterator<Item = (&'a ServiceId, f64)> {
+    let served = one.harm.iter().filter(|a| a.peer.is_none());
+    served.filter_map(|a| Some((&a.service, failing_share(a)?)))
 }

@@ -72,6 +72,24 @@ fn growing_queues_on_a_starved_node_open_no_further_incident() {
 }
 
 #[test]
+fn timeouts_that_build_up_on_a_starved_node_are_a_fault_only_if_they_stay_total() {
+    for (is_traced, cores) in [(true, 0.1), (true, 1.8), (false, 0.1), (false, 1.8)] {
+        let mut cluster = slow_node(is_traced, cores, 2_000.0, 0);
+        cluster.add(id(8, "api"), Symptom::ErrorRateHigh, 0.0, 30);
+        for (share, seconds) in [
+            (0.7, 0..90),
+            (1.0, 90..120),
+            (0.9, 120..150),
+            (1.0, 150..200),
+        ] {
+            cluster.anomalies.last_mut().unwrap().value = share;
+            assert_eq!(cluster.run(seconds), ["east/_/Node/one"]);
+        }
+        assert_eq!(cluster.run(200..220), ["east/_/Node/one", "east/team8/api"]);
+    }
+}
+
+#[test]
 fn service_with_errors_keeps_its_incident_when_its_node_gets_busy() {
     for cores in [0.1, 1.8] {
         let mut cluster = slow_node(true, cores, 2_000.0, 30);
