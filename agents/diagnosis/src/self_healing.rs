@@ -155,10 +155,13 @@ pub fn reason_to_wait_for_load_to_fall(inputs: WaitInputs<'_>) -> Option<String>
         has_cause,
         ..
     } = inputs;
+    // The long, harmless load of a neighbour says nothing about the peak that does the harm.
+    let suffers = |service| incident.symptoms_of(service).into_iter().any(has_impact);
     let Some(loaded) = incident
         .anomalies
         .iter()
-        .find(|a| a.symptom == Symptom::TrafficHigh)
+        .filter(|a| a.symptom == Symptom::TrafficHigh)
+        .min_by_key(|a| (!suffers(&a.service), a.service != incident.service))
     else {
         // The latest metrics already show more load, but the detector needs a few more measurement
         // windows to confirm it.

@@ -295,6 +295,12 @@ fn does_not_act_on_receding_symptoms() {
         load(1.0, 120).diagnose().verdict,
         Verdict::Cause { .. }
     ));
+    let busy_neighbour = load(0.8, 120)
+        .with_symptom("cart", Symptom::TrafficHigh, 0)
+        .edit_readings("cart", |r| r.request_rate = Some(190.0));
+    assert!(
+        matches!(busy_neighbour.expect_abstention(), Abstention::SelfHealing { why } if why.contains("search is falling"))
+    );
 }
 
 #[test]
