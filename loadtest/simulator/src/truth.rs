@@ -33,7 +33,7 @@ pub struct TruthRecord {
     /// The service that is at fault.
     pub service: ServiceId,
     /// Services that a correct diagnosis may name, including `service`. Examples are both ends of a
-    /// broken link, or all services on a bad node.
+    /// broken link, or a bad node and the services on it.
     pub right_services: Vec<ServiceId>,
     /// Services that may show symptoms: `right_services` and their direct and indirect callers.
     pub affected: Vec<ServiceId>,

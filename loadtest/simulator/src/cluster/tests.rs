@@ -389,6 +389,8 @@ fn faults_that_picket_should_not_fix_end_without_it() {
         advance_to(&mut cluster, 160);
         let truth = single_truth_record(&cluster);
         assert_eq!(truth.remedied_by, Some(by), "{kind:?}");
+        let blames_node = (truth.right_services.iter()).any(|id| id.name.starts_with("Node/"));
+        assert_eq!(blames_node, kind == FaultKind::NodeTrouble, "{kind:?}");
         let took = truth.sli_back.map(|back| back.since_ms(truth.onset));
         assert!(
             took.is_some_and(|ms| ms <= 120_000),

@@ -392,6 +392,7 @@ impl SimCluster {
                 let ids = |of: &[usize]| {
                     of.iter()
                         .map(|s| self.service_id_at(*s))
+                        .chain([ServiceId::of_workload(self.name.clone(), "_", "Node", node)])
                         .collect::<Vec<_>>()
                 };
                 let (right, affected) = (ids(&touched), ids(&self.with_callers(touched)));
