@@ -1,6 +1,6 @@
 //! Takes back lines of earlier commits, for a rollback or an undo.
 
-use super::difference::{is_checksum, is_derived};
+use super::difference::{differing_fields, is_checksum, is_derived};
 use super::search::{Search, has_other_charts, object_in, reached};
 use super::{ACTION_ID_POINTER, LiveTarget};
 use crate::git::PastCommit;
@@ -24,6 +24,8 @@ const VERSIONS_MAX: usize = 50;
 const DELETED_FILES_MAX: usize = 50;
 /// Maximum number of blocks of added lines whose deletion is rendered.
 const BLOCKS_MAX: usize = 32;
+/// Maximum number of an owner's changed fields that are tried one by one.
+const OWNER_FIELDS_MAX: usize = 32;
 const TEMPLATE: &str = "/spec/template";
 
 /// Lines of a file, and the earlier lines in their place.
@@ -156,6 +158,58 @@ impl Search<'_> {
         edited.collect()
     }
 
+    fn gives(&mut self, key: &Key, fields: &FieldsByPointer, edits: &Edits) -> bool {
+        self.render_with(edits)
+            .is_ok_and(|levels| reached(object_in(&levels, key), fields) == *fields)
+    }
+
+    /// Gives the object the fields with a patch of its release, or of the source that names the
+    /// chart's version. Other clusters that read the same manifest do not get the patch.
+    fn override_release(&mut self, key: &Key, fields: &FieldsByPointer, earlier: &[Level]) -> bool {
+        let Some(link) = self.app.links.last().cloned() else {
+            return false;
+        };
+        let level = self.levels.len() - 2;
+        let (now, then) = (self.levels[level].objects.clone(), &earlier[level].objects);
+        now.iter().any(|(owner, now)| {
+            let is_release = *owner == link && owner.kind != "Kustomization";
+            (is_release || owner.kind == "OCIRepository")
+                && then.get(owner).is_some_and(|then| {
+                    let changed = differing_fields(&now["spec"], &then["spec"], "/spec");
+                    (1..=OWNER_FIELDS_MAX).contains(&changed.len())
+                        && self.patch_owner(key, fields, owner, values_at(then, changed.iter()))
+                })
+        })
+    }
+
+    /// Patches as few of the wanted fields into the owner as give the object its fields.
+    fn patch_owner(
+        &mut self,
+        key: &Key,
+        fields: &FieldsByPointer,
+        owner: &Key,
+        mut wanted: FieldsByPointer,
+    ) -> bool {
+        let level = self.levels.len() - 2;
+        let patches = |this: &Self, wanted: &FieldsByPointer| {
+            let mut found = this.patches(level, owner, wanted);
+            found.extend(this.patches_in_owner(level, owner, wanted));
+            found
+        };
+        for pointer in wanted.clone().keys() {
+            let mut fewer = wanted.clone();
+            fewer.remove(pointer);
+            // The first two patches are one of each format.
+            let mut ways = patches(self, &fewer).into_iter().take(2);
+            if !fewer.is_empty() && ways.any(|edits| self.gives(key, fields, &edits)) {
+                wanted = fewer;
+            }
+        }
+        patches(self, &wanted)
+            .iter()
+            .any(|edits| self.attempt(key, fields, None, edits))
+    }
+
     /// Takes back as few lines of these files as give the object the fields.
     fn take_back(&mut self, key: &Key, fields: &FieldsByPointer, earlier: &Edits) -> bool {
         let changed = earlier
@@ -182,12 +236,7 @@ impl Search<'_> {
             let mut without = needed.clone();
             without[range.clone()].fill(false);
             let edits = self.apply(&chosen(&without));
-            let levels = if edits.is_empty() {
-                None
-            } else {
-                self.render_with(&edits).ok()
-            };
-            if levels.is_some_and(|levels| reached(object_in(&levels, key), fields) == *fields) {
+            if !edits.is_empty() && self.gives(key, fields, &edits) {
                 needed = without;
             } else if range.len() > 1 {
                 let middle = range.start + range.len() / 2;
@@ -379,9 +428,11 @@ impl Search<'_> {
         } else if !self.take_back(key, &fields, &files) {
             // The lines are shared, but an overlay can still override them.
             let obstacle = self.obstacle.take();
-            self.set_fields(key, &fields).map_err(|why| {
-                format!("{name} made the release, but {}", obstacle.unwrap_or(why))
-            })?;
+            if !self.override_release(key, &fields, &levels) {
+                self.set_fields(key, &fields).map_err(|why| {
+                    format!("{name} made the release, but {}", obstacle.unwrap_or(why))
+                })?;
+            }
             note = format!(
                 "This sets the values that it had before {name}, because Picket cannot take back only its lines of that commit."
             );

@@ -2,6 +2,7 @@
 
 use super::difference::{Difference, differences, followers, is_derived, is_same};
 use super::readers::Readers;
+use crate::http::array_at;
 use crate::pointer::{FieldsByPointer, set_at_pointer, value_at};
 use crate::render::{App, Edits, Key, Level, Workspace, shown};
 use crate::yaml::EditResult;
@@ -37,7 +38,7 @@ pub(super) struct Search<'a> {
     /// The rendering with these edits.
     pub levels: Vec<Level>,
     pub readers: Readers,
-    /// True if an edit may change any object, provided that it changes the version of a chart.
+    /// True if an edit that changes the version of a chart may change all that the chart renders.
     pub may_change_chart: bool,
     /// True if an edit may also change the [`followers`] of a container's resources.
     pub may_change_followers: bool,
@@ -65,6 +66,22 @@ pub(super) fn has_other_charts(one: &[Level], other: &[Level]) -> bool {
     one.iter()
         .zip(other)
         .any(|(one, other)| one.charts != other.charts)
+}
+
+/// Returns true if a HelmRelease may take its chart or values from the object. A manifest can leave
+/// its namespace to a kustomization.
+fn may_refer_to(release: &Value, object: &Key) -> bool {
+    let spec = &release["spec"];
+    let mut references = [&spec["chartRef"], &spec["chart"]["spec"]["sourceRef"]]
+        .into_iter()
+        .chain(array_at(spec, "/valuesFrom"));
+    references.any(|one| {
+        let namespace = one["namespace"].as_str();
+        one["kind"] == object.kind.as_str()
+            && one["name"] == object.name.as_str()
+            && (namespace.or(release["metadata"]["namespace"].as_str()))
+                .is_none_or(|namespace| namespace == object.namespace)
+    })
 }
 
 /// Returns the fields that the object has.
@@ -167,6 +184,21 @@ impl<'a> Search<'a> {
         true
     }
 
+    /// Returns true for a source of charts or values that no other release reads.
+    fn is_own_source(&mut self, Difference { level, key, .. }: &Difference) -> bool {
+        let declared = self.workspace.declared();
+        let rendered = self.levels[*level].objects.values().map(AsRef::as_ref);
+        let all = rendered.chain(&self.workspace.live);
+        let is_own = |one: &Value| {
+            let mut links = self.app.links.iter();
+            links.any(|link| Key::of(one, &link.namespace) == *link)
+        };
+        (key.kind.ends_with("Repository") || key.kind == "ConfigMap" || key.kind == "Secret")
+            && all
+                .chain(declared.iter().map(|(_, one)| one))
+                .all(|one| is_own(one) || !may_refer_to(one, key))
+    }
+
     fn check(
         &mut self,
         key: &Key,
@@ -193,10 +225,14 @@ impl<'a> Search<'a> {
         expected[after.len() - 1]
             .objects
             .insert(key.clone(), Arc::new(object));
-        let is_wide = self.may_change_chart && has_other_charts(&expected, after);
+        let mut levels = expected.iter().zip(after);
+        let level_of_chart = levels.position(|(one, other)| one.charts != other.charts);
+        let level_of_chart = level_of_chart.filter(|_| self.may_change_chart);
         let mut following = Vec::new();
         for other in self.real_differences(&expected, after) {
-            if (is_wide && !self.is_in_owner(&other)) || is_derived(&other.pointer) {
+            let comes_with_chart = level_of_chart
+                .is_some_and(|level| other.level >= level || self.is_own_source(&other));
+            if (comes_with_chart && !self.is_in_owner(&other)) || is_derived(&other.pointer) {
                 continue;
             }
             let objects = [self.object(key), object_in(after, key)];

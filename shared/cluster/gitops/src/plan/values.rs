@@ -30,6 +30,20 @@ fn add_keys(keys: &mut Keys, path: &[String], values: &Value) {
     }
 }
 
+/// Returns the keys whose value is the part of a text that changes, as a tag is of an image, each
+/// with the new part.
+fn parts_of(keys: &Keys, old: &str, new: &str) -> Vec<(String, Value)> {
+    let parts = keys.iter().filter_map(|(path, known)| {
+        let known = Some(plain(known)).filter(|known| !known.is_empty() && known != old)?;
+        let part = old.match_indices(&known).find_map(|(at, _)| {
+            new.strip_prefix(&old[..at])?
+                .strip_suffix(&old[at + known.len()..])
+        })?;
+        Some((join_steps(path), json!(part)))
+    });
+    parts.take(KEYS_MAX).collect()
+}
+
 impl Search<'_> {
     fn known_keys(&mut self, release: &Release) -> Keys {
         let mut keys = Keys::new();
@@ -170,7 +184,10 @@ impl Search<'_> {
                 found.push((join_steps(&path), whole.clone()));
             }
         }
-        found
+        match old.as_str().zip(value.as_str()) {
+            Some((old, new)) => [parts_of(&keys, old, new), found].concat(),
+            None => found,
+        }
     }
 
     /// Sets a key of the values, in the place that only this release reads.

@@ -268,10 +268,11 @@ async fn start_registry() -> MockServer {
             (next, json!({"tags": ["1.0.0"]}).to_string()).into_response()
         }
         (_, "list") => json_response(200, &json!({"tags": ["1.1.0", "2.0.0"]})),
-        ("/v2/charts/web/manifests", _) => json_response(
+        ("/v2/charts/web/manifests", tag) => json_response(
             200,
-            &json!({"layers": [{"mediaType": "tar+gzip", "digest": "a"}]}),
+            &json!({"layers": [{"mediaType": "tar+gzip", "digest": tag}]}),
         ),
+        (_, "2.0.0") => chart_archive("2.0.0").into_response(),
         _ => chart_archive("1.0.0").into_response(),
     })
     .await
@@ -394,6 +395,92 @@ async fn a_release_that_clusters_share_gets_a_patch_in_one_kustomization() {
     assert_eq!(edit.clone().preview().await.unwrap().diff, found.diff);
     edit.path = "shared/apps".into();
     assert_refused(edit, "fleet/dev/all.yaml").await;
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_tag_in_shared_values_is_overridden_in_the_values_of_one_environment() {
+    let owner = |name: &str| {
+        let source = format!(
+            "repoURL: https://git.test/a\npath: chart\nhelm:\n  valueFiles: [../all.yaml, ../{name}.yaml]"
+        );
+        application(&source)
+    };
+    let repository = with(&CHART);
+    repository.commit(
+        "two environments",
+        &[
+            ("apps/dev/shop.yaml", owner("dev").as_str()),
+            ("apps/prod/shop.yaml", &owner("prod")),
+            ("all.yaml", "tag: v2\n"),
+            ("dev.yaml", "key: dev\n"),
+            ("prod.yaml", "key: prod\n"),
+        ],
+    );
+    repository.commit("release", &[("all.yaml", "tag: v3\n")]);
+    let rollback = change(&repository, "apps/prod", "shop-web", ROLLBACK);
+    assert_eq!(apply(&repository, rollback).await, ["prod.yaml", "tag: v2"]);
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_chart_that_clusters_share_is_rolled_back_in_one_and_keeps_its_values() {
+    let registry = start_registry().await;
+    let url = format!("{}/charts", registry.url.replace("http", "oci"));
+    for kind in ["HelmRepository", "OCIRepository"] {
+        let repository = TestRepository::new();
+        commit_fleet(&repository, &registry);
+        for (version, key) in [("1.0.0", "first"), ("2.0.0", "second")] {
+            let named = json!({"kind": kind, "name": "shop"});
+            let (source, mut release) = match kind {
+                "OCIRepository" => (
+                    json!({"url": format!("{url}/web"), "ref": {"tag": version}}),
+                    json!({"chartRef": named}),
+                ),
+                _ => (
+                    json!({"url": url, "type": "oci"}),
+                    json!({"chart": {"spec": {"chart": "web", "version": version, "sourceRef": named}}}),
+                ),
+            };
+            release["values"]["key"] = json!(key);
+            let source = flux("source.toolkit", kind, &source);
+            let release = flux("helm.toolkit", "HelmRelease", &release);
+            let text = format!("---\n{source}\n---\n{release}\n");
+            repository.commit("release", &[("shared/apps/all.yaml", &text)]);
+        }
+        let mut rollback = change(&repository, "fleet/prod", "shop-web", ROLLBACK);
+        rollback.namespace = "shop".into();
+        rollback.allowed_sources.push(registry.url.clone());
+        let found = rollback.preview().await.unwrap();
+        assert_eq!(found.files, ["fleet/prod/all.yaml"], "{kind}");
+        let (edit, _) = found.diff.split_once("rendered").unwrap();
+        assert!(edit.contains("1.0.0") && !edit.contains("key"), "{edit}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_rollback_leaves_a_chart_alone_that_another_release_takes_from_the_same_source() {
+    let registry = start_registry().await;
+    let url = format!("{}/charts/web", registry.url.replace("http", "oci"));
+    let spec = json!({"chartRef": {"kind": "OCIRepository", "name": "shop"}});
+    let release = flux("helm.toolkit", "HelmRelease", &spec);
+    let mut other = release.clone();
+    other["metadata"]["name"] = json!("pay");
+    let repository = with(&[("pay/release.yaml", &other.to_string())]);
+    for tag in ["1.0.0", "2.0.0"] {
+        let spec = json!({"url": url, "ref": {"tag": tag}});
+        let source = flux("source.toolkit", "OCIRepository", &spec);
+        let text = format!("---\n{source}\n---\n{release}\n");
+        repository.commit("release", &[("apps/shop.yaml", &text)]);
+    }
+    let mut rollback = change(&repository, "apps", "shop-web", ROLLBACK);
+    rollback.namespace = "shop".into();
+    rollback.allowed_sources.push(registry.url.clone());
+    // The values of the release can still name the earlier image.
+    let found = rollback.preview().await.unwrap();
+    assert!(!found.diff.contains("1.0.0"), "{}", found.diff);
+    assert!(found.notes[0].contains("sets the values"), "{found:?}");
 }
 
 #[tokio::test]
