@@ -122,7 +122,8 @@ pub(crate) struct HarmMeter {
 }
 
 impl HarmMeter {
-    /// Adds requests to the open report, with their durations in ms and the number of each.
+    /// Adds requests to the open report, with their durations in ms and the number of each. `all`
+    /// is 0 if another metric counts these requests.
     pub fn add(
         &mut self,
         route: &str,
@@ -185,7 +186,7 @@ impl HarmMeter {
         let mut whole = [Sample::default(); 2];
         for (name, route) in &mut self.routes {
             let is_lost = route.is_lost((all - refused) / known.max(1.0)) && !name.is_empty();
-            if route.open.all <= 0.0 {
+            if route.open.seen() <= 0.0 {
                 continue;
             }
             route.open.failed += route.open.refused * if is_lost { 1.0 } else { of_refused };
@@ -203,8 +204,8 @@ impl HarmMeter {
                 .late_requests(terms)
                 .filter(|_| self.reports >= REPORTS_MIN);
             // A rare route that has never worked is news only after a release.
-            let should_work = usual.all > 2.0 * usual.failed
-                || (usual.all <= 0.0 && terms.changed_at >= Some(now.plus_ms(-DOUBT_MAX_MS)));
+            let should_work = usual.seen() > 2.0 * usual.failed
+                || (usual.seen() <= 0.0 && terms.changed_at >= Some(now.plus_ms(-DOUBT_MAX_MS)));
             let samples = [
                 Sample::new(route.open.all, route.open.failed, usual_share),
                 late.unwrap_or_default(),
@@ -250,14 +251,14 @@ impl HarmMeter {
             route.doubtful.take_from(&mut route.open);
             if runs.clone().any(|run| run.matters) {
                 route.doubtful = Requests::default();
-            } else if route.doubtful.all > 0.0 && !runs.any(|run| run.is_doubtful(now)) {
+            } else if route.doubtful.seen() > 0.0 && !runs.any(|run| run.is_doubtful(now)) {
                 route.usual.learn(&mut route.doubtful, since, now);
             }
             // The service goes on without this route.
             for track in route.tracks.iter_mut().filter(|_| silent_ms > DOUBT_MAX_MS) {
                 track.run = None;
             }
-            let is_stray = is_full && route.usual.requests.all < REQUESTS_MIN;
+            let is_stray = is_full && route.usual.requests.seen() < REQUESTS_MIN;
             silent_ms <= if is_stray { DOUBT_MAX_MS } else { WEEK_MS }
         });
     }
@@ -426,7 +427,7 @@ impl HarmMeter {
         for (name, known) in &stored.routes {
             let route = self.routes.entry(name.clone()).or_default();
             let own = std::mem::replace(&mut route.usual, known.usual.clone());
-            if self.has_tail && !stored.has_tail {
+            if (self.has_tail && !stored.has_tail) || known.usual.requests.durations.is_empty() {
                 route.usual.requests.durations = own.requests.durations;
             }
             route.last_seen = route.last_seen.max(known.last_seen);

@@ -55,6 +55,13 @@ impl Requests {
         self.durations.iter().map(|one| f64::from(one.1)).sum()
     }
 
+    /// Returns the number of requests that were counted or timed. If one metric counts them and
+    /// another times them, a route may appear in only one of the two.
+    pub fn seen(&self) -> f64 {
+        // The bins are less exact than the count, and their rounding must not add to it.
+        self.all.max(self.timed().floor())
+    }
+
     /// Returns the number of the requests that took longer, and the sum of their durations.
     pub fn slower_than(&self, limit_ms: f64) -> (f64, f64) {
         let slower = self.slowest_first().take_while(|(ms, _)| *ms > limit_ms);
@@ -82,10 +89,11 @@ impl Requests {
         let fail_less = other.failed / other.all.max(1.0)
             >= 4.0 * (self.failed + 1.0) / self.all + Degree::Slight.share();
         let are_faster = self.p95_and_limit_ms().is_some_and(|(_, limit_ms)| {
-            let share = |of: &Self| of.slower_than(limit_ms).0 / of.all.max(1.0);
+            let share = |of: &Self| of.slower_than(limit_ms).0 / of.seen().max(1.0);
             share(other) >= 4.0 * share(self) + Degree::Severe.share()
         });
-        self.all >= BETTER_REQUESTS_MIN && (fail_less || are_faster)
+        (fail_less && self.all >= BETTER_REQUESTS_MIN)
+            || (are_faster && self.seen() >= BETTER_REQUESTS_MIN)
     }
 }
 
@@ -103,7 +111,8 @@ impl Usual {
     pub fn learn(&mut self, more: &mut Requests, since: Timestamp, now: Timestamp) {
         self.newer.take_from(more);
         let (known, age_ms) = (&mut self.requests, now.since_ms(self.learned_at).max(0));
-        let is_short = 2.0 * self.newer.all >= known.all || known.timed() < self.newer.timed();
+        let is_short =
+            2.0 * self.newer.seen() >= known.seen() || known.timed() < self.newer.timed();
         if !is_short && age_ms < LEARNING_DELAY_MS {
             return;
         }

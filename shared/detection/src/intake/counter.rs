@@ -20,6 +20,8 @@ const COUNTER_AGE_FOR_RATE_MIN_MS: i64 = 1_000;
 pub struct CounterIncrement {
     /// Number of new observations of a histogram, or the increase of a sum.
     pub count: f64,
+    /// New observations that are missing from `count`, because another metric counts them.
+    pub counted_elsewhere: f64,
     /// The new observations by histogram bucket. Empty for a sum. If earlier points left out their
     /// buckets, it has their observations too.
     pub distribution: Distribution,
@@ -27,6 +29,13 @@ pub struct CounterIncrement {
     pub duration: f64,
     /// Time that the increment covers.
     pub dt_ms: i64,
+}
+
+impl CounterIncrement {
+    /// Returns the number of new observations, whichever metric counts them.
+    pub fn observed(&self) -> f64 {
+        self.count + self.counted_elsewhere
+    }
 }
 
 #[derive(Copy, Clone, Debug)]
@@ -174,7 +183,31 @@ impl<'a> CounterPoint<'a> {
         let duration = self
             .sum
             .map_or_else(|| distribution.total(), |sum| sum.max(0.0));
-        increment_if_interval_valid(self.total, (distribution, duration), dt_ms)
+        self.increment_since(&LastPoint::default(), (distribution, duration), dt_ms)
+    }
+
+    /// Returns `None` if `dt_ms` is no valid interval.
+    fn increment_since(
+        &self,
+        last: &LastPoint,
+        (distribution, duration): (Distribution, f64),
+        dt_ms: i64,
+    ) -> Option<CounterIncrement> {
+        // A histogram that only gives the latency has observations, but the count 0.
+        let counted_elsewhere = if self.total > 0.0 {
+            0
+        } else {
+            observations(self.counts).saturating_sub(last.observations)
+        };
+        (1..=POINT_GAP_MAX_MS)
+            .contains(&dt_ms)
+            .then_some(CounterIncrement {
+                count: self.total - last.total,
+                counted_elsewhere: counted_elsewhere as f64,
+                distribution,
+                duration,
+                dt_ms,
+            })
     }
 }
 
@@ -267,7 +300,7 @@ impl Counter {
             lacks_buckets: point.bounds.is_empty()
                 && (point.total > 0.0 || observations(point.counts) > 0),
         };
-        let Some(last) = self.last.replace(taken) else {
+        let Some(mut last) = self.last.replace(taken) else {
             self.growth = if point.total > 0.0 {
                 CounterGrowth::Unknown
             } else {
@@ -290,7 +323,8 @@ impl Counter {
             .observations_until(point)
             .filter(|_| !restarted && point.total >= last.total);
         if let Some(taken) = self.last.as_mut().filter(|taken| taken.lacks_buckets) {
-            (taken.bounds, taken.counts) = (last.bounds, last.counts);
+            taken.bounds = std::mem::take(&mut last.bounds);
+            taken.counts = std::mem::take(&mut last.counts);
             if added.is_none() {
                 taken.counts.fill(0);
             }
@@ -302,7 +336,7 @@ impl Counter {
             return point.total_as_increment(at.since_ms(since).max(1));
         };
         self.growth = growth_from_increase(point.total - last.total);
-        increment_if_interval_valid(point.total - last.total, added, at.since_ms(last.at))
+        point.increment_since(&last, added, at.since_ms(last.at))
     }
 
     fn restart_report_period(&mut self, from: Timestamp) {
@@ -318,21 +352,6 @@ fn growth_from_increase(added: f64) -> CounterGrowth {
     } else {
         CounterGrowth::None
     }
-}
-
-fn increment_if_interval_valid(
-    count: f64,
-    (distribution, duration): (Distribution, f64),
-    dt_ms: i64,
-) -> Option<CounterIncrement> {
-    (1..=POINT_GAP_MAX_MS)
-        .contains(&dt_ms)
-        .then_some(CounterIncrement {
-            count,
-            distribution,
-            duration,
-            dt_ms,
-        })
 }
 
 #[cfg(test)]

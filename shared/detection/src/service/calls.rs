@@ -158,10 +158,10 @@ impl CallAggregator {
         if awaits_buckets {
             self.harm.expect_tail();
         }
-        if step.count > 0.0 {
+        if step.observed() > 0.0 {
             let durations = step
                 .distribution
-                .estimates(step.count, step.duration)
+                .estimates(step.observed(), step.duration)
                 .filter(|_| is_timed);
             let durations = durations.map(|(value, count)| (value * to_ms, count));
             self.harm.add(route, step.count, answer, durations);

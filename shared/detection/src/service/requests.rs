@@ -185,7 +185,7 @@ impl ServiceState {
         };
         let refused = (step.count > 0.0 && !calls.failed).then(|| refusal(&point.attributes));
         let refused = refused.flatten();
-        let has_route = is_served && step.count > 0.0;
+        let has_route = is_served && step.observed() > 0.0;
         let route = has_route.then(|| route_of(&point.attributes)).flatten();
         to.add_increment(
             at,

@@ -4,6 +4,8 @@ mod answers;
 mod follower;
 mod http;
 mod large;
+mod libraries;
+mod library_defaults;
 mod past;
 mod program;
 mod signals;

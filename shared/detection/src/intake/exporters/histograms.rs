@@ -7,7 +7,9 @@
 
 use super::sample::Sample;
 use crate::intake::keys::{KeyMap, key_of};
-use picket_core::request_metrics::{RequestMetric, RequestTotals, SeriesPart, StatusAndCallee};
+use picket_core::request_metrics::{
+    RequestMetric, RequestSources, RequestTotals, SeriesPart, StatusAndCallee,
+};
 use picket_core::route::is_probe_route;
 use picket_core::signal::MetricPoint;
 use picket_core::time::Timestamp;
@@ -108,6 +110,7 @@ impl RequestHistogramBuilder {
         sample: &Sample<'_>,
         series: &RequestSeries,
         metric: &RequestMetric,
+        sources: &mut RequestSources,
     ) -> Vec<MetricPoint> {
         let family = self.families.entry(series.family).or_default();
         if sample.at > family.times[0] {
@@ -129,6 +132,20 @@ impl RequestHistogramBuilder {
             };
             self.series += usize::from(family.add_sample(sample, series, routes_max));
         }
+        // A pod's metrics compete before any is emitted, or each would count its first requests.
+        if family.scrapes == 1
+            && let Some(value) = family
+                .added
+                .get(&series.kind)
+                .and_then(RequestTotals::value)
+            && let Some((namespace, pod)) = sender(sample, metric)
+        {
+            let resource = sample.resource(namespace, Some(pod));
+            sources.offer(
+                metric,
+                &metric.point(resource, &series.kind, sample.at, value),
+            );
+        }
         // The histograms of a scrape are emitted once, when no expected series is missing.
         if family.missing > 0 || std::mem::replace(&mut family.is_emitted, true) {
             return Vec::new();
@@ -144,7 +161,8 @@ impl RequestHistogramBuilder {
                 .for_each(RequestTotals::forget_detail);
         }
         let points = family.added.iter().filter_map(|(kind, added)| {
-            Some(metric.point(resource.clone(), kind, family.times[0], added.value()?))
+            let point = metric.point(resource.clone(), kind, family.times[0], added.value()?);
+            sources.select(metric, point)
         });
         points.collect()
     }

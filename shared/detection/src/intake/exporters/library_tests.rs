@@ -205,7 +205,9 @@ fn detect(signals: impl Fn(i64) -> Vec<Signal>) -> BTreeMap<Symptom, (String, f6
         let now = Timestamp(30_000 * scrape);
         for anomaly in detector.tick(now) {
             assert!(scrape > SCRAPES_BEFORE_FAULT, "{anomaly:?}");
-            found.insert(anomaly.symptom, (anomaly.series, anomaly.value));
+            if !anomaly.is_harmless() {
+                found.insert(anomaly.symptom, (anomaly.series, anomaly.value));
+            }
         }
         if scrape == SCRAPES_BEFORE_FAULT {
             let readings = detector.readings(&ServiceId::new("east", "shop", "cart"), now);
@@ -240,6 +242,32 @@ fn sees_rate_failures_and_latency_of_each_library() {
             );
         }
     }
+}
+
+/// A large cluster's buckets are read in turns, and then cover several intervals.
+#[test]
+fn buckets_of_several_intervals_time_each_request_once() {
+    let mut converter = PrometheusSampleConverter::default();
+    let mut detector = Detector::new(DetectionSettings::default());
+    let mut anomalies = Vec::new();
+    for scrape in 1..=SCRAPES_BEFORE_FAULT + 14 {
+        let shape = if scrape % 4 == 0 { Histogram } else { Summary };
+        for metric in [
+            ("http_requests_total", Counter, CODE),
+            ("http_request_duration_seconds", shape, NONE),
+        ] {
+            for signal in by_otlp(&metric, scrape) {
+                converter.convert(&signal, &mut |point| detector.observe(point));
+            }
+        }
+        anomalies = detector.tick(Timestamp(30_000 * scrape));
+    }
+    let slow = anomalies
+        .iter()
+        .find(|one| one.symptom == Symptom::LatencyHigh);
+    let harm = slow.unwrap().confirmed_harm().unwrap();
+    // Four reports of the fault had buckets, and each stands for the requests of one interval.
+    assert_eq!(harm.all.round(), 4.0 * 300.0);
 }
 
 #[test]

@@ -190,8 +190,8 @@ impl PrometheusSampleConverter {
             Some(SeriesMeaning::Requests(meanings)) => {
                 for series in &**meanings {
                     let metric = &self.requests[series.rank];
-                    let all = self.histograms.convert(&sample, series, metric).into_iter();
-                    points.extend(all.filter_map(|point| self.sources.select(metric, point)));
+                    let sources = &mut self.sources;
+                    points.extend(self.histograms.convert(&sample, series, metric, sources));
                 }
             }
             Some(SeriesMeaning::Container(series)) => {
