@@ -334,6 +334,22 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
     }
 }
 
+/// Gives each action whose undo has failed the reasons of that undo, so that its page has them. The
+/// ledger changes both entries in one step.
+#[must_use]
+pub fn with_reasons_of_undos(mut entries: Vec<LedgerEntry>) -> Vec<LedgerEntry> {
+    for at in 0..entries.len() {
+        let action = &entries[at];
+        let is_its_undo = |entry: &&LedgerEntry| Some(&entry.id) == action.child.as_ref();
+        if action.state == EntryState::UndoFailed
+            && let Some(undo) = entries.iter().rfind(is_its_undo)
+        {
+            entries[at].violations = undo.violations.clone();
+        }
+    }
+    entries
+}
+
 fn page_summary(entry: &LedgerEntry) -> MessageContent {
     let what = match entry.state {
         EntryState::AwaitingApproval => words::title_prefix_for_state(entry.state),
@@ -351,7 +367,10 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     ];
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
     facts.extend(describe_outcome(entry).map(|text| ("Result", text)));
-    if entry.state == EntryState::Settled && !entry.violations.is_empty() {
+    let is_refused = |one: &Violation| one.rule == LimitRule::NotPossible;
+    if (entry.state == EntryState::Settled && !entry.violations.is_empty())
+        || (entry.state == EntryState::UndoFailed && entry.violations.iter().any(is_refused))
+    {
         facts.push(("Not undone because", violation_reasons(entry)));
     }
     MessageContent {

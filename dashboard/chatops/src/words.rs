@@ -62,7 +62,7 @@ pub const fn title_prefix_for_state(of: EntryState) -> TitlePrefix {
 pub const fn describe_reversibility(kind: Reversibility) -> &'static str {
     match kind {
         Reversibility::Exact => "yes, exactly",
-        Reversibility::Compensating => "by a compensating action",
+        Reversibility::Compensating => "while the cluster or git keeps the current release",
         Reversibility::None => "no",
     }
 }

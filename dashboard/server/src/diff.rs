@@ -7,6 +7,7 @@ use picket_core::change::{FieldChange, FieldValue, PathStep, WayBack};
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
+use picket_core::masking::TEMPLATE;
 use picket_core::outcome::Receipt;
 use picket_core::ports::Readings;
 use picket_core::proposal::Work;
@@ -119,12 +120,15 @@ pub fn describe_change(
 
 /// Describes what a rollback has changed. For an undo, that is its parent's change.
 fn replaced_template(entry: &LedgerEntry) -> Option<Vec<Change>> {
-    let receipt = match &entry.work {
+    template_diff(match &entry.work {
         Work::Undo { receipt, .. } => receipt,
         Work::Do { .. } => receipt_of(entry)?,
-    };
-    let [old, new] = [&receipt.before, &receipt.after].map(|all| all.get("/spec/template"));
-    let fields = picket_inventory::template_changes(old?, new?);
+    })
+}
+
+fn template_diff(receipt: &Receipt) -> Option<Vec<Change>> {
+    let [old, new] = receipt.shown_fields();
+    let fields = picket_inventory::template_changes(old.get(TEMPLATE)?, new.get(TEMPLATE)?);
     (!fields.is_empty()).then(|| fields.iter().map(describe_field).collect())
 }
 
@@ -271,6 +275,39 @@ pub fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
                 change("least replicas", least, min.to_string()),
                 change("most replicas", Some(from_max.to_string()), max.to_string()),
             ]
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn shows_what_a_rollback_changed_but_no_value_of_any_receipt() {
+        let fields = |version: u32| {
+            let env = json!([{"name": "DB", "value": format!("k7Qz{version}")}, {"name": "SAME", "value": "k7Qz"}]);
+            let container = json!({"env": env, "name": "api", "image": format!("api:{version}")});
+            let template = json!({"spec": {"containers": [container]}});
+            [(TEMPLATE.to_owned(), template)].into()
+        };
+        let earlier = Receipt {
+            before: fields(2),
+            after: fields(1),
+            ..Receipt::default()
+        };
+        for receipt in [earlier.clone(), earlier.masked()] {
+            let line =
+                |change: &Change| format!("{} {} {}", change.field, change.before, change.after);
+            let lines: Vec<_> = template_diff(&receipt).unwrap().iter().map(line).collect();
+            let expected = [
+                r#"spec.containers[name=api].image "api:2" "api:1""#,
+                r#"spec.containers[name=api].env[name=DB].value "(hidden)" "(changed, hidden)""#,
+            ];
+            assert_eq!(lines, expected);
+            let written: String = changed_fields(&receipt).iter().map(line).collect();
+            assert!(written.starts_with(TEMPLATE) && !written.contains("k7Qz"));
         }
     }
 }

@@ -319,12 +319,12 @@ pub(crate) fn changed_fields(receipt: &Receipt) -> Vec<Change> {
         Some(serde_json::Value::String(text)) => truncate_value(text),
         Some(other) => truncate_value(&other.to_string()),
     };
-    receipt
-        .after
+    let [before, after] = receipt.shown_fields();
+    after
         .iter()
         .map(|(field, after)| Change {
             field: field.clone(),
-            before: show(receipt.before.get(field)),
+            before: show(before.get(field)),
             after: show(Some(after)),
         })
         .collect()

@@ -387,7 +387,7 @@ fn direct_write(entry: &LedgerEntry) -> Option<Receipt> {
     let mut written = receipt.clone();
     written
         .after
-        .retain(|pointer, _| pointer.starts_with("/spec/"));
+        .retain(|pointer, _| !pointer.starts_with("/metadata/"));
     written.object.kind.insert_str(0, GIT_KIND_PREFIX);
     (is_of_workload && receipt.object.to_cluster_object().is_none()).then_some(written)
 }

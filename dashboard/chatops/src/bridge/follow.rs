@@ -138,7 +138,7 @@ impl<C: Coordinator> LedgerFollower<C> {
             .filter(|id| !entries.iter().any(|entry| entry.id == *id))
             .collect();
         let mut held_back = false;
-        for entry in entries {
+        for entry in crate::summary::with_reasons_of_undos(entries) {
             if !self.entry_cache.record(&entry) {
                 continue;
             }

@@ -381,6 +381,18 @@ fn card_escapes_telemetry() {
     }
 }
 
+#[test]
+fn page_about_a_failed_undo_has_its_reason() {
+    let (mut action, mut undo) = (entry_awaiting_approval("a"), entry_awaiting_approval("b"));
+    action.child = Some(undo.id.clone());
+    undo.violations = vec![Violation::new(LimitRule::NotPossible, None, "it is gone")];
+    let changes = vec![undo, move_to(action, EntryState::UndoFailed)];
+    let action = &picket_chatops::summary::with_reasons_of_undos(changes)[1];
+    let page = MessageContent::for_entry(MessageKind::Page, action, START_TIME);
+    let reason = ("Not undone because", "it is gone".to_owned());
+    assert!(page.facts.contains(&reason), "{page:?}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]

@@ -1,7 +1,7 @@
 //! Simulates the controllers of a Kubernetes cluster for rollouts and containers.
 
 use super::pod::{ContainerPhase, Pod, PodFaultEffects};
-use super::{LogLine, SimCluster};
+use super::{LogLine, SimCluster, revision_history};
 use crate::objects::{self, DeploymentView, POD_TEMPLATE_HASH, REVISION_ANNOTATION};
 use crate::store::ObjectKey;
 use crate::topology::{Controller, NODES};
@@ -11,8 +11,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Number of old `ReplicaSet`s that are kept for rollbacks.
-const OLD_REPLICA_SETS_MAX: usize = 10;
 /// How long the initial pods have been ready when the simulation starts.
 const READY_BEFORE_START_MS: i64 = 3_600_000;
 /// Letters and digits for the random part of a pod's name.
@@ -322,7 +320,6 @@ impl SimCluster {
             objects::image_tag(&view.image)
         );
         self.log_event(at, None, "ScalingReplicaSet", body, Some(revision));
-        self.prune_old_replica_sets(at);
     }
 
     fn replica_sets_of(&self, at: usize) -> Vec<Arc<Value>> {
@@ -333,26 +330,6 @@ impl SimCluster {
         sets.into_iter()
             .filter(|set| set["metadata"]["labels"]["app"] == spec.name)
             .collect()
-    }
-
-    fn prune_old_replica_sets(&mut self, at: usize) {
-        let mut sets: Vec<_> = self
-            .replica_sets_of(at)
-            .iter()
-            .filter_map(|set| {
-                Some((
-                    objects::annotation(set, REVISION_ANNOTATION)?
-                        .parse::<i64>()
-                        .ok()?,
-                    ObjectKey::from_object(set)?,
-                ))
-            })
-            .collect();
-        sets.sort_by_key(|(revision, _)| *revision);
-        let surplus = sets.len().saturating_sub(OLD_REPLICA_SETS_MAX + 1);
-        for (_, key) in sets.into_iter().take(surplus) {
-            let _ = self.store.delete(&key, None);
-        }
     }
 
     /// Creates a pod. `owner` is its `ReplicaSet` or `StatefulSet`.
@@ -519,6 +496,14 @@ impl SimCluster {
             *of == counts && present.is_some_and(|it| Arc::ptr_eq(it, written))
         }) {
             return;
+        }
+        if done && let Some(workload) = present.cloned() {
+            let kind = if service.spec.controller == Controller::StatefulSet {
+                "ControllerRevision"
+            } else {
+                "ReplicaSet"
+            };
+            revision_history::prune(&mut self.store, &workload, kind);
         }
         if service.spec.controller == Controller::StatefulSet {
             let revision = format!("{}-{}", service.spec.name, view.template_hash);

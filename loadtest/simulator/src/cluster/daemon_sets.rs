@@ -136,5 +136,8 @@ impl DaemonSet {
             "numberReady": ready, "numberAvailable": ready, "numberMisscheduled": 0,
         });
         store.update_status(&self.key, |set| set["status"] = status);
+        if pods.iter().all(|pod| self.is_current(pod)) {
+            super::revision_history::prune(store, &self.set, "ControllerRevision");
+        }
     }
 }

@@ -13,6 +13,7 @@ mod endpoints;
 pub mod histogram;
 mod network;
 pub mod pod;
+mod revision_history;
 mod routine;
 pub mod service;
 mod stateful;

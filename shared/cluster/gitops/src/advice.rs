@@ -4,13 +4,14 @@ use crate::forge::{Fate, PullRequest};
 use crate::plan::{self, LiveTarget, RESTART_TIME, differing_fields};
 use crate::planner::{Planned, Task, refusal_error};
 use crate::pointer::{value_at, values_at};
-use crate::prepared::Prepared;
+use crate::prepared::{Prepared, mask};
 use crate::render::Key;
 use crate::request::{self, Request};
 use crate::routed::{RoutingExecutor, Way, with_direct_obstacle};
 use crate::settings::Merger;
 use crate::{owners, trailer};
 use picket_core::coordination::LedgerEntry;
+use picket_core::masking::MASKED;
 use picket_core::outcome::Receipt;
 use picket_core::owner::ManagingTool;
 use picket_core::ports::{PortError, PortResult, RemediationExecutor, TargetInspector};
@@ -159,7 +160,7 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             prepared,
         ) = planned?;
         let at = plan::target_object(work.action());
-        if plan.diff.len() > DIFF_BYTES_MAX {
+        if plan.masked_diff.len() > DIFF_BYTES_MAX {
             return Err(refusal_error(
                 &at,
                 "the difference is too large to approve here: revert the commit yourself",
@@ -201,14 +202,14 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
                     number,
                     repository,
                     branch,
-                    receipt,
+                    receipt: mask(receipt, self.git.now()),
                     merged_by: None,
                 });
             }
         }
         Ok(Preview {
             note: [notes, plan.notes].concat().join(" "),
-            diff: plan.diff,
+            diff: plan.masked_diff,
             digest: Some(plan.digest),
             needs_approval: plan.needs_approval || opened.is_some(),
             request: opened,
@@ -250,7 +251,9 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
         let key = plan::anchor_key(work.action());
         let workloads = self.direct.workloads().await?;
         let object = workloads.into_iter().find(|one| Key::of(one, "") == key);
-        let pointers: Vec<_> = request.receipt.after.keys().cloned().collect();
+        let mut receipt = request.receipt.clone();
+        let shown = receipt.after.keys().filter(|key| !key.starts_with(MASKED));
+        let pointers: Vec<_> = shown.cloned().collect();
         let render = move |task: &Task, workspace: &mut _| {
             let found = task.locate(workspace)??;
             Ok(values_at(
@@ -269,13 +272,18 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             .await?
             .run(&self.git.sources, render)
             .await?;
-        Ok(Some(match after == request.receipt.before {
+        let is_unchanged = !after.is_empty()
+            && after
+                .iter()
+                .all(|(pointer, value)| receipt.before.get(pointer) == Some(value));
+        receipt.after.extend(after);
+        Ok(Some(match is_unchanged {
             true => PreviewUpdate::Impossible {
                 why: format!("{by} merged {url}, but the branch does not render the change"),
             },
             false => PreviewUpdate::Merged {
                 by,
-                after,
+                after: receipt.masked().after,
                 at: self.git.now(),
             },
         }))

@@ -5,6 +5,7 @@ use crate::plan::{ACTION_ID_POINTER, RESTART_TIME, rfc3339};
 use crate::pointer::FieldsByPointer;
 use picket_core::action::Digest;
 use picket_core::ids::EntryId;
+use picket_core::masking::CHANGED_AT_S;
 use picket_core::outcome::Receipt;
 use picket_core::ports::TargetSnapshot;
 use picket_core::time::Timestamp;
@@ -76,13 +77,25 @@ impl Prepared {
         }
         before.insert(ACTION_ID_POINTER.to_owned(), Value::Null);
         after.insert(ACTION_ID_POINTER.to_owned(), json!(entry.as_str()));
-        Receipt {
+        let receipt = Receipt {
             object: snapshot.object.clone(),
             before,
             after,
             resource_version_before: snapshot.resource_version.clone(),
             resource_version_after: commit,
             applied_at: now,
-        }
+        };
+        mask(receipt, at)
     }
+}
+
+/// Hides the values of a pod template. The observer cannot wait for those, so it gets the time of
+/// the commit or pull request instead.
+pub(crate) fn mask(receipt: Receipt, at: Timestamp) -> Receipt {
+    let mut receipt = receipt.masked();
+    if receipt.is_masked() {
+        let second = json!(at.0.div_euclid(1000));
+        receipt.before.insert(CHANGED_AT_S.to_owned(), second);
+    }
+    receipt
 }

@@ -3,6 +3,7 @@
 pub mod action;
 pub mod isolation;
 pub mod kinds;
+pub mod masking;
 pub mod oscillation;
 pub mod outcome;
 pub mod precondition;

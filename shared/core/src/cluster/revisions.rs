@@ -66,6 +66,9 @@ pub struct RevisionHistory {
     pub taken_out: Vec<TemplateId>,
     /// Whether a Helm chart renders the workload, directly or through Argo CD or Flux.
     pub is_from_chart: bool,
+    /// Whether the cluster deletes a revision once it has no pods: `revisionHistoryLimit: 0`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub deletes_old_revisions: bool,
     /// The newest hook or migration Job in the workload's namespace.
     pub release_job: Option<ReleaseJob>,
     /// After a recent release: earlier revisions, each with what a rollback to it changes in the pod
@@ -154,6 +157,8 @@ pub enum RollbackRisk {
         revision: i64,
     },
     AlreadyRolledBack,
+    /// The revision from which an undo takes the pod template will not last.
+    CannotBeUndone,
     Job {
         name: String,
     },
@@ -180,6 +185,9 @@ impl RollbackRisk {
         let risks = [
             (history.rollback_target() != Some(to_revision)).then_some(not_seen),
             history.is_rolled_back().then_some(Self::AlreadyRolledBack),
+            history
+                .deletes_old_revisions
+                .then_some(Self::CannotBeUndone),
             history.release_job_after(to_revision).map(|job| Self::Job {
                 name: job.name.clone(),
             }),
@@ -200,6 +208,10 @@ impl fmt::Display for RollbackRisk {
                 write!(f, "there is no record that revision {revision} was healthy")
             }
             Self::AlreadyRolledBack => f.write_str("the workload was already rolled back"),
+            Self::CannotBeUndone => f.write_str(
+                "the rollback cannot be undone from the cluster, which will delete the current \
+                 revision (revisionHistoryLimit is 0)",
+            ),
             Self::Job { name } => write!(
                 f,
                 "the Job {name} may have changed data for this release ({REVERT_IN_GIT_ADVICE})"

@@ -6,6 +6,7 @@ use super::{History, difference, identity};
 use crate::Kind;
 use picket_core::change::{ChangeType, FieldChange, FieldPath, FieldValue, ObjectChange, PathStep};
 use picket_core::ids::ServiceId;
+use picket_core::masking::{HIDDEN, Mask, TEMPLATE};
 use picket_core::revisions::{Revision, RevisionHistory};
 use serde_json::Value;
 
@@ -15,12 +16,14 @@ const RELEASE_AGE_MAX_MS: i64 = 6 * 3_600_000;
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// Returns the fields in which two pod templates differ, images first. It hides the same values as
-/// the history does.
+/// a receipt does.
 #[must_use]
 pub fn template_changes(old: &Value, new: &Value) -> Vec<FieldChange> {
     // This key is no secret, so no hash may be returned.
     let key = HashKey::default();
-    let [old, new] = [old, new].map(|raw| tracked::copy(Kind::Pod, raw, false, &key));
+    let mut mask = Mask::default();
+    let [old, new] = [old, new].map(|raw| mask.apply(TEMPLATE, raw));
+    let [old, new] = [old, new].map(|masked| tracked::copy(Kind::Pod, &masked, false, &key));
     let ends_with = |field: &FieldChange, name: &str| matches!(field.path.0.last(), Some(PathStep::Key(key)) if key == name);
     let mut fields = difference::between(&old, &new);
     fields.retain(|field| !ends_with(field, RESTARTED_AT));
@@ -30,8 +33,10 @@ pub fn template_changes(old: &Value, new: &Value) -> Vec<FieldChange> {
             (&mut field.before, "hidden"),
             (&mut field.after, "changed, hidden"),
         ] {
-            if let FieldValue::Redacted(text) = value {
-                *text = format!("\"({words})\"");
+            let parsed = value.parsed().unwrap_or_default();
+            let is_masked = parsed.as_str().is_some_and(|text| text.starts_with(HIDDEN));
+            if is_masked || matches!(value, FieldValue::Redacted(_)) {
+                *value = FieldValue::Redacted(format!("\"({words})\""));
             }
         }
     }
@@ -116,6 +121,14 @@ mod tests {
     use picket_core::revisions::TemplateId;
     use picket_core::time::Timestamp;
     use serde_json::json;
+
+    #[test]
+    fn hides_an_annotation_that_looks_harmless() {
+        let [old, new] =
+            ["k7Qz", "p2Wx"].map(|value| json!({"metadata": {"annotations": {"db": value}}}));
+        let said = FieldChange::summary(&template_changes(&old, &new));
+        assert!(said.ends_with("db (hidden) → (changed, hidden)"), "{said}");
+    }
 
     #[test]
     fn describes_each_rollback_whose_edits_were_seen() {

@@ -11,6 +11,7 @@ use crate::trailer::parse_trailers;
 use crate::yaml::EditResult;
 use picket_core::action::RemediationKind;
 use picket_core::kinds::restart::RESTARTED_AT_POINTER;
+use picket_core::masking::TEMPLATE;
 use picket_core::outcome::Receipt;
 use serde_json::Value;
 use similar::{Algorithm, DiffOp, capture_diff, capture_diff_slices};
@@ -26,7 +27,6 @@ const DELETED_FILES_MAX: usize = 50;
 const BLOCKS_MAX: usize = 32;
 /// Maximum number of an owner's changed fields that are tried one by one.
 const OWNER_FIELDS_MAX: usize = 32;
-const TEMPLATE: &str = "/spec/template";
 
 /// Lines of a file, and the earlier lines in their place.
 struct Hunk {
@@ -461,6 +461,44 @@ impl Search<'_> {
         Ok((fields, note))
     }
 
+    /// Renders the object as it was before these commits, which are the newest ones.
+    fn object_before(&mut self, key: &Key, commits: &[PastCommit]) -> EditResult<Value> {
+        let (mut files, mut read) = (Edits::new(), self.files());
+        // An earlier version may read further files, which have changed too.
+        loop {
+            let changed = commits.iter().flat_map(|commit| &commit.files);
+            let needed = changed
+                .filter(|(path, _)| read.contains(path) || self.workspace.resolve(path).is_none());
+            self.add_earlier_files(&mut files, needed);
+            let (levels, known) = (self.render_with(&files)?, read.len());
+            read.extend(levels.iter().flat_map(|level| level.files.iter().cloned()));
+            if read.len() == known {
+                return Ok(object_in(&levels, key).clone());
+            }
+        }
+    }
+
+    /// Returns the receipt with the true values. `commits` ends with the action's own.
+    fn unmask(
+        &mut self,
+        key: &Key,
+        receipt: &Receipt,
+        commits: &[PastCommit],
+    ) -> EditResult<Receipt> {
+        let pointers = receipt.masked_pointers();
+        let before = self.object_before(key, commits)?;
+        let after = self.object_before(key, &commits[..commits.len() - 1])?;
+        let found = receipt.unmasked(values_at(&before, &pointers), values_at(&after, &pointers));
+        if found.shown_fields() != receipt.shown_fields() {
+            return Err(format!(
+                "the branch's history no longer gives the earlier values: revert commit {:.8} \
+                 yourself",
+                receipt.resource_version_after
+            ));
+        }
+        Ok(found)
+    }
+
     /// Restores the fields of an action, which must be Picket's last change of the object [M5].
     pub(super) fn undo(&mut self, key: &Key, receipt: &Receipt) -> EditResult<FieldsByPointer> {
         let history = self.history();
@@ -481,7 +519,12 @@ impl Search<'_> {
         {
             return Err("another action has changed it since".to_owned());
         }
-        let (mut before, mut after) = (receipt.before.clone(), receipt.after.clone());
+        let receipt = if receipt.is_masked() {
+            self.unmask(key, receipt, &history[..=at])?
+        } else {
+            receipt.clone()
+        };
+        let (mut before, mut after) = (receipt.before, receipt.after);
         for fields in [&mut before, &mut after] {
             fields.remove(ACTION_ID_POINTER);
         }

@@ -6,6 +6,7 @@ mod deployer;
 mod difference;
 mod fields;
 mod locate;
+mod masked_diff;
 mod patch_text;
 mod readers;
 mod revert;
@@ -23,8 +24,9 @@ use crate::pointer::{FieldsByPointer, value_at, values_at};
 use crate::render::{Edits, Key, Level, Part, Workspace, join, name_of, shown};
 use crate::settings::HelmValues;
 use crate::yaml::{self, EditResult};
+use masked_diff::HarmlessValues;
 use picket_core::action::{Action, Digest, Remediation, Reversibility};
-use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef};
+use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef, Receipt};
 use picket_core::ports::TargetSnapshot;
 use picket_core::proposal::Work;
 use picket_core::quantity;
@@ -83,8 +85,10 @@ pub(crate) struct Plan {
     pub changes: Vec<FileChange>,
     pub before: FieldsByPointer,
     pub after: FieldsByPointer,
-    /// The unified diff, without secrets.
+    /// The unified diff, without the secrets that can be recognised.
     pub diff: String,
+    /// The diff for the ledger.
+    pub masked_diff: String,
     /// Covers the changed lines, but not their positions.
     pub digest: Digest,
     pub notes: Vec<String>,
@@ -378,7 +382,18 @@ fn finish(workspace: &Workspace, outcome: Outcome) -> EditResult<Plan> {
         .next()
         .filter(|_| before != after)
         .ok_or("already in the desired state")?;
-    let (diff, digest) = patch_text::describe(workspace, &edits, &levels);
+    let (diff, changed) = patch_text::describe(workspace, &edits, &levels);
+    let harmless = HarmlessValues::of(&Receipt {
+        before: before.clone(),
+        after: after.clone(),
+        ..Receipt::default()
+    });
+    // A digest of a hidden value would let anyone test guesses. The notes stand for those values,
+    // because they name the commit from which a rollback takes them.
+    let mut covered = harmless.mask(&changed);
+    if covered != changed {
+        covered += &notes.concat();
+    }
     let change = |(path, text): (&String, &Option<String>)| FileChange {
         path: shown(path).to_owned(),
         mode: match text {
@@ -403,8 +418,9 @@ fn finish(workspace: &Workspace, outcome: Outcome) -> EditResult<Plan> {
         path: path.clone(),
         before,
         after,
+        masked_diff: harmless.mask(&diff),
         diff,
-        digest,
+        digest: Digest::of(covered.as_bytes()),
         notes,
         needs_approval,
     })

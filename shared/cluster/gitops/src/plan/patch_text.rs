@@ -5,11 +5,12 @@ use super::search::has_other_charts;
 use crate::render::{Edits, Level, Workspace, shown};
 use crate::yaml;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use picket_core::action::Digest;
 use serde_json::Value;
 use similar::TextDiff;
 use std::collections::BTreeSet;
 
+pub(super) const COMMIT_TIME: &str = "(the time of the commit)";
+pub(super) const SECRET_LINE: &str = "(a secret)";
 const SECRET_WORDS: [&str; 8] = [
     "password",
     "passwd",
@@ -102,7 +103,7 @@ impl Secrets {
         lines
             .map(|line| {
                 if is_secret(line) {
-                    format!("{}(a secret)\n", &line[..1])
+                    format!("{}{SECRET_LINE}\n", &line[..1])
                 } else {
                     line.to_owned()
                 }
@@ -121,13 +122,13 @@ fn changed_lines(old: &str, new: &str) -> String {
         .collect()
 }
 
-/// Returns the diff and its digest. For another version of a chart, the rendered objects follow the
+/// Returns the diff and its changed lines. For another version of a chart, the rendered objects follow the
 /// files.
 pub(super) fn describe(
     workspace: &Workspace,
     edits: &Edits,
     [start, end]: &[Vec<Level>; 2],
-) -> (String, Digest) {
+) -> (String, String) {
     let (mut secrets, mut diff, mut changed) =
         (Secrets(BTreeSet::new()), String::new(), String::new());
     start
@@ -177,8 +178,5 @@ pub(super) fn describe(
             };
         }
     }
-    (
-        diff.replace(RESTART_TIME, "(the time of the commit)"),
-        Digest::of(changed.as_bytes()),
-    )
+    (diff.replace(RESTART_TIME, COMMIT_TIME), changed)
 }

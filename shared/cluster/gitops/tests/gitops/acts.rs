@@ -11,7 +11,7 @@ use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_executor_conformance::signed_claim;
 
-async fn prepare_and_execute(
+pub async fn prepare_and_execute(
     repository: &TestRepository,
     entry: &str,
     token: u64,
@@ -32,7 +32,7 @@ pub fn undo_of_action(work: &Work, receipt: &Receipt) -> Work {
     }
 }
 
-async fn refusal_reason(repository: &TestRepository, work: &Work) -> String {
+pub async fn refusal_reason(repository: &TestRepository, work: &Work) -> String {
     match repository.executor().prepare(work).await {
         Err(PortError::Refused { why, .. }) => why,
         other => panic!("{work:?}: {other:?}"),

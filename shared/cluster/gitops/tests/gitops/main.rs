@@ -15,3 +15,4 @@ mod reverts;
 mod routes;
 mod server;
 mod ssh;
+mod values;

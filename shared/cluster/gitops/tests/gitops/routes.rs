@@ -117,7 +117,7 @@ impl RemediationExecutor for MockClusterExecutor {
     }
 }
 
-fn routed_executor(
+pub fn routed_executor(
     repository: &TestRepository,
     route: Route,
     cluster: MockClusterExecutor,

@@ -2,6 +2,8 @@
 
 use super::reader::text_at;
 use crate::client::objects::{Kind, VersionedStore};
+use crate::write::rollback;
+use picket_core::masking::{CHANGED_AT_S, TEMPLATE_DIGEST};
 use picket_core::outcome::Receipt;
 use picket_core::ports::PortResult;
 use picket_core::quantity;
@@ -36,15 +38,31 @@ pub(crate) async fn is_in_cluster<O: VersionedStore>(
     let mut named = (all.iter()).filter(|one| text_at(one, "/metadata/name") == Some(&at.name));
     Ok(named.any(|object| match kind {
         // The list has no contents, so a write since the commit stands for its sync.
-        Kind::ConfigMap => is_written_since(object, receipt.applied_at.0.div_euclid(1000)),
-        _ => has_fields(object, &receipt.after),
+        Kind::ConfigMap => is_written_since(object, "", receipt.applied_at.0.div_euclid(1000)),
+        _ => has_fields(object, &receipt.after) && has_masked_fields(object, receipt),
     }))
 }
 
-fn is_written_since(object: &Value, second: i64) -> bool {
+/// A direct write has a digest. A manifest lacks the server's defaults, so a commit has none: if it
+/// shows no field, a write of the template since then stands for its sync.
+fn has_masked_fields(workload: &Value, receipt: &Receipt) -> bool {
+    if let Some(digest) = receipt.after.get(TEMPLATE_DIGEST) {
+        return *digest == rollback::digest_of(workload, &workload["spec"]["template"]);
+    }
+    let shows_a_field = receipt.after.keys().any(|key| key.starts_with("/spec/"));
+    let second = receipt.before.get(CHANGED_AT_S).and_then(Value::as_i64);
+    shows_a_field
+        || second.is_none_or(|at| is_written_since(workload, "/fieldsV1/f:spec/f:template", at))
+}
+
+/// Counts the entries of `managedFields` that have something at the pointer `owned`.
+fn is_written_since(object: &Value, owned: &str, second: i64) -> bool {
     let writes = object["metadata"]["managedFields"].as_array();
+    let writes = writes.into_iter().flatten();
     let time = |write| text_at(write, "/time")?.parse::<jiff::Timestamp>().ok();
-    let mut times = writes.into_iter().flatten().filter_map(time);
+    let mut times = writes
+        .filter(|write| write.pointer(owned).is_some())
+        .filter_map(time);
     times.any(|time| time.as_second() >= second)
 }
 
@@ -106,6 +124,26 @@ pub(crate) mod tests {
                     "metadata": {"namespace": "shop", "name": "cart", "managedFields": [{"time": time}]}}));
                 assert_eq!(is_in_cluster(&objects, &receipt).await, Ok(is_synced));
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn waits_for_the_sync_of_a_commit_that_shows_no_field() {
+        let objects = crate::InMemoryObjects::default();
+        let mut receipt = committed_receipt(Kind::Deployment);
+        let argument = "/spec/template/spec/containers/0/args/0".to_owned();
+        receipt.after = [(argument, json!("k7Qz"))].into();
+        receipt.before = [(CHANGED_AT_S.to_owned(), json!(60))].into();
+        let receipt = receipt.masked();
+        for (time, owned, is_synced) in [
+            ("1970-01-01T00:00:59Z", "f:template", false),
+            ("1970-01-01T00:01:00Z", "f:replicas", false),
+            ("1970-01-01T00:01:00Z", "f:template", true),
+        ] {
+            let write = json!({"time": time, "fieldsV1": {"f:spec": {owned: {}}}});
+            objects.put(json!({"kind": "Deployment",
+                "metadata": {"namespace": "shop", "name": "cart", "managedFields": [write]}}));
+            assert_eq!(is_in_cluster(&objects, &receipt).await, Ok(is_synced));
         }
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// The annotation with the time of a restart, written by `kubectl rollout restart` and by Picket.
 /// It does not change what runs.
-const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
+pub(crate) const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 /// The label that the controller adds to each template.
 const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
 
@@ -83,7 +83,11 @@ pub(crate) fn template_of_revision(
     sets: &[Value],
     revision: i64,
 ) -> Option<Value> {
-    let mut template = stored_template(find_revision(workload, sets, revision)?)?.clone();
+    template_to_restore(find_revision(workload, sets, revision)?)
+}
+
+pub(crate) fn template_to_restore(revision: &Value) -> Option<Value> {
+    let mut template = stored_template(revision)?.clone();
     template.as_object_mut()?.remove("$patch");
     if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
         labels.remove(TEMPLATE_HASH_LABEL);

@@ -324,6 +324,7 @@ fn annotation(object: &Value, key: &str) -> Option<String> {
 fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>) -> bool {
     fields
         .iter()
+        .filter(|(pointer, _)| !pointer.starts_with(picket_core::masking::MASKED))
         .all(|(pointer, value)| object.pointer(pointer).unwrap_or(&Value::Null) == value)
 }
 

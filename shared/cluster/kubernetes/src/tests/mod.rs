@@ -3,4 +3,5 @@
 pub(crate) mod conformance;
 pub(crate) mod live;
 pub(crate) mod requests;
+mod rollbacks;
 pub(crate) mod server_tests;

@@ -9,7 +9,7 @@ use self::receipts::{build_receipt, effect_proof, receipt_if_deleted, snapshot_o
 use super::patch::{FieldsByPointer, merge_patch, values_at, with_fields};
 use super::plan::{self, PlanInput};
 use super::{
-    certificate, fences, generation, history, ownership, preconditions, quarantine, stamp,
+    certificate, fences, generation, history, ownership, preconditions, quarantine, rollback, stamp,
 };
 use crate::client::objects::{Kind, VersionedStore, WriteMode};
 use crate::read::{revisions, stateful};
@@ -120,43 +120,25 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         Ok(())
     }
 
-    /// Reads the other objects that the action depends on.
-    async fn read_related_objects(
-        &self,
-        action: &Action,
-        reading: &mut PlanInput,
-    ) -> PortResult<()> {
-        let service = &action.service;
-        match &action.remediation {
-            Remediation::Rollback { to_revision } => {
-                let workload = reading.target.as_ref().unwrap_or(&Value::Null);
-                let sets = self
-                    .objects
-                    .list(revisions::revision_kind(workload), Some(&service.namespace))
-                    .await?;
-                reading.template = revisions::template_of_revision(workload, &sets, *to_revision);
-                let existing = workload.pointer("/spec/template").unwrap_or(&Value::Null);
-                if revisions::was_rolled_back(&sets, workload, *to_revision) {
-                    return Err(refusal_error(
-                        &plan::target_object(action),
-                        &format!("revision {to_revision} was replaced by an earlier rollback"),
-                    ));
-                }
-                if reading
-                    .template
-                    .as_ref()
-                    .is_some_and(|template| revisions::are_templates_equivalent(template, existing))
-                {
-                    return Err(refusal_error(
-                        &plan::target_object(action),
-                        &format!(
-                            "revision {to_revision} has the same pod template as the current \
-                             revision"
-                        ),
-                    ));
-                }
+    /// Reads the other objects that the action or undo depends on.
+    async fn read_related_objects(&self, work: &Work, reading: &mut PlanInput) -> PortResult<()> {
+        let action = work.action();
+        let workload = reading.target.as_ref().unwrap_or(&Value::Null);
+        let (kind, namespace) = (
+            revisions::revision_kind(workload),
+            Some(action.service.namespace.as_str()),
+        );
+        match (work, &action.remediation) {
+            (Work::Undo { receipt, .. }, _) if receipt.is_masked() => {
+                let sets = self.objects.list(kind, namespace).await?;
+                reading.template = rollback::replaced_template(workload, &sets, receipt);
             }
-            _ if action.kind().is_containment() => {
+            (Work::Do { .. }, Remediation::Rollback { to_revision }) => {
+                let sets = self.objects.list(kind, namespace).await?;
+                rollback::read_revision(reading, &sets, *to_revision)
+                    .map_err(|why| refusal_error(&plan::target_object(action), &why))?;
+            }
+            (Work::Do { .. }, _) if action.kind().is_containment() => {
                 quarantine::read_related_objects(&self.objects, action, reading).await?;
             }
             _ => {}
@@ -217,9 +199,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         {
             return Err(refusal_error(&at, why));
         }
-        if matches!(work, Work::Do { .. }) {
-            self.read_related_objects(action, &mut reading).await?;
-        }
+        self.read_related_objects(work, &mut reading).await?;
         let refuse = |why: String| refusal_error(&at, &why);
         let fields = plan::fields_to_write(work, &reading, &EntryId::from("dry-run"), Timestamp(0))
             .map_err(refuse)?;

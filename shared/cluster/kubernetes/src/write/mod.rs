@@ -13,4 +13,5 @@ pub(crate) mod patch;
 pub(crate) mod plan;
 pub(crate) mod preconditions;
 pub(crate) mod quarantine;
+pub(crate) mod rollback;
 pub(crate) mod stamp;

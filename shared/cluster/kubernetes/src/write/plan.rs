@@ -9,6 +9,7 @@ use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
 use picket_core::isolation::Labels;
 use picket_core::kinds::{Target, restart, revert, rollback};
+use picket_core::masking::TEMPLATE;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::proposal::Work;
 use picket_core::quarantine;
@@ -40,9 +41,12 @@ pub(crate) const WRITE_PERMISSIONS: [(&str, Kind); 11] = [
 pub(crate) struct PlanInput {
     /// The target; `None` if the action creates it.
     pub target: Option<Value>,
-    /// The pod template of the requested revision, for a rollback.
+    /// The pod template that a rollback or its undo restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Value>,
+    /// The UID of the revision that a rollback replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_revision_uid: Option<String>,
     /// The selector of the workload's pods, for a quarantine.
     #[serde(flatten)]
     pub pods: quarantine::PodSelector,
@@ -153,6 +157,9 @@ pub(crate) fn fields_to_write(
             super::quarantine::fields_to_write(action, reading)
         }
         Work::Do { action } => action_fields(&action.remediation, reading, entry, now),
+        Work::Undo { action, receipt } if receipt.is_masked() => {
+            undo_fields(action, reading, &super::rollback::unmask(receipt, reading)?)
+        }
         Work::Undo { action, receipt } => undo_fields(action, reading, receipt),
     }
 }
@@ -210,8 +217,9 @@ fn action_fields(
 }
 
 /// Returns the fields that an undo restores. The object must still be annotated with the original
-/// action's id and have every value that the action wrote [M5].
-fn undo_fields(
+/// action's id and have every value that the action wrote [M5]. Earlier releases pass a masked
+/// receipt in as it is, and rely on that check to refuse it.
+pub(crate) fn undo_fields(
     action: &Action,
     reading: &PlanInput,
     receipt: &Receipt,
@@ -233,6 +241,9 @@ fn undo_fields(
             && pointer != stamp
             && receipt.before.get(&pointer) == Some(&value);
         if receipt.after[&pointer] != value && !is_restored {
+            if pointer == TEMPLATE {
+                return Err(super::rollback::TEMPLATE_HAS_CHANGED.to_owned());
+            }
             // Nobody has checked a ConfigMap's new value for secrets.
             let value = if pointer.starts_with("/data") {
                 json!("another value")

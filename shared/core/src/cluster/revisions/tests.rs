@@ -95,6 +95,13 @@ fn second_rollback_needs_approval() {
 }
 
 #[test]
+fn rollback_that_cannot_be_undone_needs_approval() {
+    let mut history = history_of_releases(&[("a", 10), ("b", 0)]);
+    history.deletes_old_revisions = true;
+    assert_eq!(rollback_risks(&history), [RollbackRisk::CannotBeUndone]);
+}
+
+#[test]
 fn rollback_past_a_migration_job_needs_approval() {
     let mut history = history_of_releases(&[("a", 10), ("b", 0), ("c", 0)]);
     for (created, is_related) in [(59, false), (115, true), (181, true)] {

@@ -33,6 +33,7 @@ pub(super) fn build_history(
         revisions: found,
         is_from_chart: label(workload, "app.kubernetes.io/managed-by") == Some("Helm")
             || stamp::annotation_value(workload, "meta.helm.sh/release-name").is_some(),
+        deletes_old_revisions: workload["spec"]["revisionHistoryLimit"] == 0,
         ..RevisionHistory::default()
     }
 }
@@ -63,6 +64,15 @@ mod tests {
 
     const EARLIER_TIME: &str = "2026-01-05T08:00:00Z";
     const LATER_TIME: &str = "2026-01-05T09:00:00Z";
+
+    #[test]
+    fn notices_that_old_revisions_are_deleted() {
+        for (limit, deletes) in [(json!(0), true), (json!(1), false), (Value::Null, false)] {
+            let workload = json!({"spec": {"revisionHistoryLimit": limit}});
+            let history = build_history(&workload, &[], &[]);
+            assert_eq!(history.deletes_old_revisions, deletes);
+        }
+    }
 
     #[test]
     fn revision_is_ready_since_its_last_pod() {

@@ -3,7 +3,7 @@
 use super::{refusal_error, resource_version};
 use crate::write::patch::{FieldsByPointer, values_at};
 use crate::write::plan::{self, PlanInput};
-use crate::write::stamp;
+use crate::write::{rollback, stamp};
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{ActionEffectStatus, PortResult, TargetSnapshot};
@@ -71,7 +71,7 @@ pub(super) fn build_receipt(
         stamp::annotation_pointer(stamp::ACTION_ID),
         json!(entry.as_str()),
     );
-    Receipt {
+    let receipt = Receipt {
         object: before.object.clone(),
         before: values_at(
             reading.target.as_ref().unwrap_or(&Value::Null),
@@ -81,5 +81,6 @@ pub(super) fn build_receipt(
         resource_version_before: before.resource_version.clone(),
         resource_version_after: version_after,
         applied_at: now,
-    }
+    };
+    rollback::mask(receipt, reading)
 }

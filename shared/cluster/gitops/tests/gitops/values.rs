@@ -1,0 +1,89 @@
+//! Tests that a rollback through git keeps the values of variables and arguments out of the ledger.
+
+use crate::acts::{prepare_and_execute, refusal_reason, undo_of_action};
+use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest};
+use crate::routes::{MockClusterExecutor, routed_executor};
+use picket_core::action::Remediation;
+use picket_core::coordination::LedgerEntry;
+use picket_core::masking::MASKED;
+use picket_core::ports::RemediationExecutor as _;
+use picket_gitops::Route;
+use serde_json::json;
+
+/// Begins every planted value.
+const PLANTED: &str = "k7Qz";
+const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 1 };
+
+fn manifest(value: &str, arguments: &str, replicas: u32) -> String {
+    let settings = format!(
+        "        env:\n        - name: DB\n          value: {PLANTED}{value}\n{arguments}        resources:"
+    );
+    cart_manifest(2, replicas).replace("        resources:", &settings)
+}
+
+fn bad_manifest(replicas: u32) -> String {
+    manifest("bad", "        args: [k7Qzadded]\n", replicas)
+}
+
+fn with_bad_release() -> TestRepository {
+    let repository = TestRepository::new();
+    for text in [manifest("good", "", 3), bad_manifest(3)] {
+        repository.commit("release", &[(CART_MANIFEST_PATH, &text)]);
+    }
+    repository
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn undo_takes_the_values_from_the_history_unless_someone_has_changed_them() {
+    let (repository, rollback) = (with_bad_release(), cart_action(ROLLBACK));
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
+    let read = || repository.read_file(CART_MANIFEST_PATH).unwrap();
+    assert_eq!(read(), manifest("good", "", 3));
+    // Earlier actuators refuse an undo unless the manifest has every field of `after`.
+    assert!(receipt.after[MASKED].is_string());
+    let undo = undo_of_action(&rollback, &receipt);
+
+    let theirs = manifest("theirs", "", 3);
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &theirs)]);
+    let why = refusal_reason(&repository, &undo).await;
+    assert!(why.contains("changed by another writer"), "{why}");
+
+    let scaled = manifest("good", "", 4);
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &scaled)]);
+    let undone = prepare_and_execute(&repository, "act-2", 8, &undo).await;
+    assert_eq!(read(), bad_manifest(4));
+    let sent = json!([receipt, why, undone]).to_string();
+    assert!(!sent.contains(PLANTED), "{sent}");
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn preview_names_the_fields_and_covers_the_commit() {
+    let (repository, work) = (with_bad_release(), cart_action(ROLLBACK));
+    let container = json!({"containers": [{"image": "registry.local/proxy:1"}, {"image": "registry.local/cart:v2"}]});
+    let cluster = MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": container}}})));
+    let executor = routed_executor(&repository, Route::Git, cluster);
+    let proposal = json!({
+        "id": "p-1", "agent": "sre", "incident": "inc-1", "cause": "bad_deployment", "severity": 2,
+        "confidence": 1.0, "services_degraded": 1, "symptoms": [], "action": work.action(),
+        "evidence_echo": 0, "replay": false, "sentence": "",
+    });
+    let entry: LedgerEntry = serde_json::from_value(json!({
+        "id": "act-1", "state": "queued", "digest": work.digest(), "work": work, "proposal": proposal,
+        "severity": 2, "cost_pods": 1, "violations": [], "tokens": {}, "paging": false, "history": [],
+    }))
+    .unwrap();
+    let preview = executor.preview(&entry, "").await.unwrap();
+    assert!(!json!(preview).to_string().contains(PLANTED), "{preview:?}");
+    for line in ["  - name: DB\n", "+          value: (hidden)\n"] {
+        assert!(preview.diff.contains(line), "{}", preview.diff);
+    }
+    assert!(executor.prepare(&work).await.unwrap().fits(Some(&preview)));
+
+    // The lines of this rollback look the same, but have other values.
+    for text in [manifest("other", "", 3), bad_manifest(3)] {
+        repository.commit("release", &[(CART_MANIFEST_PATH, &text)]);
+    }
+    assert!(!executor.prepare(&work).await.unwrap().fits(Some(&preview)));
+}
