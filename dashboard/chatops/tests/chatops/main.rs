@@ -1,6 +1,7 @@
 //! Tests chat and paging over real HTTP. A local server mocks Slack, Teams and PagerDuty, and a
 //! scripted ledger replaces the coordinator.
 
+mod alertmanager_route;
 mod answers;
 mod bridge;
 mod channels;
