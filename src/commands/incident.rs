@@ -456,6 +456,7 @@ fn print_incident(shown: &steering::Responses) {
         let rows: Vec<_> = diagnosis
             .evidence
             .iter()
+            .filter(|evidence| !picket_store::cites_withdrawn_document(evidence))
             .map(|e| {
                 [
                     e.id.clone(),

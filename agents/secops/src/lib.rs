@@ -59,8 +59,6 @@ pub fn profile() -> AgentProfile {
 const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
     "certificate-expiring",
     "missing-hardening",
-    "pm-gateway-certificate",
-    "pm-miner",
     "shared-secret-certificate-rotation",
     "suspicious-workload",
 ];

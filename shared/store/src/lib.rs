@@ -43,6 +43,7 @@ mod status;
 mod tables;
 mod track_record;
 mod vector_index;
+mod withdrawn;
 
 pub use audit::RedactedAuditRecord;
 pub use backend::SqlBackend;
@@ -82,6 +83,7 @@ pub use shadow::{
 pub use sqlite::SqliteStore;
 pub use status::{StoreStatus, TableStatus};
 pub use track_record::TrackRecordPoint;
+pub use withdrawn::cites_withdrawn_document;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! Removes other teams' workloads from the records that a caller may see. An incident can span
 //! namespaces, and its sentences name the services in it.
 
+use crate::withdrawn::{cites_withdrawn_document, is_withdrawn_document};
 use picket_core::access::{Access, Target};
 use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -156,6 +157,12 @@ pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<Inc
 /// Keeps the incident's first workload, even if the caller may not see it.
 pub(crate) fn hide_others(record: &IncidentRecord, access: &Access) -> IncidentRecord {
     let mut shown = record.clone();
+    if let Some(diagnosis) = &mut shown.diagnosis {
+        diagnosis.documents.retain(|id| !is_withdrawn_document(id));
+        diagnosis
+            .evidence
+            .retain(|evidence| !cites_withdrawn_document(evidence));
+    }
     if access.sees(&Target::mesh()) {
         return shown;
     }
@@ -381,6 +388,9 @@ pub fn restrict_curves(curves: &mut IncidentCurves, record: &IncidentRecord, acc
     for curve in &mut curves.curves {
         curve.series = mask.apply(&curve.series);
     }
+    curves
+        .passages
+        .retain(|passage| !is_withdrawn_document(&passage.document));
     curves.changes.retain(|change| mask.shows(&change.service));
     curves
         .blast_radius

@@ -23,9 +23,7 @@ pub(super) async fn search(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
         let text = redact(&found.passage.text_to_index(&found.title));
         (format!("Runbook {}", found.document), mask.apply(&text))
     }));
-    // The built-in post-mortems are made up, and would read as the past of a service with that name.
-    let built_in = call.sources.documents().iter();
-    for document in built_in.filter(|one| !one.title.starts_with("Post-mortem")) {
+    for document in call.sources.documents() {
         let (id, title) = (&document.id, &document.title);
         let sections = document.text.split("\n## ");
         passages.extend(

@@ -141,6 +141,7 @@ impl ShadowedAction {
             evidence: diagnosis.map(|d| {
                 d.evidence
                     .into_iter()
+                    .filter(|evidence| !crate::cites_withdrawn_document(evidence))
                     .map(|e| WeightedEvidence {
                         text: e.text,
                         weight: e.weight,
