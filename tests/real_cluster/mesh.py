@@ -154,11 +154,13 @@ class Mesh:
         jetstream = {"store_dir": "bus", "max_file_store": 8 << 30}
         self.write("nats.conf", {"listen": "127.0.0.1:4222", "max_payload": 4 << 20, "jetstream": jetstream})
 
-    def start(self) -> None:
+    def start(self, *more_roles: str) -> None:
         if "prometheus" in self.processes:
             wait_until(self.prometheus_has_containers, START_TIMEOUT_S, "Prometheus to scrape the containers twice")
         self.spawn("nats", "nats-server", "--config", "nats.conf")
         self.start_roles()
+        for role in more_roles:
+            self.spawn(role, self.binary, role)
         for _ in ("Assist", "Autonomous"):
             self.picket("phase", "promote", "sre")
         wait_until(lambda: self.succeeds("doctor"), START_TIMEOUT_S, "`picket doctor` to pass (doctor.log)")

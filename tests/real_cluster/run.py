@@ -19,6 +19,7 @@ import night
 import night_cluster
 import night_faults
 import ordinary
+import passwords
 import recorded_faults
 import rightsizing
 import secops
@@ -143,7 +144,7 @@ class Run:
 
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME, *gitops.TESTS]
-    names += [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
+    names += [passwords.NAME] + [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
@@ -185,6 +186,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     if not options.names and "PICKET_EARLIER_RELEASE" not in os.environ:
         options.installations.remove("upgrade")
     options.rightsizing = rightsizing.NAME in (options.names or names)
+    options.passwords = passwords.NAME in (options.names or names)
     options.gitops = [name for name in gitops.TESTS if name in (options.names or names)]
     options.secops = [name for name in secops.TESTS if name in (options.names or names)]
     return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
@@ -218,7 +220,8 @@ def main() -> bool:
         cleanup.callback(copy.unlink)
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
-        if not (scenarios or options.rightsizing or options.secops or options.gitops or has_changes or options.nights):
+        has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
+        if not (scenarios or has_changes or has_own_mesh):
             return has_passed
         flux_crds = gitops.install(options.gitops)
         was_running = node.is_running()
@@ -236,6 +239,8 @@ def main() -> bool:
             has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
         if options.secops:
             has_passed = secops.run_tests(options.secops, node, copy, options.output) and has_passed
+        if options.passwords:
+            has_passed = passwords.run_test(node, copy, options.output) and has_passed
         if options.gitops:
             has_passed = gitops.Run(options.gitops, node, copy, options.output).run(flux_crds) and has_passed
         for variant in options.nights:
