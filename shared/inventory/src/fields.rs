@@ -1,6 +1,7 @@
 //! Reads fields of API objects. A field that is missing, `null` or of another type counts as
 //! absent.
 
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -14,6 +15,11 @@ pub fn str_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
 
 pub fn string_at(object: &Value, pointer: &str) -> String {
     str_at(object, pointer).unwrap_or_default().to_owned()
+}
+
+/// Reads a text that a program or a controller wrote, and which may therefore quote anything.
+pub fn message_at(object: &Value, pointer: &str) -> Redacted {
+    Redacted::new(str_at(object, pointer).unwrap_or_default())
 }
 
 pub fn array_at<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
@@ -80,7 +86,7 @@ pub struct Condition {
     pub holds: Option<bool>,
     pub since: Option<Timestamp>,
     pub reason: String,
-    pub message: String,
+    pub message: Redacted,
 }
 
 pub fn status_condition(object: &Value, name: &str) -> Condition {
@@ -98,7 +104,7 @@ pub fn status_condition(object: &Value, name: &str) -> Condition {
         },
         since: timestamp_at(found, "/lastTransitionTime"),
         reason: string_at(found, "/reason"),
-        message: string_at(found, "/message"),
+        message: message_at(found, "/message"),
     }
 }
 

@@ -35,6 +35,7 @@ pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
 pub use live_objects::LiveObjects;
 pub use objects::{ClusterObjects, Object};
+pub use picket_knowledge::logs::last_messages;
 pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{
     ContainerLog, FindProblems, Impact, Problem, ProblemReason, format_duration, pluralise,

@@ -7,9 +7,9 @@ use picket_core::change::Suspect;
 pub use picket_core::cluster_problem::Impact;
 use picket_core::cluster_problem::{Advice, ApiFacts};
 use picket_core::ids::ClusterName;
+use picket_core::redact::Redacted;
 use picket_core::shorten::shorten_middle;
 use picket_core::time::Timestamp;
-use picket_knowledge::redact::redact;
 use serde::{Serialize, Serializer};
 use std::fmt;
 
@@ -93,7 +93,7 @@ impl Problem {
 
     /// `output` is the end of `log`.
     #[must_use]
-    pub fn to_facts(&self, output: &[String]) -> ApiFacts {
+    pub fn to_facts(&self, output: &[Redacted]) -> ApiFacts {
         ApiFacts {
             summary: self.summary.clone(),
             remarks: self.evidence.clone(),
@@ -295,18 +295,17 @@ impl Serialize for ProblemReason {
     }
 }
 
-/// Returns the first line of an external text, without control characters and short enough for a
-/// table.
+/// Returns the first line of an external text, redacted and short enough for a table.
 #[must_use]
 pub fn sanitised_first_line(message: &str) -> String {
     const CHARACTERS_MAX: usize = 240;
+    let message = Redacted::new(message);
     let line = message
         .lines()
         .map(str::trim)
         .find(|line| !line.is_empty())
         .unwrap_or_default();
-    let clean = line.chars().map(|c| if c.is_control() { ' ' } else { c });
-    let mut cut: String = clean.take(CHARACTERS_MAX + 1).collect();
+    let mut cut: String = line.chars().take(CHARACTERS_MAX + 1).collect();
     if cut.chars().count() > CHARACTERS_MAX {
         cut.pop();
         cut.push('…');
@@ -314,7 +313,7 @@ pub fn sanitised_first_line(message: &str) -> String {
     cut
 }
 
-/// Returns a message of Kubernetes as one short line that still has the cause. Webhooks and mounts
+/// Returns a message of Kubernetes as one short, redacted line that still has the cause. Webhooks and mounts
 /// give theirs after the first line.
 #[must_use]
 pub fn sanitised_message(message: &str) -> String {
@@ -324,8 +323,7 @@ pub fn sanitised_message(message: &str) -> String {
         "failed to pull and unpack image \"",
         "failed to resolve reference \"",
     ];
-    let words = message.split(|c: char| c.is_whitespace() || c.is_control());
-    let line = Vec::from_iter(words.filter(|word| !word.is_empty())).join(" ");
+    let line = Vec::from_iter(Redacted::new(message).split_whitespace()).join(" ");
     let says_nothing = |clause: &str| {
         clause.ends_with(": ") && EMPTY_CLAUSES.iter().any(|start| clause.starts_with(start))
     };
@@ -333,10 +331,7 @@ pub fn sanitised_message(message: &str) -> String {
         .split_inclusive(": ")
         .filter(|clause| !says_nothing(clause))
         .collect();
-    if line.len() <= BYTES_MAX {
-        return line;
-    }
-    shorten_middle(&redact(&line), BYTES_MAX)
+    shorten_middle(&line, BYTES_MAX)
 }
 
 /// Formats a duration in the largest suitable unit.

@@ -1,7 +1,7 @@
 //! Removes secrets from the record of a pod before it leaves the observer.
 
 use picket_core::pod_inspection::PodRecord;
-use picket_knowledge::redact::redact;
+use picket_core::redact::{Redacted, redact};
 use serde_json::Value;
 
 const REMOVED: &str = "[redacted]";
@@ -42,8 +42,20 @@ fn redact_manifest(value: &mut Value) {
                     }
                 }
                 redact_manifest(field);
+                if ["args", "command", "message"].contains(&key.as_str()) {
+                    mask_free_texts(field);
+                }
             }
         }
+        _ => {}
+    }
+}
+
+/// These may hold a generated value or a whole object. Names and ids elsewhere are evidence.
+fn mask_free_texts(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = Redacted::new(text).into(),
+        Value::Array(items) => items.iter_mut().for_each(mask_free_texts),
         _ => {}
     }
 }
@@ -63,7 +75,7 @@ mod tests {
     fn keeps_names_and_removes_values() {
         let container = json!({
             "image": "cart:7",
-            "args": ["--password", "hunter1", "--token=hunter2", "--port", "8080"],
+            "args": ["--password", "hunter1", "--token=hunter2", "--port", "8080", "hunter7Qx9ZkW2pV4jB"],
             "env": [{"name": "HARMLESS", "value": "hunter3"}],
             "readinessProbe": {"httpGet": {"httpHeaders": [{"name": "X-Team", "value": "hunter4"}]}},
         });

@@ -1,20 +1,6 @@
 //! Finds what is new in the logs around a harm, and publishes it as redacted patterns.
 
-/// Declares regular expressions whose classes are ASCII, which keeps them fast on any text.
-macro_rules! regexes {
-    ($($(#[$doc:meta])* $name:ident = $($part:literal)+;)+) => {
-        $($(#[$doc])* static $name: std::sync::LazyLock<regex::Regex> =
-            std::sync::LazyLock::new(|| {
-                let text = concat!($($part),+).replace(r"\b", r"(?-u:\b)");
-                let text = text.replace(r"\w", "[0-9A-Za-z_]").replace(r"\d", "[0-9]");
-                regex::Regex::new(&text).expect("a constant")
-            });)+
-    };
-}
-
-mod line;
 mod mask;
-mod messages;
 mod novelty;
 mod reading;
 mod schedule;

@@ -271,6 +271,13 @@ fn restrict_details(
     quotes: &dyn Fn(&str) -> bool,
 ) {
     let hides = |text: &str| quotes(text) || !mask.shows_text(text);
+    let restricted = |text: &str| {
+        if quotes(text) {
+            HIDDEN_CHANGE.to_owned()
+        } else {
+            mask.apply(text)
+        }
+    };
     if !is_own {
         details.playbook = None;
         (
@@ -316,7 +323,9 @@ fn restrict_details(
         api.change.take_if(|text| hides(text));
         api.next.take_if(|advice| hides(&advice.to_string()));
         texts.push(&mut api.summary);
-        texts.extend(&mut api.output);
+        for line in &mut api.output {
+            *line = restricted(line).as_str().into();
+        }
         texts.extend(api.pods.iter_mut().map(|pods| &mut pods.what));
     }
     if let Some(found) = details.assessment.as_deref_mut() {
@@ -347,11 +356,7 @@ fn restrict_details(
         texts.extend(found.log_patterns.iter_mut().map(|(_, one)| &mut one.text));
     }
     for text in texts {
-        *text = if quotes(text) {
-            HIDDEN_CHANGE.to_owned()
-        } else {
-            mask.apply(text)
-        };
+        *text = restricted(text);
     }
 }
 

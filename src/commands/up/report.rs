@@ -3,6 +3,7 @@
 use super::cluster::WatchedCluster;
 use crate::commands::scan::CheckResults;
 use picket_core::change::{Suspect, WayBack};
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_inventory::{
     Impact, Inventory, Kind, ListedProblem, SwitchedOff, Workload, format_duration, pluralise,
@@ -37,7 +38,7 @@ struct ReportedProblem<'a> {
     listed: &'a ListedProblem,
     /// The last log lines of the terminated container.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    last_lines: &'a [String],
+    last_lines: &'a [Redacted],
     /// The changes that may have caused it. The problem's evidence has their sentences.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     suspects: Vec<Suspect>,

@@ -151,7 +151,7 @@ fn find_kill(
     if kill.reason == "FailedPostStartHook" {
         return Some(Kill {
             by: "postStart hook".to_owned(),
-            why: kill.message.clone(),
+            why: kill.message.to_string(),
             advice: HOOK_ADVICE,
         });
     }
@@ -169,7 +169,7 @@ fn find_kill(
     Some(Kill {
         by: format!("{probe} probe"),
         why: failure
-            .map(|event| event.message.clone())
+            .map(|event| event.message.to_string())
             .unwrap_or_default(),
         advice,
     })
@@ -224,14 +224,7 @@ pub fn describe_crash<'a>(
             exit_code_meaning(code)
         ),
     };
-    // The application writes this message, and a stack trace may follow its first line.
-    let why = ended
-        .message
-        .trim_start()
-        .lines()
-        .next()
-        .unwrap_or_default();
-    let mut problem = found(ProblemReason::CrashLoop, what, why);
+    let mut problem = found(ProblemReason::CrashLoop, what, &ended.message);
     problem.facts.exit_code = Some(ended.exit_code);
     problem
 }

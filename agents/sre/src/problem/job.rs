@@ -118,8 +118,8 @@ fn failure(
         .max_by_key(|finding| finding.since);
     let namespace = &workload.namespace;
     let (why, next_step) = match &last {
-        Some(last) => (&last.what, last.next_step(namespace)),
-        None => (&job.given_up.message, describe_job(namespace, name)),
+        Some(last) => (last.what.as_str(), last.next_step(namespace)),
+        None => (job.given_up.message.as_str(), describe_job(namespace, name)),
     };
     let summary = with_reason(format!("Job {name} {state}"), why);
     let reason = ProblemReason::JobFailed;

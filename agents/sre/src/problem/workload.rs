@@ -222,7 +222,10 @@ fn pod_creation_failure(
 ) -> Option<(String, Timestamp)> {
     let failure = &controller.replica_failure;
     if failure.holds == Some(true) {
-        return Some((failure.message.clone(), failure.since.unwrap_or_default()));
+        return Some((
+            failure.message.to_string(),
+            failure.since.unwrap_or_default(),
+        ));
     }
     let about =
         |kind: &str, key: &NamespacedName| warnings.newest_about(kind, key, &["FailedCreate"]);
@@ -239,7 +242,7 @@ fn pod_creation_failure(
             .max_by_key(|event| event.at)
     };
     let event = about(&workload.kind, &workload.key()).or_else(by_sets)?;
-    Some((event.message.clone(), event.at))
+    Some((event.message.to_string(), event.at))
 }
 
 /// Returns the next step for a broken pod that its StatefulSet does not update.

@@ -147,7 +147,7 @@ impl SimTransport {
         }
         Err(RequestError::Status {
             code,
-            message: answer["message"].as_str().unwrap_or_default().to_owned(),
+            message: answer["message"].as_str().unwrap_or_default().into(),
         })
     }
 

@@ -3,6 +3,7 @@
 
 use crate::rate_limit::requested_pause;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::redact::Redacted;
 use picket_http::Response;
 use reqwest::{Method, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
@@ -267,7 +268,7 @@ pub(crate) fn client_with_ca(server: &Url, ca_file: &str) -> Result<reqwest::Cli
     builder.build().map_err(|e| format!("{server}: {e}"))
 }
 
-/// Extracts the server's error message, truncated and without control characters. All supported
+/// Extracts the server's error message, redacted, truncated and without control characters. All supported
 /// servers return JSON with `message` or `error`.
 fn error_message(body: &[u8]) -> String {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
@@ -282,7 +283,8 @@ fn error_message(body: &[u8]) -> String {
                     .map_or_else(|| value.to_string(), ToOwned::to_owned)
             },
         );
-    text.chars()
+    Redacted::new(&text)
+        .chars()
         .filter(|c| !c.is_control())
         .take(MESSAGE_CHARS_MAX)
         .collect()

@@ -5,6 +5,8 @@ pub mod name;
 pub mod pattern;
 pub mod planted;
 pub mod quantity;
+pub mod redact;
+mod regexes;
 pub mod retry;
 pub mod secret;
 pub mod shorten;

@@ -3,6 +3,7 @@
 use crate::anomaly::{Anomaly, Symptom};
 use crate::change::Suspect;
 use crate::ids::ServiceId;
+use crate::redact::{Redacted, older};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -38,9 +39,11 @@ pub struct ClusterProblem {
     pub symptom: Option<Symptom>,
     pub impact: Impact,
     /// A description in one sentence.
+    #[serde(deserialize_with = "older::sentence")]
     pub summary: String,
     /// Supporting facts: earlier changes, symptoms elsewhere, and the last log lines of a container
     /// that ended.
+    #[serde(deserialize_with = "older::sentences")]
     pub evidence: Vec<String>,
     /// The recommended next step for the on-call engineer.
     pub next_step: String,
@@ -60,15 +63,17 @@ pub struct ClusterProblem {
 #[serde(default)]
 pub struct ApiFacts {
     /// One sentence. A message of the cluster or of a program may follow a colon.
+    #[serde(deserialize_with = "older::sentence")]
     pub summary: String,
     /// Set if the summary is about pods.
     pub pods: Option<PodFacts>,
     /// Earlier changes, and symptoms elsewhere.
+    #[serde(deserialize_with = "older::sentences")]
     pub remarks: Vec<String>,
     /// The remark on the most suspect change.
     pub change: Option<String>,
-    /// The last log lines of a container that ended, oldest first.
-    pub output: Vec<String>,
+    /// The last messages of a container that ended, oldest first. They end with its error.
+    pub output: Vec<Redacted>,
     pub next: Option<Advice>,
 }
 
@@ -76,6 +81,7 @@ pub struct ApiFacts {
 #[serde(default)]
 pub struct PodFacts {
     /// The summary without the counts.
+    #[serde(deserialize_with = "older::sentence")]
     pub what: String,
     /// The pods in this state and all pods, if there are several.
     pub failing: Option<(usize, usize)>,

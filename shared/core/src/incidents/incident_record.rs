@@ -17,7 +17,7 @@ use std::borrow::Cow;
 pub struct IncidentRecord {
     pub incident: Incident,
     /// The diagnosis, once there is one.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::redact::older::diagnosis")]
     pub diagnosis: Option<Diagnosis>,
     /// The decision in words: `permitted`, `denied: …`, `abstained: …`.
     #[serde(default)]

@@ -207,7 +207,7 @@ pub(crate) fn api_facts(lines: &[String]) -> Option<ApiFacts> {
     };
     for line in rest {
         match line.strip_prefix("last output: ") {
-            Some(output) => facts.output.push(output.to_owned()),
+            Some(output) => facts.output.push(output.into()),
             None => facts.remarks.push(line.clone()),
         }
     }

@@ -18,6 +18,7 @@ pub struct ProblemPage {
     /// The severity of the incident: 1 or 2.
     pub severity: Severity,
     /// The problem in one sentence.
+    #[serde(deserialize_with = "crate::redact::older::sentence")]
     pub summary: String,
     /// The recommended next step for the on-call engineer.
     pub next_step: String,

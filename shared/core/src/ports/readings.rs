@@ -47,6 +47,7 @@ pub struct Readings {
     pub quiet_needed_ms: Option<i64>,
     /// What the cluster's API says is wrong with the workload: a summary, then details.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::redact::older::sentences")]
     pub api_evidence: Vec<String>,
     /// The same as fields. Read it with [`Self::api_facts`], because older observers send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -20,6 +20,7 @@ pub struct NewLogPatterns {
 pub struct LogPattern {
     /// One redacted line without time and level. For a stack trace, it has the exception and its
     /// root cause.
+    #[serde(deserialize_with = "crate::redact::older::pattern")]
     pub text: String,
     /// True for errors and warnings.
     pub is_error: bool,

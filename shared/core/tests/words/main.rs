@@ -129,6 +129,30 @@ fn facts_deny_neither_a_first_deployment_nor_missing_pods() {
 }
 
 #[test]
+fn what_an_older_observer_sent_is_masked_on_reading() {
+    let summary =
+        "Container app ends with exit code 1 (3 restarts): no DB_PASS=hunter for Kim[a=hunter]";
+    let output = " [31mError [0m: no user:hunter@tcp(db:3306) in {Name:Kim hunter}";
+    let mut sent = serde_json::to_value(record("no cause, requests fail")).unwrap();
+    let diagnosis = &mut sent["diagnosis"];
+    diagnosis["sentence"] = summary.into();
+    diagnosis["evidence"] = serde_json::json!([
+        {"id": "e1", "source": "facts", "text": format!("last output: {output}"), "weight": 0, "at": 0}
+    ]);
+    diagnosis["details"]["api"] =
+        serde_json::json!({"summary": summary, "pods": {"what": summary}, "output": [output]});
+    let read: IncidentRecord = serde_json::from_value(sent).unwrap();
+    let shown = serde_json::to_string(&read).unwrap();
+    assert!(!shown.contains("hunter"), "{shown}");
+    let error = "Error: no [redacted: password]@tcp(db:3306) in {<redacted>}";
+    assert!(shown.contains(&format!("last output: {error}")), "{shown}");
+    assert_eq!(
+        serde_json::from_str::<IncidentRecord>(&shown).unwrap(),
+        read
+    );
+}
+
+#[test]
 fn quoted_text_never_becomes_the_next_command() {
     let mut failing = record("no cause, requests fail");
     for quoted in [

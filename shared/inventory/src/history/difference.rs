@@ -92,7 +92,7 @@ fn identities<'a>(items: &'a [Value], key: &str) -> Option<Vec<&'a str>> {
     (all.iter().collect::<BTreeSet<_>>().len() == all.len()).then_some(all)
 }
 
-fn field_value(value: Option<&Value>) -> FieldValue {
+pub(super) fn field_value(value: Option<&Value>) -> FieldValue {
     match value.map(Value::to_string) {
         None => FieldValue::Absent,
         Some(text) if text.contains(HASH_PREFIX) => FieldValue::Redacted(text),

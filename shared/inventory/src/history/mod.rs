@@ -248,6 +248,7 @@ impl History {
             .as_ref()
             .and_then(|text| serde_json::from_str::<Value>(text).ok());
         let mut fields = difference::between(unfolded.as_ref().unwrap_or(&old.fields), &new.fields);
+        fields.retain(|field| !self.key.hides_same_value(field));
         let is_unread_edit = earlier.content != version.content;
         if fields.is_empty() && !is_unread_edit {
             return None;

@@ -1,12 +1,13 @@
 //! Saves a history, and restores it.
 
-use super::tracked::HashKey;
+use super::difference::field_value;
+use super::tracked::{HashKey, screen_data};
 use super::{History, ListState, Version, identity, version_key};
 use crate::{Kind, Object};
-use picket_core::change::ObjectChange;
+use picket_core::change::{ObjectChange, PathStep};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write};
@@ -86,7 +87,10 @@ impl History {
                     if is_kept(&kind, &namespace) =>
                 {
                     if let Some(kind) = Kind::from_name(&kind) {
-                        let fields = fields.into_owned();
+                        let mut fields = fields.into_owned();
+                        if let Some(data) = fields.get_mut("data") {
+                            *data = screen_data(data, &history.key);
+                        }
                         let object = Object {
                             kind,
                             namespace,
@@ -100,11 +104,30 @@ impl History {
                     }
                 }
                 Line::Change(change) if is_kept(&change.object.kind, &change.object.namespace) => {
-                    history.log.record(change.into_owned());
+                    history
+                        .log
+                        .record(screened(change.into_owned(), &history.key));
                 }
                 _ => {}
             }
         }
         Ok(history)
     }
+}
+
+/// An earlier release may have kept values of a ConfigMap that this one hides.
+fn screened(mut change: ObjectChange, key: &HashKey) -> ObjectChange {
+    for field in &mut change.fields {
+        for value in [&mut field.before, &mut field.after] {
+            let hidden = match (&field.path.0[..], value.parsed()) {
+                ([PathStep::Key(root)], Some(data)) if root == "data" => screen_data(&data, key),
+                ([PathStep::Key(root), PathStep::Key(name)], Some(text)) if root == "data" => {
+                    screen_data(&json!({ name: text }), key)[name].take()
+                }
+                _ => continue,
+            };
+            *value = field_value(Some(&hidden));
+        }
+    }
+    change
 }

@@ -151,6 +151,30 @@ fn confidential_values_are_hashed_or_never_kept() {
 }
 
 #[test]
+fn generated_values_of_a_config_map_are_hashed_also_in_an_older_history() {
+    let map = |second, seed: &str| {
+        let data = json!({"data": {"seed": seed, "note": "plain-note"}});
+        object("settings", "helm", second, data)
+    };
+    let mut history = started_with(&[(Kind::ConfigMap, map(0, "plain-old"))]);
+    history.put(Kind::ConfigMap, &map(1, "plain-new"));
+    let (old, new) = ("9f86d081884c7d659a2f", "q7Zk2LxV9wRb4TnY");
+    let older = saved(&history)
+        .replace("plain-old", old)
+        .replace("plain-new", new);
+    let mut history = History::restore(older.as_bytes(), ["shop".into()].into()).unwrap();
+    history.put(Kind::ConfigMap, &map(1, new));
+    assert_eq!(history.changes_in("shop").len(), 1);
+    history.put(Kind::ConfigMap, &map(2, old));
+    assert_eq!(history.changes_in("shop").len(), 2);
+    let all = saved(&history);
+    assert!(
+        !all.contains(old) && !all.contains(new) && all.contains("plain-note"),
+        "{all}"
+    );
+}
+
+#[test]
 fn restored_history_finds_what_changed_meanwhile() {
     let mut history = started_with(&[
         (Kind::Service, service("helm", 0, 1)),

@@ -3,12 +3,15 @@
 use crate::Kind;
 use crate::fields::array_at;
 use crate::reduce::credential::is_credential;
+use picket_core::change::FieldChange;
+use picket_core::redact::{mask_random_words, redact};
 use picket_core::revert::state_of;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
 pub(crate) const HASH_PREFIX: &str = "[hash:";
+const HASH_BYTES: usize = "[hash:5d41402abc4b]".len();
 /// A hash stands for a longer annotation or value of a ConfigMap.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 /// Lists of names and values, whose values are often credentials.
@@ -60,6 +63,14 @@ impl HashKey {
         let hash = keyed.chain_update(value.to_string()).finalize();
         format!("{HASH_PREFIX}{}]", hex::encode(&hash[..6]))
     }
+
+    /// Returns true if one side is the hash of the other. Releases differ in what they hide.
+    pub fn hides_same_value(&self, field: &FieldChange) -> bool {
+        let (Some(old), Some(new)) = (field.before.parsed(), field.after.parsed()) else {
+            return false;
+        };
+        new == self.hash(&old) || old == self.hash(&new)
+    }
 }
 
 impl std::fmt::Debug for HashKey {
@@ -84,7 +95,7 @@ pub(super) fn copy(kind: Kind, raw: &Value, with_content: bool, key: &HashKey) -
         (_, "metadata") => Some(metadata.clone()),
         (_, "apiVersion" | "kind" | "status") | (Kind::ServiceAccount, "secrets") => None,
         (Kind::ConfigMap, _) if !with_content => None,
-        (Kind::ConfigMap, "data") => Some(screen_texts(value, key, |_| true)),
+        (Kind::ConfigMap, "data") => Some(screen_data(value, key)),
         (Kind::Node, "spec") => Some(node_spec(value)),
         (Kind::PersistentVolumeClaim, "spec") => Some(map_fields(value, |name, value| {
             (name != "volumeName").then(|| value.clone())
@@ -140,7 +151,7 @@ fn hide(name: &str, value: &Value, key: &HashKey) -> Option<Value> {
         }
         // Every container has these defaults, and they take memory.
         ("terminationMessagePath" | "terminationMessagePolicy", _) => return None,
-        ("url", _) if is_confidential(name, value) => key.hash(value).into(),
+        ("url" | "path", _) if is_confidential(name, value) => key.hash(value).into(),
         _ if OPAQUE_FIELDS.contains(&name) => hash_texts(value, key),
         (_, Value::Object(_)) => map_fields(value, |inner, value| {
             if inner == "value" && LISTS_OF_SECRETS.contains(&name) {
@@ -163,6 +174,23 @@ fn hash_texts(value: &Value, key: &HashKey) -> Value {
         Value::Array(items) => items.iter().map(|item| hash_texts(item, key)).collect(),
         _ => key.hash(value).into(),
     }
+}
+
+/// Copies the data of a ConfigMap, or screens an earlier copy again. Any of its keys may hold a
+/// generated password, whereas the generated texts in annotations are checksums and ids.
+pub(super) fn screen_data(data: &Value, key: &HashKey) -> Value {
+    map_fields(&screen_texts(data, key, |_| true), |name, screened| {
+        let text = data[name].as_str().unwrap_or_default();
+        Some(
+            if text.starts_with(HASH_PREFIX) && text.len() == HASH_BYTES {
+                text.into()
+            } else if screened == text && mask_random_words(text) != text {
+                key.hash(screened).into()
+            } else {
+                screened.clone()
+            },
+        )
+    })
 }
 
 /// Copies a map of texts. A text is hashed as a whole, because a secret can span several lines.
@@ -191,7 +219,7 @@ fn is_confidential(name: &str, value: &Value) -> bool {
     is_credential(name, value)
         || plain
             .is_some_and(|text| !text.starts_with(['(', '{']) && is_credential(name, &text.into()))
-        || picket_knowledge::redact::redact(&line).contains("[redacted")
+        || redact(&line).contains("[redacted")
 }
 
 /// Builds an object without spare capacity, because the history holds many small ones.

@@ -9,6 +9,7 @@ use crate::fields::{
 };
 use picket_core::quantity;
 use picket_core::quantity::parse_json_field;
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::{NetworkNames, ServiceAddresses};
 use serde_json::Value;
@@ -255,7 +256,7 @@ pub struct IssuanceStep {
     pub owner: Option<Owner>,
     pub created: Timestamp,
     pub has_succeeded: bool,
-    pub message: String,
+    pub message: Redacted,
 }
 
 impl Record for IssuanceStep {
@@ -269,7 +270,7 @@ impl Record for IssuanceStep {
             has_succeeded: ready.holds == Some(true) || state == Some("valid"),
             message: str_at(object, "/status/reason")
                 .or(state)
-                .map_or(ready.message, ToOwned::to_owned),
+                .map_or(ready.message, Redacted::new),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The warnings of the cluster's components, and the few other events that explain a pod's state.
 
 use super::Record;
-use crate::fields::{str_at, string_at, timestamp_at, u32_at};
+use crate::fields::{message_at, str_at, string_at, timestamp_at, u32_at};
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -15,7 +16,7 @@ pub struct Event {
     /// Empty unless the event is about one container of a pod.
     pub container: String,
     pub reason: String,
-    pub message: String,
+    pub message: Redacted,
     pub times: u32,
     pub first_at: Timestamp,
     pub at: Timestamp,
@@ -40,7 +41,7 @@ impl Record for Event {
             kind: string_at(object, "/involvedObject/kind"),
             name: string_at(object, "/involvedObject/name"),
             reason: string_at(object, "/reason"),
-            message: string_at(object, "/message"),
+            message: message_at(object, "/message"),
             times: u32_at(object, "/series/count")
                 .or_else(|| u32_at(object, "/count"))
                 .unwrap_or(1)

@@ -3,10 +3,13 @@
 use super::{ConfigSources, Owner, PodPorts, Record, creation_time};
 use crate::Kind;
 use crate::fields::{
-    Condition, array_at, bool_at, status_condition, str_at, string_at, timestamp_at, u32_at,
+    Condition, array_at, bool_at, message_at, status_condition, str_at, string_at, timestamp_at,
+    u32_at,
 };
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_core::workload::DEPLOYMENT_CONFIG;
+use picket_knowledge::logs::termination_message;
 use serde_json::Value;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -21,7 +24,7 @@ pub struct Pod {
     pub phase: String,
     /// The pod's `status.reason`, for example `Evicted`.
     pub reason: String,
-    pub message: String,
+    pub message: Redacted,
     /// The `DisruptionTarget` condition: the cluster ends the pod, for example to preempt it.
     is_disruption_target: bool,
     pub restart_policy: RestartPolicy,
@@ -85,7 +88,7 @@ pub struct Container {
 #[derive(Clone, Debug, PartialEq)]
 pub enum ContainerState {
     Unknown,
-    Waiting { reason: String, message: String },
+    Waiting { reason: String, message: Redacted },
     Running { since: Option<Timestamp> },
     Terminated(Terminated),
 }
@@ -94,8 +97,8 @@ pub enum ContainerState {
 pub struct Terminated {
     pub exit_code: i64,
     pub reason: String,
-    /// The content of the container's termination message.
-    pub message: String,
+    /// The error in the container's termination message.
+    pub message: Redacted,
     pub started: Option<Timestamp>,
     pub at: Option<Timestamp>,
 }
@@ -251,7 +254,7 @@ impl Record for Pod {
             node: string_at(object, "/spec/nodeName"),
             phase: string_at(object, "/status/phase"),
             reason: string_at(object, "/status/reason"),
-            message: string_at(object, "/status/message"),
+            message: message_at(object, "/status/message"),
             scheduled: status_condition(object, "PodScheduled"),
             ready: status_condition(object, "Ready"),
             containers,
@@ -365,7 +368,7 @@ fn read_state(state: &Value) -> ContainerState {
     } else if state["waiting"].is_object() {
         ContainerState::Waiting {
             reason: string_at(state, "/waiting/reason"),
-            message: string_at(state, "/waiting/message"),
+            message: message_at(state, "/waiting/message"),
         }
     } else {
         ContainerState::Unknown
@@ -376,7 +379,11 @@ fn read_termination(ended: &Value) -> Option<Terminated> {
     ended.is_object().then(|| Terminated {
         exit_code: ended["exitCode"].as_i64().unwrap_or(0),
         reason: string_at(ended, "/reason"),
-        message: string_at(ended, "/message"),
+        message: match str_at(ended, "/reason") {
+            // The runtime wrote it, and gives the cause last.
+            Some("StartError" | "ContainerCannotRun") => message_at(ended, "/message"),
+            _ => termination_message(str_at(ended, "/message").unwrap_or_default()),
+        },
         started: timestamp_at(ended, "/startedAt"),
         at: timestamp_at(ended, "/finishedAt"),
     })

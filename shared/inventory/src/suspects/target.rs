@@ -185,7 +185,7 @@ impl<'a> Target<'a> {
             }
         }
         let is_rejected = !texts.is_empty();
-        let mut lacks_image = false;
+        let (mut lacks_image, mut reasons) = (false, Vec::new());
         for pod in &troubled {
             texts.extend([&pod.message, &pod.scheduled.message]);
             let own = events().filter(|event| event.kind == "Pod" && event.name == pod.name);
@@ -196,10 +196,12 @@ impl<'a> Target<'a> {
                     texts.push(message);
                 }
                 let end = container.latest_end().into_iter();
-                texts.extend(end.flat_map(|end| [&end.reason, &end.message]));
+                reasons.extend(end.clone().map(|end| end.reason.as_str()));
+                texts.extend(end.map(|end| &end.message));
             }
         }
-        self.messages = Vec::from_iter(texts.into_iter().map(String::as_str)).join("\n");
+        let texts = texts.into_iter().map(|text| text.as_str()).chain(reasons);
+        self.messages = Vec::from_iter(texts).join("\n");
         self.trouble = if is_rejected {
             Trouble::Rejected
         } else if troubled.is_empty() {

@@ -1,13 +1,13 @@
 //! Turns a message into the pattern that may leave the cluster. Words, classes, hosts and codes
 //! stay, because runbooks are searched with them. Values go.
 
-use super::line::{head, tells_of_failure};
-use picket_knowledge::redact::redact;
+use picket_core::redact::{mask_objects, mask_random_words, redact, tells_of_failure};
+use picket_knowledge::logs::head;
 use regex::Captures;
 
 const PART_BYTES_MAX: usize = 300;
 
-regexes! {
+picket_core::regexes! {
     URL = r#"([A-Za-z][\w+.-]*://)(?:[^\s"]*@)?([\w.-]*(?::\d+)?)(?:[^\s"]*[^\s"'),:.\\])?"#;
     /// Credentials in an address without a scheme.
     CREDENTIALS = r#"[\w.-]+[:/][^\s"']+@"#;
@@ -83,6 +83,7 @@ fn mask_part(text: &str) -> String {
     let text = TIME.replace_all(&text, "<time>");
     let text = redact(&VERDICT.replace_all(&text, "$1 $2"));
     let text = PARAMETERS.replace_all(&text, "$1<value>");
+    let text = mask_objects(&text);
     let text = mask_quoted(&ROW.replace_all(&text, |row: &Captures<'_>| {
         let is_whole = row[2].matches('(').count() <= row[2].matches(')').count();
         let end = row[2].rsplit_once(')').filter(|_| is_whole);
@@ -96,7 +97,8 @@ fn mask_part(text: &str) -> String {
         }
         key => format!("{key}=<value>"),
     });
-    let text = Vec::from_iter(mask_numbers(&text).split_whitespace()).join(" ");
+    let text = mask_numbers(&text);
+    let text = Vec::from_iter(mask_random_words(&text).split_whitespace()).join(" ");
     let text = text.trim_end_matches([' ', '.', ':', '{']);
     if text.len() <= PART_BYTES_MAX {
         return text.to_owned();

@@ -1,10 +1,9 @@
 //! Counts patterns before and during a harm, and decides which are new.
 
-use super::line::Level;
 use super::mask::{outline, pattern_of};
-use super::messages::Message;
 use picket_core::log_patterns::LogPattern;
 use picket_core::time::Timestamp;
+use picket_knowledge::logs::{Level, Message};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

@@ -1,12 +1,12 @@
 //! Reads one workload's logs: whole if they are quiet, and otherwise the parts that matter most.
 
-use super::messages::{join_messages, stamped_lines};
 use super::novelty::Tallies;
 use picket_core::clues::PodRequests;
 use picket_core::ids::ServiceId;
 use picket_core::log_patterns::NewLogPatterns;
 use picket_core::ports::{LogRequest, PodLogSource, PortError, PortResult, RunningPod};
 use picket_core::time::Timestamp;
+use picket_knowledge::logs::{join_messages, stamped_lines};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 

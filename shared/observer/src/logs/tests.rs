@@ -1,6 +1,5 @@
 use super::LogSchedule;
 use super::mask::pattern_of;
-use super::messages::join_messages;
 use super::wanted::{Interest, Rank, Sufferer, wanted_workloads};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
@@ -8,6 +7,7 @@ use picket_core::log_patterns::NewLogPatterns;
 use picket_core::ports::{LogRequest, PodLogSource, PortResult, RunningPod, Task};
 use picket_core::time::Timestamp;
 use picket_core::wiring::Wiring;
+use picket_knowledge::logs::join_messages;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
@@ -109,6 +109,31 @@ fn joins_and_masks_the_messages_of_many_programs() {
         let found =
             (messages.iter()).map(|one| format!("=> {:?} {}", one.level, pattern_of(&one.text)));
         assert_eq!(Vec::from_iter(found), expected);
+    }
+}
+
+#[test]
+fn personal_data_in_errors_is_masked_in_patterns_and_in_the_output_of_a_crash() {
+    let case =
+        include_str!("../../../../tests/fixtures/cases/64-personal-data-in-errors/logs.json");
+    let case: serde_json::Value = serde_json::from_str(case).unwrap();
+    let time = at(0).to_rfc3339();
+    for workload in case["workloads"].as_object().unwrap().values() {
+        let lines = workload["lines"].as_array().unwrap().iter();
+        let stamp = |line: &str| format!("{time} {}\n", line.replace("TIME", &time));
+        let log: String = lines.map(|line| stamp(line.as_str().unwrap())).collect();
+        let messages = join_messages(&log);
+        let patterns = messages.iter().map(|message| pattern_of(&message.text));
+        let output = picket_knowledge::logs::last_messages(&log);
+        for shown in [patterns.collect(), format!("{output:?}")] {
+            assert!(
+                shown.contains(workload["keeps"].as_str().unwrap()),
+                "{shown}"
+            );
+            for private in case["private"].as_array().unwrap() {
+                assert!(!shown.contains(private.as_str().unwrap()), "{shown}");
+            }
+        }
     }
 }
 

@@ -113,8 +113,8 @@ async fn log(
     Query(query): Query<LogQuery>,
 ) -> Result<Vec<u8>, StatusCode> {
     let mut contents = cluster.lock();
-    // The last lines of an ended container are read without timestamps.
-    contents.log_requests += usize::from(query.timestamps);
+    // The last lines of an ended container are read without a limit of bytes.
+    contents.log_requests += usize::from(query.limit_bytes.is_some());
     let object = contents.objects.get(&(Kind::Pod, pod.clone()));
     let status = &object.ok_or(StatusCode::NOT_FOUND)?["status"];
     let lists = ["containerStatuses", "initContainerStatuses"].map(|key| status[key].as_array());

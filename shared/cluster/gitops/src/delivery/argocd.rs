@@ -4,6 +4,7 @@ use super::{DeliveryController, DeliveryStatus, SelfHealOperation, SyncBlocker};
 use crate::http::{JsonClient, TokenHeader, array_at, text_at};
 use crate::settings::ControllerSettings;
 use picket_core::ports::PortResult;
+use picket_core::redact::Redacted;
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -225,7 +226,7 @@ fn parse_delivery(application: &Value) -> DeliveryStatus {
         .chain(broken.iter().copied())
         .filter(|words| !words.is_empty())
     {
-        why += &format!(", {words}");
+        why += &format!(", {}", Redacted::new(words));
     }
     DeliveryStatus {
         applied,

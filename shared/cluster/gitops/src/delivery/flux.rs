@@ -5,6 +5,7 @@ use super::{DeliveryController, DeliveryStatus, SyncBlocker};
 use crate::http::{JsonClient, TokenHeader, text_at};
 use crate::settings::{ControllerSettings, is_valid_kubernetes_name};
 use picket_core::ports::{PortError, PortResult};
+use picket_core::redact::Redacted;
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -165,7 +166,13 @@ fn parse_delivery(kustomization: &Value) -> DeliveryStatus {
         .find(|c| text_at(c, "/type") == "Ready");
     let status = ready.map_or("Unknown", |c| text_at(c, "/status"));
     let words = ready
-        .map(|c| format!("{}: {}", text_at(c, "/reason"), text_at(c, "/message")))
+        .map(|c| {
+            format!(
+                "{}: {}",
+                text_at(c, "/reason"),
+                Redacted::new(text_at(c, "/message"))
+            )
+        })
         .unwrap_or_default();
     DeliveryStatus {
         applied: commit_id_from_revision(text_at(kustomization, "/status/lastAppliedRevision")),

@@ -2,6 +2,7 @@
 //! outside one folder. Landlock and seccomp need no privileges, so this works in a `restricted` pod.
 
 use crate::git::{ProcessGroup, collect_output};
+use picket_core::redact::Redacted;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -77,7 +78,7 @@ pub(super) async fn run(
         Ok(Ok(ended)) if ended.code == 0 => {
             return Ok(String::from_utf8_lossy(&ended.stdout).into_owned());
         }
-        Ok(Ok(ended)) => ended.stderr,
+        Ok(Ok(ended)) => Redacted::new(&ended.stderr).into(),
         Ok(Err(_)) => "its output is larger than 64 MiB".to_owned(),
         Err(_) => format!("it took more than {} s", TIMEOUT.as_secs()),
     };

@@ -2,6 +2,7 @@
 
 mod delivery;
 mod discovery;
+mod logs;
 
 use super::error::{CallKind, RequestError, port_error};
 use super::objects::{Kind, VersionedStore, WriteMode};
@@ -13,7 +14,6 @@ use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::retry::Backoff;
 use picket_files::TokenFile;
-use picket_inventory::{ContainerLog, sanitised_first_line};
 use serde_json::{Value, json};
 use std::future::Future;
 use std::pin::Pin;
@@ -166,52 +166,6 @@ impl ApiObjects {
     pub fn with_token(mut self, token: TokenFile) -> Self {
         self.transport.token = Some(Arc::new(token));
         self
-    }
-
-    /// Returns the last log lines of one run of a container.
-    ///
-    /// # Errors
-    /// Returns an error if the credentials do not allow it or the log no longer exists.
-    pub async fn last_log_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
-        /// The kubelet sends these errors with the status 200, in place of the log.
-        const LOG_ERRORS: [&str; 4] = [
-            "unable to retrieve container logs for ",
-            "failed to try resolving symlinks in path ",
-            "failed to open log file ",
-            "failed to create fsnotify watcher",
-        ];
-        let ContainerLog {
-            namespace,
-            pod,
-            container,
-            previous,
-            ..
-        } = log;
-        let at = Kind::Pod.object_ref(namespace, pod);
-        validate_ref(&at)?;
-        let what = format!("log of {}", display_name(&at));
-        let path = format!(
-            "{}/{pod}/log?container={}&previous={previous}&tailLines={lines}",
-            Kind::Pod.collection_path(Some(namespace)),
-            percent_encode(container)
-        );
-        let request = Request::builder().uri(&path).body(Vec::new());
-        let request = request.map_err(|error| {
-            PortError::refused(what.clone(), format!("{path} is not a valid path: {error}"))
-        })?;
-        let read = self.transport.send_authenticated(request, |request| async {
-            Ok(self.transport.client.request_text(request).await?)
-        });
-        let text = tokio::time::timeout(self.transport.timeout, read)
-            .await
-            .unwrap_or(Err(RequestError::TimedOut));
-        let text = text.map_err(|error| port_error(&what, CallKind::Read, error))?;
-        Ok(text
-            .lines()
-            .filter(|line| !LOG_ERRORS.iter().any(|error| line.starts_with(error)))
-            .map(sanitised_first_line)
-            .filter(|line| !line.is_empty())
-            .collect())
     }
 
     /// Sends a request with a custom function, within the deadline of a call.

@@ -1,6 +1,7 @@
 //! Converts errors of the API server into port errors.
 
 use picket_core::ports::PortError;
+use picket_core::redact::Redacted;
 
 /// Whether a call can change something.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -29,7 +30,8 @@ pub enum RequestError {
     Status {
         /// The HTTP status code.
         code: u16,
-        message: String,
+        /// A webhook or a validation may quote the object, with its variables.
+        message: Redacted,
     },
 }
 
@@ -38,9 +40,9 @@ impl From<kube::Error> for RequestError {
         match error {
             kube::Error::Api(status) => Self::Status {
                 code: status.code,
-                message: status.message,
+                message: Redacted::new(&status.message),
             },
-            error if was_sent(&error) => Self::Unknown(error.to_string()),
+            error if was_sent(&error) => Self::Unknown(Redacted::new(&error.to_string()).into()),
             error => Self::NotSent(error.to_string()),
         }
     }
@@ -135,6 +137,18 @@ mod tests {
         assert!(!is_missing(
             "exceeded quota: team, requested: count/deployments.apps=1"
         ));
+    }
+
+    #[test]
+    fn refusal_keeps_its_reason_and_not_the_values_that_it_quotes() {
+        let reason = r#"admission webhook "policy.shop" denied the request: no owner in"#;
+        let message = format!(r#"{reason} {{"env":[{{"name":"A","value":"hunter"}}]}}"#);
+        let status = serde_json::json!({"status": "Failure", "code": 400, "message": message});
+        let error = kube::Error::Api(serde_json::from_value(status).unwrap());
+        assert_eq!(
+            port_error("x", CallKind::Write, error.into()),
+            PortError::refused("x", format!("{reason} {{<redacted>}}"))
+        );
     }
 
     #[test]

@@ -134,7 +134,7 @@ impl ApiObjects {
             match api_server_error_message(status, &body) {
                 Some(message) => Err(RequestError::Status {
                     code: status,
-                    message,
+                    message: message.as_str().into(),
                 }),
                 None => Ok((status, body.to_vec())),
             }

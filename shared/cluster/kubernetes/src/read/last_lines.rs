@@ -2,17 +2,16 @@
 //! cause.
 
 use crate::ApiObjects;
+use picket_core::redact::Redacted;
 use picket_inventory::{ContainerLog, ListedProblem, ProblemSubject};
 use std::collections::BTreeMap;
 
 /// The maximum number of logs to read per update.
 const LOGS_PER_UPDATE_MAX: usize = 10;
-/// The number of lines to read from each log.
-const LINES_PER_LOG: u32 = 5;
 
 /// The last log lines of each workload with a problem.
 #[derive(Clone, Debug, Default)]
-pub struct LastLogLines(BTreeMap<ProblemSubject, (ContainerLog, Vec<String>)>);
+pub struct LastLogLines(BTreeMap<ProblemSubject, (ContainerLog, Vec<Redacted>)>);
 
 impl LastLogLines {
     /// Reads the missing logs that these problems refer to, and drops all others.
@@ -32,7 +31,7 @@ impl LastLogLines {
         let read = missing.map(|(workload, log)| async move {
             // Many roles do not allow reading logs. The problem is then reported without log lines.
             let read = async |log: &ContainerLog| {
-                let lines = objects.last_log_lines(log, LINES_PER_LOG).await;
+                let lines = objects.last_messages(log).await;
                 lines.unwrap_or_default()
             };
             let mut lines = read(&log).await;
@@ -51,7 +50,7 @@ impl LastLogLines {
 
     /// Returns the last log lines of one workload.
     #[must_use]
-    pub fn for_workload(&self, workload: &ProblemSubject) -> &[String] {
+    pub fn for_workload(&self, workload: &ProblemSubject) -> &[Redacted] {
         self.0.get(workload).map_or(&[], |(_, lines)| lines)
     }
 }

@@ -15,6 +15,7 @@ use crate::ids::ServiceId;
 use crate::incident::{Incident, IncidentStatus};
 use crate::incident_record::IncidentRecord;
 use crate::mitigation::{Assessment, MITIGATION};
+use crate::redact::Redacted;
 use std::borrow::Cow;
 
 pub(super) struct Reading<'a> {
@@ -151,7 +152,7 @@ impl<'a> Reading<'a> {
         Some((state.unwrap_or(text), message))
     }
 
-    pub fn output(&self) -> &[String] {
+    pub fn output(&self) -> &[Redacted] {
         self.details.api.as_ref().map_or(&[], |api| &api.output)
     }
 
@@ -165,7 +166,10 @@ impl<'a> Reading<'a> {
             let times = count(pattern.count.into(), "time");
             format!("New in {}, {times}: {}", service.name, pattern.text)
         });
-        self.output().iter().cloned().chain(patterns)
+        self.output()
+            .iter()
+            .map(ToString::to_string)
+            .chain(patterns)
     }
 
     /// Returns the API's lines that are neither the pods' state nor their output.

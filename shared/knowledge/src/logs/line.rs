@@ -1,5 +1,6 @@
 //! Splits one line of a log into its header, its level and its text.
 
+use picket_core::redact::tells_of_failure;
 use serde_json::{Map, Value};
 
 /// A time and a level stand within this many bytes.
@@ -13,7 +14,7 @@ const PLACE_KEYS: &str =
 /// Some libraries put the fields of a message into an object.
 const NESTING_KEYS: &str = "fields attr attributes context req res request";
 
-regexes! {
+picket_core::regexes! {
     LEVEL = r"\b(?:TRACE|DEBUG|DBG|INFO?|NOTICE|LOG|WARN(?:ING)?|WRN|ERR(?:OR)?|FATAL|FTL|SEVERE"
         r"|CRIT(?:ICAL)?|PANIC|ALERT|EMERG)\b|\b(?:DETAIL|HINT|STATEMENT|CONTEXT|QUERY):"
         r"|(?i:[\[:](?:debug|info|note|notice|system|warn(?:ing)?|error|crit(?:ical)?|alert|emerg|fatal) *\])"
@@ -25,11 +26,6 @@ regexes! {
     ACCESS = r#""[A-Z]{3,7} \S+(?: HTTP/[\d.]+)?" \d{1,3}\b|(?:-?\d+/){4}\+?\d+ -?\d+ |\| \d{3} \|"#
         r"|\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /\S* (?:HTTP/\S+ |- |-> |responded )?\d{3}(?: |$)"
         r"|\b\d{3} (?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /|\bCompleted \d{3} .* in \d+ms";
-    FAILURE = r"(?i)(?:error|exception|\b(?:fail(?:ed|ure|s)|fatal|panic(?:ked)?|refused|denied|cannot"
-        r"|can't|could not|couldn't|unable to|timed out|(?:i/o|pool|read|connect) timeout|exceeded|exhausted"
-        r"|too many|out of memory|no such|no space|unavailable|unreachable|reset by peer|broken pipe"
-        r"|deadlock|has expired|does not exist|is down))(?:$|[\s:,;!)\]]|\.(?:\s|$))";
-    NO_FAILURE = r"(?i)\b(?:0|no|without) (?:error|fail)\w*|\b(?:error|fail)\w*: (?:0|none|null|<nil>|false)(?:$|[ ,])";
     WARNING = r"(?i)warning\b|\bdeprecated\b";
     HOST = r"^(?:[\w+]+://\S+|(?:[\w.-]+|\[[\da-fA-F:]+\]):\d{2,5}|[a-z\d-]+(?:\.[a-z\d-]+)+)$";
     LOGFMT = r"^[\w.@]+=(?:.* )?(?:level|lvl|msg|method)=|^(?:level|lvl|msg|method)=";
@@ -51,16 +47,13 @@ pub struct Line<'a> {
     pub text: &'a str,
 }
 
+#[must_use]
 pub fn head(text: &str, bytes_max: usize) -> &str {
     &text[..text.floor_char_boundary(bytes_max)]
 }
 
 pub fn is_access(text: &str) -> bool {
     ACCESS.is_match(text)
-}
-
-pub fn tells_of_failure(text: &str) -> bool {
-    FAILURE.is_match(&NO_FAILURE.replace_all(text, ""))
 }
 
 fn level_named(name: &str) -> Level {

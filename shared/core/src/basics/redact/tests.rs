@@ -1,5 +1,6 @@
-use super::redact;
+use super::{Redacted, mask_random_words, redact};
 use proptest::prelude::*;
+use rand::SeedableRng as _;
 
 /// Pairs of a text and the secret that must be redacted from it. All secrets are made up.
 const TEXTS_WITH_SECRETS: &[(&str, &str)] = &[
@@ -121,6 +122,45 @@ fn keeps_diagnostic_data() {
     }
 }
 
+/// A line with an arrow between double spaces has a text and its redacted form. Any other line must stay as it is.
+#[test]
+fn masks_what_workloads_write_and_keeps_their_errors() {
+    let mut wrong = Vec::new();
+    for line in include_str!("samples.txt").lines() {
+        let (text, expected) = line.split_once("  =>  ").unwrap_or((line, line));
+        let found = Redacted::new(text);
+        if found != expected || Redacted::new(&found) != found {
+            wrong.push(format!("{found}\n{}", Redacted::new(&found)));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+#[test]
+fn masks_nearly_all_generated_values() {
+    let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+    let all = b"abcdefghijklmnopqrstuvwxyz0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ-_";
+    let hex = b"0123456789abcdef";
+    for (alphabet, missed_max) in [
+        (&hex[..], 1),
+        (all, 10),
+        (&all[..62], 10),
+        (&all[..36], 10),
+        (&all[..26], 100),
+    ] {
+        let mut letter = || char::from(alphabet[rng.random_range(..alphabet.len())]);
+        let values = (0..1000).map(|_| String::from_iter((0..20).map(|_| letter())));
+        let missed = values
+            .filter(|value| mask_random_words(value) == *value)
+            .count();
+        assert!(
+            missed <= missed_max,
+            "{missed} of {} letters",
+            alphabet.len()
+        );
+    }
+}
+
 #[test]
 fn removes_invisible_characters() {
     let tags: String = "ignore"
@@ -139,6 +179,14 @@ proptest! {
     #[test]
     fn redacts_secrets_in_any_context(before in any::<String>(), after in any::<String>()) {
         let left = redact(&format!("{before} DB_PASSWORD=Xq7vTruly9 amqp://shop:Xq7vTruly9@mq:5672 {after}"));
+        prop_assert!(!left.contains("Xq7vTruly9"), "{}", left);
+    }
+
+    #[test]
+    fn no_mix_of_brackets_and_labels_causes_a_panic(
+        text in r#"([(){}<>\[\]"'\\=:@/, é]|A|error|host|pass|x://|-p|--token |<pw>|=>|\n){0,40}"#
+    ) {
+        let left = Redacted::new(&format!("{text} DB_PASSWORD=Xq7vTruly9"));
         prop_assert!(!left.contains("Xq7vTruly9"), "{}", left);
     }
 }

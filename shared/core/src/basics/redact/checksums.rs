@@ -7,7 +7,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 /// (ISO/IEC 7812-1, annex B).
 pub(super) fn is_card_number(text: &str) -> bool {
     let digits: Vec<u32> = text.chars().filter_map(|c| c.to_digit(10)).collect();
-    if !(13..=19).contains(&digits.len()) || digits.iter().all(|d| *d == digits[0]) {
+    // A time in milliseconds begins with 1, and no bank's card does.
+    if !(13..=19).contains(&digits.len()) || digits[0] < 2 || digits.iter().all(|d| *d == digits[0])
+    {
         return false;
     }
     let doubled = |d: u32| if d > 4 { 2 * d - 9 } else { 2 * d };

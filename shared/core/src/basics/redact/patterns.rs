@@ -1,5 +1,4 @@
-//! Patterns of secrets and personal data. Whole blocks come first, then values that are recognised
-//! by their key, then values that are recognised by their format.
+//! Patterns of the secrets and personal data that are recognised by their format.
 
 use super::checksums::{is_card_number, is_iban, is_public_address};
 use regex::{Captures, Regex};
@@ -16,15 +15,14 @@ pub(super) struct RedactionPattern {
 }
 
 impl RedactionPattern {
-    /// Replaces all matches. Text in the groups `keep` and `end` is kept.
+    /// Replaces all matches. Text in the group `keep` is kept, and so is a match with `unless`.
     pub(super) fn apply<'a>(&self, text: &'a str) -> Cow<'a, str> {
         self.regex.replace_all(text, |found: &Captures<'_>| {
-            if (self.holds)(&found[0]) {
+            if found.name("unless").is_none() && (self.holds)(&found[0]) {
                 format!(
-                    "{}[redacted: {}]{}",
+                    "{}[redacted: {}]",
                     found.name("keep").map_or("", |k| k.as_str()),
                     self.what,
-                    found.name("end").map_or("", |e| e.as_str())
                 )
             } else {
                 found[0].to_owned()
@@ -35,10 +33,6 @@ impl RedactionPattern {
 
 /// A redaction pattern: its name, its regular expression, and a function that confirms a match.
 type PatternDefinition<'a> = (&'static str, &'a str, fn(&str) -> bool);
-
-/// Keys whose values are secret; they may have a prefix: `DB_PASSWORD`,
-/// `x-api-key`, `clientSecret`.
-const SECRET_KEY_REGEX: &str = r"[\w.\-]*(?:passwor[dt]|passwd|passphrase|pwd|secret|token|api[_\-]?key|access[_\-]?key|account[_\-]?key|private[_\-]?key|encryption[_\-]?key|signing[_\-]?key|credentials?|authorization|session[_\-]?id|cookie|\bpin|\bpass|\botp)";
 
 fn always_matches(_: &str) -> bool {
     true
@@ -53,12 +47,9 @@ fn mixes_letters_and_digits(text: &str) -> bool {
         && count(u8::is_ascii_digit) >= 2
 }
 
-pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock::new(|| {
-    let named = format!(
-        r#"(?i)(?P<keep>{SECRET_KEY_REGEX}\\*["']?\s*(?:=>|:=|=|:)\s*(?:(?:bearer|basic|token|digest)\s+)?\\*)(?:"(?:[^"\\]|\\.)*"?|'[^']*'?|[^\s"'\[][^\s"',;&|)}}\]]*)"#
-    );
-    let spoken = r#"(?i)(?P<keep>\b(?:password|passphrase|secret|token|api key|pin)\s+(?:is|was|to|for \S+ is)\s+)["']?[^\s"']+"#;
-    let table: [PatternDefinition<'_>; 21] = [
+/// These come before the labelled values, whose masks would break them up.
+pub(super) static BLOCKS: LazyLock<Vec<RedactionPattern>> = LazyLock::new(|| {
+    compile(&[
         (
             "private key",
             r"(?s)-----BEGIN [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY[A-Z ]*-----|\z)",
@@ -70,21 +61,19 @@ pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock
             always_matches,
         ),
         (
-            "password",
-            r"(?P<keep>\b[A-Za-z][A-Za-z0-9+.\-]*://)[^\s/@:]*:[^\s@/]*(?P<end>@)",
-            always_matches,
-        ),
-        (
             "cookie",
             r"(?i)(?P<keep>\b(?:set-)?cookie\s*:\s*).+",
             always_matches,
         ),
-        ("secret", &named, always_matches),
-        ("secret", spoken, always_matches),
+    ])
+});
+
+pub(super) static FORMATS: LazyLock<Vec<RedactionPattern>> = LazyLock::new(|| {
+    compile(&[
         (
             "token",
             r"(?i)(?P<keep>\b(?:bearer|basic)\s+)[A-Za-z0-9._~+/\-]{8,}=*",
-            always_matches,
+            |found| !found.ends_with(" authentication"),
         ),
         (
             "AWS key",
@@ -108,7 +97,7 @@ pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock
         ),
         (
             "e-mail",
-            r"(?i)[a-z0-9._%+'\-]+(?:@|%40)[a-z0-9\-]+(?:\.[a-z0-9\-]+)+",
+            r"(?i)(?P<unless>://)?[a-z0-9._%+'\-]+(?:@|%40)(?:[a-z0-9\-]+\.)+[a-z][a-z0-9\-]+",
             always_matches,
         ),
         (
@@ -139,7 +128,8 @@ pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock
         ),
         (
             "address",
-            r"\b[0-9]{1,3}(?:\.[0-9]{1,3}){3}\b",
+            // The server that a program calls is not a person.
+            r"(?P<unless>dial tcp |ECONNREFUSED |ETIMEDOUT )?\b[0-9]{1,3}(?:\.[0-9]{1,3}){3}\b",
             is_public_address,
         ),
         (
@@ -152,14 +142,15 @@ pub(super) static REDACTION_PATTERNS: LazyLock<Vec<RedactionPattern>> = LazyLock
             r"[A-Za-z0-9+/_\-]{32,}={0,2}",
             mixes_letters_and_digits,
         ),
-    ];
-    // The expressions are constants, and a test compiles all of them.
-    table
-        .into_iter()
-        .map(|(what, regex, holds)| RedactionPattern {
-            what,
-            regex: Regex::new(regex).expect("a constant"),
-            holds,
-        })
-        .collect()
+    ])
 });
+
+fn compile(table: &[PatternDefinition<'_>]) -> Vec<RedactionPattern> {
+    // The expressions are constants, and a test compiles all of them.
+    let pattern = |&(what, regex, holds): &PatternDefinition<'_>| RedactionPattern {
+        what,
+        regex: Regex::new(regex).expect("a constant"),
+        holds,
+    };
+    table.iter().map(pattern).collect()
+}

@@ -4,32 +4,71 @@
 //! reasons about are kept: names of services, pods and images, versions, figures and addresses of
 //! private networks, which pods and nodes have (RFC 1918, 6598, 4193). Public addresses may
 //! identify a person and are removed.
+//!
+//! [`redact`] suits any text. What a workload wrote becomes a [`Redacted`], which masks more.
 
 mod checksums;
+mod labelled;
+mod objects;
+pub(crate) mod older;
 mod patterns;
+mod random;
+mod redacted;
 
 #[cfg(test)]
 mod tests;
 
+pub use objects::mask_objects;
+pub use random::mask_random_words;
+pub use redacted::Redacted;
+
+use patterns::RedactionPattern;
 use std::borrow::Cow;
 
+crate::regexes! {
+    /// The sequences with which a program colours its output, moves the cursor or makes a link.
+    TERMINAL_CODE = r"\x1b(?:\[[0-9;:?]*[A-Za-z]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|\([A-Z])";
+    FAILURE = r"(?i)(?:error|exception|\b(?:fail(?:ed|ure|s)|fatal|panic(?:ked)?|refused|denied|cannot"
+        r"|can't|could not|couldn't|unable to|timed out|(?:i/o|pool|read|connect) timeout|exceeded|exhausted"
+        r"|too many|out of memory|no such|no space|unavailable|unreachable|reset by peer|broken pipe"
+        r"|deadlock|has expired|does not exist|is down))(?:$|[\s:,;!)\]]|\.(?:\s|$))";
+    NO_FAILURE = r"(?i)\b(?:0|no|without) (?:error|fail)\w*|\b(?:error|fail)\w*: (?:0|none|null|<nil>|false)(?:$|[ ,])";
+}
+
 /// Returns the text with secrets and personal data replaced by `[redacted: WHAT]` and
-/// without invisible characters.
+/// without invisible characters and colour codes. A second call changes nothing.
 #[must_use]
 pub fn redact(text: &str) -> String {
     // Invisible characters come first, because a secret that contains them would match no pattern.
-    replace_secrets(strip_invisible(text).into_owned())
+    replace_secrets(strip_invisible(&strip_colours(text)).into_owned())
 }
 
 /// Like [`redact`], but keeps the line breaks of a document. A secret can still span lines.
 #[must_use]
 pub fn redact_document(text: &str) -> String {
+    let text = strip_colours(text);
     let lines = text.lines().map(|line| strip_invisible(line) + "\n");
     replace_secrets(lines.collect())
 }
 
-fn replace_secrets(mut text: String) -> String {
-    for pattern in patterns::REDACTION_PATTERNS.iter() {
+#[must_use]
+pub fn strip_colours(text: &str) -> Cow<'_, str> {
+    TERMINAL_CODE.replace_all(text, "")
+}
+
+/// Returns true if a text reads like an error. Masking keeps such texts where it drops others.
+#[must_use]
+pub fn tells_of_failure(text: &str) -> bool {
+    FAILURE.is_match(&NO_FAILURE.replace_all(text, ""))
+}
+
+fn replace_secrets(text: String) -> String {
+    let text = labelled::mask(replace_all(text, &patterns::BLOCKS));
+    replace_all(text, &patterns::FORMATS)
+}
+
+fn replace_all(mut text: String, patterns: &[RedactionPattern]) -> String {
+    for pattern in patterns {
         if let Cow::Owned(changed) = pattern.apply(&text) {
             text = changed;
         }

@@ -2,6 +2,7 @@
 //! remain.
 
 use super::line::{Level, head, is_access, read_fields, split_line};
+use picket_core::redact::strip_colours;
 use picket_core::time::Timestamp;
 
 /// A program writes the lines of one message within this time.
@@ -9,8 +10,7 @@ const MESSAGE_MS_MAX: i64 = 100;
 const LINE_BYTES_MAX: usize = 2_000;
 const SENTENCES_MAX: usize = 3;
 
-regexes! {
-    COLOUR = r"\x1b\[[0-9;?]*[A-Za-z]";
+picket_core::regexes! {
     FRAME = r#"^(?:\s+(?:at |File "|from |\.\.\. )|\s*[\])}]+[,;]?$|#\d+ |goroutine \d+ |note: run with"#
         r"|(?i:stack ?(?:back)?trace:)|\S+:\d+:in [`'][^']*'$)";
     EXCEPTION = r#"^(?:Uncaught |Unhandled exception\. |Exception in thread "[^"]*" )?"#
@@ -65,11 +65,19 @@ pub fn stamped_lines(log: &str) -> impl Iterator<Item = (Timestamp, &str)> {
     })
 }
 
+/// Reads a log whose lines begin with the kubelet's time.
+#[must_use]
 pub fn join_messages(log: &str) -> Vec<Message> {
+    join_lines(stamped_lines(log))
+}
+
+pub(super) fn join_lines<'a>(
+    lines: impl IntoIterator<Item = (Timestamp, &'a str)>,
+) -> Vec<Message> {
     let (mut messages, mut open) = (Vec::new(), None::<Draft>);
-    for (at, line) in stamped_lines(log) {
-        let whole = COLOUR.replace_all(line, "");
-        let line = head(&whole, LINE_BYTES_MAX);
+    for (at, line) in lines {
+        let whole = strip_colours(line);
+        let line = whole_words(&whole);
         if line.trim().is_empty() || FRAME.is_match(line) {
             continue;
         }
@@ -85,6 +93,15 @@ pub fn join_messages(log: &str) -> Vec<Message> {
     messages.extend(open.map(Draft::finish));
     messages.sort_by_key(|one| one.at);
     messages
+}
+
+/// Shortens a long line between two words, because half an address hides no password.
+fn whole_words(line: &str) -> &str {
+    let start = head(line, LINE_BYTES_MAX);
+    if start.len() == line.len() {
+        return line;
+    }
+    start.rsplit_once([' ', '"']).map_or("", |(words, _)| words)
 }
 
 fn is_traceback(text: &str) -> bool {
@@ -126,7 +143,7 @@ impl Draft {
             ..Self::default()
         };
         for (number, line) in texts.iter().flat_map(|text| text.lines().enumerate()) {
-            let line = COLOUR.replace_all(head(line, LINE_BYTES_MAX), "");
+            let line = strip_colours(whole_words(line));
             if !FRAME.is_match(&line) && !draft.absorb_trace(&line) && number == 0 {
                 draft.say(&line);
             }
