@@ -195,35 +195,61 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         _ => None,
     };
     let answer = super::submit_as_user(wiring, command).await?;
-    if *json {
-        return super::print_json(&answer);
-    }
-    match answer {
+    let needs_second_approval = matches!(
+        answer,
         Answer::Decided {
             decision: Decision::AwaitingApproval,
             ..
-        } => {
-            println!("approval recorded; one more approval needed");
-            return Ok(());
         }
-        _ => println!("{message}"),
+    );
+    if *json {
+        super::print_json(&answer)?;
+    } else if needs_second_approval {
+        println!("approval recorded; one more approval needed");
+    } else {
+        println!("{message}");
     }
-    if let Some(entry) = approved {
-        let result = wait_for_entry(&user_client(wiring)?, &entry, describe_result).await;
-        let late = "the action has no result yet; follow it with `picket incident ls`";
-        println!("{}", result.as_deref().unwrap_or(late));
+    if let Some(id) = approved.filter(|_| !needs_second_approval) {
+        let has_news =
+            |entry: &LedgerEntry| describe_result(entry).is_some() || entry.why_waiting().is_some();
+        let entry = wait_for_entry(&user_client(wiring)?, &id, has_news).await;
+        let progress = describe_approved(entry.as_ref())?;
+        if *json {
+            eprintln!("{progress}");
+        } else {
+            println!("{progress}");
+        }
     }
     Ok(())
 }
 
-/// Waits until `read` finds a result in an approved action. The agent and the actuator check the
-/// action again after the approval, and may still reject it.
-pub(super) async fn wait_for_entry<T>(
+/// Says how far an approved action has got. `entry` is `None` if it could not be read.
+///
+/// # Errors
+/// Returns the reason if the action has ended without running.
+pub fn describe_approved(entry: Option<&LedgerEntry>) -> anyhow::Result<String> {
+    if let Some(why) = entry.and_then(LedgerEntry::why_not_done) {
+        anyhow::bail!("not done: {why}");
+    }
+    let waits = entry.and_then(LedgerEntry::why_waiting).map(|why| {
+        format!(
+            "the action waits: {why}. It starts by itself or expires; follow it with `picket top`"
+        )
+    });
+    let late = "the action has no result yet; follow it with `picket incident ls`";
+    let result = entry.and_then(describe_result).or(waits);
+    Ok(result.unwrap_or_else(|| late.to_owned()))
+}
+
+/// Waits for news about an approved action, and returns its entry as it was last read. The agent
+/// and the actuator check the action again after the approval, and may still reject it.
+pub(super) async fn wait_for_entry(
     client: &CoordinatorClient,
     id: &EntryId,
-    read: fn(&LedgerEntry) -> Option<T>,
-) -> Option<T> {
+    has_news: fn(&LedgerEntry) -> bool,
+) -> Option<LedgerEntry> {
     let until = tokio::time::Instant::now() + ACTION_START_TIMEOUT;
+    let mut last = None;
     while tokio::time::Instant::now() < until {
         // Ignore errors, because the approval is already recorded and the coordinator may be
         // unavailable only briefly.
@@ -231,12 +257,13 @@ pub(super) async fn wait_for_entry<T>(
             .entries(FINISHED_ENTRIES_MAX)
             .await
             .unwrap_or_default();
-        if let Some(result) = entries.iter().find(|entry| entry.id == *id).and_then(read) {
-            return Some(result);
+        last = entries.into_iter().find(|entry| entry.id == *id).or(last);
+        if last.as_ref().is_some_and(has_news) {
+            break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    None
+    last
 }
 
 /// Describes the result of an approved action. Returns `None` while the actuator is still executing

@@ -250,7 +250,8 @@ impl Responses {
                     grade.why()
                 ));
             }
-            lines.extend(one.why_not_done().map(|why| format!("  {why}")));
+            let why = one.why_not_done().or_else(|| one.why_waiting());
+            lines.extend(why.map(|why| format!("  {why}")));
         }
         if steps.may_lack_notes {
             lines.push("older notes may be only in the dashboard's audit".to_owned());

@@ -163,7 +163,7 @@ def availability(fleet: Fleet) -> None:
         # The next fault develops meanwhile.
         following = workloads.short_of_memory(f"fault-{index + 1}") if index + 1 < len(steps) else []
         hub.kubernetes.apply(workloads.important_and_down(f"down-{index}") + following)
-        fleet.admin.picket("approve", request["id"])
+        fleet.admin.approve_without_waiting(request["id"])
         fleet.say(f"approved {request['id']} in fault-{index}; now: {what}")
         step()
         hub.wait_until_ready()
@@ -238,7 +238,7 @@ def outage(fleet: Fleet) -> None:
     with link.dropping():
         fleet.say(f"the link drops all packets for {OUTAGE_S} s")
         ends_at = time.monotonic() + OUTAGE_S
-        admin.picket("approve", request["id"])
+        admin.approve_without_waiting(request["id"])
         fleet.check_below("refusal_s", fleet.time_until(lambda: joined.gateway_status() == 503, "status 503"), 60)
         eventually(shows_gap, 120, "the Clusters page to show the gap")
         while time.monotonic() < ends_at:

@@ -83,7 +83,6 @@ class Rightsizing:
         self.expect_pods(before)
         print(f"{NAME}: {entry['proposal']['sentence']}", flush=True)
         approved_at = time.time()
-        # With --json the command does not wait for the action, which may itself wait for the warm-up.
         self.mesh.picket("approve", entry["id"], "--json")
         eventually(lambda: self.entry(cause, "settled"), STAGE_S_MAX, f"the action for {cause} to be graded")
         self.expect_pods(after)

@@ -47,6 +47,17 @@ class Session:
         login = [f"XDG_CONFIG_HOME={self.hub.node.folder}/home/{user}"] if user else []
         return json.loads(run(in_network(self.hub.node, *login, self.binary, *arguments, "--json"), stdin))
 
+    def approve_without_waiting(self, entry: str) -> None:
+        """Returns once the approval is recorded, so that a fault can meet the action on its way."""
+        self.connect()
+        command = in_network(self.hub.node, self.binary, "approve", entry, "--json")
+        pipe = subprocess.PIPE
+        with subprocess.Popen(command, env=ENVIRONMENT, stdout=pipe, stderr=pipe, text=True) as process:
+            if not (process.stdout and process.stdout.readline()):
+                _, errors = process.communicate()
+                raise subprocess.CalledProcessError(process.returncode, command, stderr=errors)
+            process.terminate()
+
     def get(self, path: str) -> Any:
         self.connect()
         return get_json(f"{URL}/api/{path}", token=self.token)

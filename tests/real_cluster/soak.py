@@ -141,7 +141,7 @@ class Soak:
             for entry in self.entries_of(release, namespace):
                 id_, state = entry["id"], entry["state"]
                 if state == "awaiting_approval" and may_approve:
-                    self.admin.picket("approve", id_)
+                    self.admin.approve_without_waiting(id_)
                     self.approved.append((id_, len(entry["history"])))
                 elif state == "indeterminate":
                     is_written = id_ in self.fleet.writes[release.cluster].actions(namespace)

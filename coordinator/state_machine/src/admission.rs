@@ -6,8 +6,8 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{
-    agent_limits, budget, confinement, containment, cooldown, facts, first_cluster, guard,
-    history_limits, mitigation, phase, playbook, requested, restore_gate,
+    agent_limits, approval_wait, budget, confinement, containment, cooldown, facts, first_cluster,
+    guard, history_limits, mitigation, obstacles, phase, playbook, requested, restore_gate,
 };
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -252,6 +252,12 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let too_old = check_age(rules, read_at, facts.echo, now);
     broken.extend(state.worded(too_old));
     broken.extend(confinement::gap_violation(state, entry));
+    // Evidence that is about to expire would get a permit that the actuator cannot claim.
+    if approval_wait::has_first_evidence(state, entry)
+        && broken.iter().all(|v| v.rule != LimitRule::StaleEvidence)
+    {
+        broken.extend(obstacles::request_for_evidence(state, entry));
+    }
     broken.extend(first_cluster::wait_violation(state, entry));
     broken.extend(check_target(
         rules,

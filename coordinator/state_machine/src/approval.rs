@@ -7,7 +7,8 @@ use crate::propose::decision_reply;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{
-    admission, authority, denials, ledger, obstacles, permitted, phase, queue, second_admin,
+    admission, approval_wait, authority, denials, ledger, obstacles, permitted, phase, queue,
+    second_admin,
 };
 use picket_core::access::is_same_person;
 use picket_core::action::Digest;
@@ -236,14 +237,17 @@ pub(crate) fn decide_after_evidence_refresh(
         return Reply::refused(LimitRule::StaleEvidence, why);
     }
     entry.evidence_echo = evidence_echo;
+    // The entry could otherwise wait until this time has come, and then run on old evidence.
+    if (is_queued || approval_wait::applies(state, &entry)) && evidence_echo > state.now() {
+        let why = state.wording().future_evidence(evidence_echo);
+        return Reply::refused(LimitRule::Malformed, why);
+    }
     if is_queued {
-        // The entry could otherwise wait until this time has come, and then run on old evidence.
-        if evidence_echo > state.now() {
-            let why = state.wording().future_evidence(evidence_echo);
-            return Reply::refused(LimitRule::Malformed, why);
-        }
         state.entries.insert(id.clone(), entry);
         return decision_reply(state, id);
+    }
+    if approval_wait::applies(state, &entry) {
+        approval_wait::forget_silence(&mut entry);
     }
     entry.view.severity = admission::current_severity(state, &entry);
     entry.view.cost_pods = admission::current_pod_cost(state, &entry);

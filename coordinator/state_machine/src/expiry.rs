@@ -2,8 +2,8 @@
 
 use crate::state::State;
 use crate::{
-    cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, playbook, second_admin,
-    second_offer, steering,
+    approval_wait, cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, playbook,
+    second_admin, second_offer, steering,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -41,6 +41,9 @@ pub(crate) fn expire_overdue(state: &mut State) {
         else {
             continue;
         };
+        if approval_wait::ask_agent_again(state, &id) {
+            continue;
+        }
         if let Some(until) = obstacles::extended_deadline(state, &id) {
             ledger::set_deadline(state, &id, Some(until));
             ledger::append_to_change_log(state, &id);

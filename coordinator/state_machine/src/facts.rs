@@ -5,7 +5,7 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{budget, claim, guard, playbook, validation};
+use crate::{approval_wait, budget, claim, guard, playbook, validation};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
@@ -52,6 +52,9 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         known.callers_unknown &= level >= RuleLevel::FOURTEENTH;
         known.needs_preview &= level >= RuleLevel::FIFTEENTH;
         known.shares_network_rules &= level >= RuleLevel::SIXTEENTH;
+        known
+            .revision
+            .take_if(|_| level < RuleLevel::LASTING_APPROVALS);
         let attested = std::mem::take(&mut known.triggers).into_iter();
         if level >= RuleLevel::PLAYBOOKS {
             known.triggers = attested
@@ -133,6 +136,7 @@ fn store_facts_if_newer(
 ) -> Reply {
     let wording = state.wording();
     let (now, level) = (state.now(), state.rule_level());
+    let targets = approval_wait::watch_targets(state, &facts.cluster);
     let Some(book) = state.clusters.get_mut(&facts.cluster) else {
         return Reply::refused(LimitRule::NotAllowed, wording.no_observer(&facts.cluster));
     };
@@ -177,6 +181,7 @@ fn store_facts_if_newer(
         },
     );
     budget::return_shares_of_complete_rollouts(state, &facts.cluster);
+    approval_wait::cancel_if_changed(state, targets);
     playbook::cancel_outdated(state);
     Reply::Done
 }

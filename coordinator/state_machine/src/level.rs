@@ -88,8 +88,11 @@ impl RuleLevel {
     /// The SRE agent's policy can have playbooks, whose triggers the observer attests. An admin can
     /// give one a standing approval.
     pub const PLAYBOOKS: Self = Self(22);
+    /// An approved action waits up to five minutes for fresh evidence and facts. A change of its
+    /// target ends the wait.
+    pub const LASTING_APPROVALS: Self = Self(23);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::PLAYBOOKS;
+    pub const NEWEST: Self = Self::LASTING_APPROVALS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.

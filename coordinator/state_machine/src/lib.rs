@@ -9,6 +9,7 @@ mod admission;
 mod agent_limits;
 mod apply;
 mod approval;
+mod approval_wait;
 mod assist;
 mod authority;
 mod automation;
@@ -85,6 +86,7 @@ mod waiting;
 mod withdraw;
 
 pub use apply::apply;
+pub use approval_wait::APPROVAL_WAIT_MS;
 pub use check::check_invariants;
 pub use in_memory::{InMemoryCoordinator, InMemoryHandle};
 pub use level::RuleLevel;

@@ -4,11 +4,14 @@
 //! An entry that a limit holds back is *parked*: it is Queued, but not in the queue of its scopes.
 //! There it would block later actions, which the same limit may allow.
 
+use crate::approval_wait::APPROVAL_WAIT_MS;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{admission, confinement, facts, first_cluster, ledger, queue, undo_budget};
+use crate::{
+    admission, approval_wait, confinement, facts, first_cluster, ledger, queue, undo_budget,
+};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -24,7 +27,9 @@ const PREVIEW_TTL_MS: i64 = 10 * 60_000;
 /// Returns the later deadline of an entry that waits for a limit, if it is still ahead.
 pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp> {
     use LimitRule as L;
-    let entry = &state.entries.get(id)?.view;
+    let entry = state.entries.get(id)?;
+    let approval_ends_at = approval_wait::ends_at(state, entry);
+    let entry = &entry.view;
     let (since, EntryState::Queued) = entry.history.last()? else {
         return None;
     };
@@ -48,11 +53,20 @@ pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp
         // The entry must outlast that wait, to get its turn or go to a person.
         until = until.plus_ms(first_cluster::wait_ms(state));
     }
-    ((waits_for_limit || waits_for_grade) && until > state.now()).then_some(until)
+    let waits_for = |rule| entry.violations.iter().any(|v| v.rule == rule);
+    let deadlines = [
+        (waits_for_limit || waits_for_grade).then_some(until),
+        approval_ends_at.filter(|_| waits_for(L::StaleEvidence) || waits_for(L::StaleFacts)),
+        // Facts that return after a gap start the warm-up again.
+        (approval_ends_at.is_some() && waits_for(L::ColdStart))
+            .then(|| until.plus_ms(APPROVAL_WAIT_MS)),
+    ];
+    let deadlines = deadlines.into_iter().flatten();
+    deadlines.filter(|until| *until > state.now()).min()
 }
 
 /// Returns true if there are violations, and waiting can end all of them. Old evidence passes only
-/// for an entry that is already queued, because only then is its agent asked to refresh it, and
+/// for an entry that is queued or approved, because only then is its agent asked to refresh it, and
 /// after a gap, which the agent cannot know of.
 pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> bool {
     let known = state.clusters.get(entry.cluster());
@@ -64,6 +78,7 @@ pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> b
         LimitRule::FleetBudget => can_ever_fit(rules, known, action, entry.view.cost_pods),
         LimitRule::StaleEvidence => {
             entry.view.state == EntryState::Queued
+                || approval_wait::applies(state, entry)
                 || confinement::gap_violation(state, entry).is_some()
         }
         // A second proposal of one agent for one service must not become a second queued entry.
@@ -141,23 +156,47 @@ pub(crate) fn record_first_reasons(state: &State, entry: &mut Entry, mut broken:
     if broken.is_empty() {
         broken.push(reason_in_queue(state, entry));
     }
+    if has_approver(state, entry) {
+        broken = shown_reasons(state, entry, broken);
+    }
     set_reasons(entry, broken);
+}
+
+/// Unlike [`approval_wait::applies`], this also holds for a request that has no state yet.
+fn has_approver(state: &State, entry: &Entry) -> bool {
+    state.rule_level() >= RuleLevel::LASTING_APPROVALS && entry.approval.is_some()
+}
+
+/// Replaces the ages of evidence and facts, which would soon be outdated, with what an agent or an
+/// approver needs to know.
+fn shown_reasons(state: &State, entry: &Entry, mut reasons: Vec<Violation>) -> Vec<Violation> {
+    reasons.retain(|v| v.rule != LimitRule::StaleEvidence);
+    if has_approver(state, entry) && !facts::are_fresh(state, entry.cluster()) {
+        for reason in reasons
+            .iter_mut()
+            .filter(|v| v.rule == LimitRule::StaleFacts)
+        {
+            let why = state.wording().awaits_observer(entry.cluster());
+            *reason = Violation::new(reason.rule, reason.invariant, why);
+        }
+    }
+    reasons.extend(request_for_evidence(state, entry));
+    reasons
 }
 
 /// Returns what the entry waits for, if that is news. Other numbers in a reason are no news,
 /// because they change with every report of the observer.
 fn changed_reasons(state: &State, entry: &Entry) -> Option<Vec<Violation>> {
-    let mut reasons = if is_parked(state, entry) {
+    let reasons = if is_parked(state, entry) {
         passing_violations(state, entry)?
     } else {
         vec![reason_in_queue(state, entry)]
     };
-    reasons.retain(|v| v.rule != LimitRule::StaleEvidence);
-    let request = request_for_evidence(state, entry);
-    let is_new_request = request
-        .as_ref()
+    let reasons = shown_reasons(state, entry, reasons);
+    let is_new_request = reasons
+        .iter()
+        .find(|v| v.rule == LimitRule::StaleEvidence)
         .is_some_and(|v| !entry.view.violations.iter().any(|shown| shown.repeats(v)));
-    reasons.extend(request);
     let shown = entry.view.violations.iter().map(|v| v.rule);
     let is_same = shown
         .filter(|rule| rule.is_wait_reason())
@@ -188,7 +227,7 @@ fn reason_in_queue(state: &State, entry: &Entry) -> Violation {
 
 /// Asks the agent for new evidence once the old one would not outlast a permit. The text changes
 /// every `refresh_ttl_ms`, which repeats the request to an agent that missed it.
-fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
+pub(crate) fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
     let settings = &state.settings;
     let due_ms = match confinement::gap_violation(state, entry) {
         Some(_) => 0,
@@ -197,7 +236,11 @@ fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
     let overdue_ms = state.now().since_ms(entry.evidence_read_at()?) - due_ms;
     (overdue_ms > 0 && !entry.is_undo()).then(|| {
         let age_s = (due_ms + overdue_ms - overdue_ms % settings.refresh_ttl_ms.max(1)) / 1000;
-        let why = state.wording().evidence_needs_refresh(age_s);
+        let why = if has_approver(state, entry) {
+            state.wording().awaits_telemetry(age_s)
+        } else {
+            state.wording().evidence_needs_refresh(age_s)
+        };
         Violation::new(LimitRule::StaleEvidence, Some(Invariant::I11), why)
     })
 }

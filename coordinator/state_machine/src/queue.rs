@@ -112,7 +112,7 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
 
 /// Returns true if another action on the same target is in progress, is under observation, or may
 /// still have a write in flight (docs/internals/protocol.md, "Succession").
-fn target_is_busy(state: &State, entry: &Entry) -> bool {
+pub(crate) fn target_is_busy(state: &State, entry: &Entry) -> bool {
     let action = entry.view.work.action();
     // Several workloads can depend on the object of a revert.
     let is_same_target = |other: &Action| {

@@ -2,6 +2,7 @@
 //! [`crate::check`].
 
 mod agent_limits;
+mod approval_wait;
 mod approvals;
 mod assist;
 mod autonomy_samples;

@@ -397,6 +397,9 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
                 .map(|at| ("Approved at", words::format_time_of_day(at))),
         );
     }
+    if let Some(why) = entry.why_waiting() {
+        facts.push(("Waits because", sanitize_line(&why, FIELD_VALUE_CHARS_MAX)));
+    }
     if is_denied_by_user(entry) {
         facts.push(("Denied by", violation_reasons(entry)));
     } else if entry.report.is_none() {

@@ -3,7 +3,7 @@
 mod review;
 pub(super) mod workload;
 
-use super::act::{describe_result, wait_for_entry};
+use super::act::{describe_approved, describe_result, wait_for_entry};
 use super::incident::{parse_reason, read_incidents_from_bus};
 use super::role::on_one_line;
 use super::steering::find_open_incident;
@@ -187,16 +187,16 @@ fn confirm(options: &RequestOptions) -> anyhow::Result<()> {
 /// Waits until the action has started, has ended or needs a person.
 async fn follow(client: &CoordinatorClient, id: &EntryId) -> anyhow::Result<()> {
     println!("requested as {id}");
-    let with_news = |one: &LedgerEntry| {
-        (one.state == EntryState::AwaitingApproval || describe_result(one).is_some())
-            .then(|| one.clone())
+    let has_news = |one: &LedgerEntry| {
+        one.state == EntryState::AwaitingApproval || describe_result(one).is_some()
     };
-    let Some(entry) = wait_for_entry(client, id, with_news).await else {
-        println!("the action has not started yet; follow it with `picket top`");
+    let last = wait_for_entry(client, id, has_news).await;
+    let Some(entry) = last.as_ref().filter(|entry| has_news(entry)) else {
+        println!("{}", describe_approved(last.as_ref())?);
         return Ok(());
     };
-    super::gitops::print_preview(&entry);
-    match describe_result(&entry) {
+    super::gitops::print_preview(entry);
+    match describe_result(entry) {
         Some(result) if entry.was_applied() => println!("{result}"),
         Some(result) => bail!("{result}"),
         // The preview has said what to merge.

@@ -141,8 +141,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 .violations
                 .iter()
                 .any(|v| v.rule == LimitRule::StaleEvidence);
-        if entry.state == EntryState::Approved || needs_evidence {
+        if entry.state == EntryState::Approved {
             return self.refresh_or_withdraw(entry, round).await;
+        }
+        // The case must follow too: it shows the wait, and ends it when the incident ends.
+        if needs_evidence {
+            self.refresh_or_withdraw(entry, round).await?;
         }
         let ours = |case: &IncidentCase| {
             case.entry.as_ref() == Some(&entry.id) && case.blockage.left_behind != case.entry
@@ -188,8 +192,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let against = view.and_then(|view| view.reason_not_to_lower(action, round.now));
         let against = against.or_else(|| {
             let case = self.cases.get(&entry.proposal.incident)?;
-            (entry.proposal.cause == MITIGATION
-                && case.has_harm_ended(round.now, view?.report_interval_ms()))
+            let view = view.filter(|view| view.is_telemetry_current(round.now))?;
+            // Telemetry that catches up shows a recovery well before the incident is resolved.
+            let has_waited = entry.state == EntryState::Queued && entry.approved_by.is_some();
+            ((entry.proposal.cause == MITIGATION || has_waited)
+                && case.has_harm_ended(round.now, view.report_interval_ms()))
             .then(|| "the newest report shows no harm".to_owned())
         });
         let command = match (is_incident_open(&self.cases, &entry.proposal), against) {

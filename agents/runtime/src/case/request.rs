@@ -37,6 +37,7 @@ pub(crate) fn describe_request(entry: &LedgerEntry) -> String {
         .map(|outcome| outcome.why().to_owned());
     let why = why
         .or_else(|| entry.why_not_done())
+        .or_else(|| entry.why_waiting())
         .map(|why| format!(" ({why})"));
     format!(
         "a person asked to {}: {result}{}",

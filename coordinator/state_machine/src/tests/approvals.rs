@@ -59,7 +59,7 @@ fn approval_in_assist_leads_to_claim() {
 }
 
 #[test]
-fn denial_timeout_or_late_refresh_ends_entry() {
+fn denial_or_timeout_ends_entry() {
     let (mut w, id) = world_awaiting_approval();
     w.send(
         &human(),
@@ -74,10 +74,6 @@ fn denial_timeout_or_late_refresh_ends_entry() {
     );
     let (mut w, id) = world_awaiting_approval();
     w.advance_ms(15 * 60_000);
-    assert_eq!(w.entry_state(&id), S::Expired);
-    let (mut w, id) = world_awaiting_approval();
-    approve(&mut w, &id);
-    w.advance_ms(30_000);
     assert_eq!(w.entry_state(&id), S::Expired);
 }
 

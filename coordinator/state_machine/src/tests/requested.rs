@@ -185,8 +185,20 @@ fn request_is_only_the_first_approval_and_waits_for_fresh_facts() {
     w.advance_ms(150_000);
     assert_eq!(approve(&mut w, &member("mate"), &id), Reply::Done);
     assert_eq!(w.violated_rules(&id), [L::StaleFacts]);
+    w.advance_ms(290_000);
     w.advance_and_post_facts();
     w.claim(&id);
+}
+
+#[test]
+fn request_waits_five_minutes_for_fresh_facts() {
+    let mut w = world(json!({}));
+    w.advance_ms(20_000);
+    let id = ask(&mut w);
+    w.advance_ms(299_000);
+    assert!(w.entry(&id).why_waiting().unwrap().contains("are late"));
+    w.advance_ms(1_000);
+    assert_eq!(w.entry_state(&id), S::Expired);
 }
 
 #[test]

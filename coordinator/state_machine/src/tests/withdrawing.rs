@@ -142,7 +142,7 @@ fn expiry_reason_names_missed_deadline() {
             stop_epoch,
         },
     );
-    w.advance_ms(30_000);
+    w.advance_ms(crate::APPROVAL_WAIT_MS);
     assert_eq!(
         w.entry(&id).why_not_done().as_deref(),
         Some("its agent did not confirm in time that it is still needed")

@@ -20,7 +20,7 @@ use picket_core::quarantine::{pod_policy_name, policy_name};
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use picket_kubernetes::Kind as ObjectKind;
-use picket_state_machine::{Reply, Settings, State, apply};
+use picket_state_machine::{APPROVAL_WAIT_MS, Reply, Settings, State, apply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -426,10 +426,12 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
         | S::Expired
         | S::Cancelled => return None,
         S::Inconclusive | S::Indeterminate | S::UndoFailed => return None,
+        // Late facts, and then the warm-up.
+        S::Queued if entry.approved_by.is_some() => APPROVAL_WAIT_MS + 3 * settings.queue_ttl_ms,
         // The longest wait, which is that for the disruption budget.
         S::Queued => 3 * settings.queue_ttl_ms,
         S::AwaitingApproval => settings.approval_ttl_ms,
-        S::Approved => settings.refresh_ttl_ms,
+        S::Approved => APPROVAL_WAIT_MS,
         S::Permitted => settings.permit_ttl_ms,
         S::Claimed => settings.act_deadline_ms + settings.report_grace_ms,
         S::Observing => {

@@ -201,6 +201,9 @@ pub struct ServiceFacts {
     /// The playbooks whose trigger holds for this service, by their digest.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub triggers: BTreeMap<Digest, Attestation>,
+    /// The number of the pod template's current revision; `None` if unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<i64>,
 }
 
 const fn is_zero(count: &u32) -> bool {

@@ -19,7 +19,7 @@ pub struct Timing {
     pub evidence_ttl: Span,
     /// How long an action waits for approval.
     pub approval_ttl: Span,
-    /// Time within which the agent must refresh its evidence after an approval.
+    /// Time after which the agent is asked again to refresh the evidence of a waiting action.
     pub refresh_ttl: Span,
     /// Maximum age of the observer's cluster snapshot when the actuator claims an action.
     pub facts_ttl: Span,

@@ -245,6 +245,21 @@ impl LedgerEntry {
         self.wait_message().map(String::from)
     }
 
+    /// Returns what keeps the entry from starting, while it is queued or its agent is late.
+    #[must_use]
+    pub fn why_waiting(&self) -> Option<String> {
+        match self.state {
+            EntryState::Queued => self.wait_reasons(),
+            // The other violations are those that the approver has accepted.
+            EntryState::Approved => {
+                let mut reasons = self.violations.iter();
+                let silence = reasons.find(|v| v.rule == LimitRule::StaleEvidence)?;
+                Some(silence.reason.clone())
+            }
+            _ => None,
+        }
+    }
+
     fn wait_message(&self) -> Option<Message> {
         let waits = self.violations.iter().filter(|v| v.rule.is_wait_reason());
         let reasons: Vec<_> = waits.map(Violation::message).collect();

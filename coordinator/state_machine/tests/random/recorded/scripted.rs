@@ -16,13 +16,14 @@ use picket_core::steering::SteeringStep;
 use picket_state_machine::Reply;
 use serde_json::{from_value, json};
 
-pub fn play_all() -> [World; 5] {
+pub fn play_all() -> [World; 6] {
     [
         play_rare_commands(),
         play_team(),
         play_steering(),
         play_request(),
         play_playbook(),
+        play_late_approvals(),
     ]
 }
 
@@ -163,5 +164,43 @@ fn play_playbook() -> World {
         carry_out(&mut w, &human(), step.into_command(NAME, &worker()));
     }
     w.send(&human(), w.saving_playbook(&json!({})));
+    w
+}
+
+/// Approves four offers late. One runs, one's target changes, one expires, and one gets no answer.
+fn play_late_approvals() -> World {
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
+    let set_revision = |w: &mut World, revision| {
+        let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
+        known.revision = Some(revision);
+        w.advance_and_post_facts();
+    };
+    set_revision(&mut w, 7);
+    let ids = [0, 1, 2, 3].map(|n| w.propose(memory_limit_proposal(service("shop", n))).0);
+    let offered_at = w.now;
+    let refresh = |w: &mut World, index: usize, evidence_echo| {
+        let command = Command::Refresh {
+            entry: ids[index].clone(),
+            digest: w.entry(&ids[index]).digest,
+            evidence_echo,
+        };
+        w.send(&Principal::Agent(AgentKind::Sre), command);
+    };
+    w.advance_ms(600_000);
+    for id in &ids {
+        let command = Command::Approve {
+            entry: id.clone(),
+            digest: w.entry(id).digest,
+            stop_epoch: w.stop_epoch(),
+        };
+        carry_out(&mut w, &human(), command);
+    }
+    (0..3).for_each(|index| refresh(&mut w, index, offered_at));
+    w.advance_ms(200_000);
+    set_revision(&mut w, 8);
+    let now = w.now;
+    refresh(&mut w, 0, now);
+    w.claim(&ids[0]);
+    w.advance_ms(100_000);
     w
 }

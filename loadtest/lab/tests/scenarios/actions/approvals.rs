@@ -2,7 +2,7 @@
 
 use super::mesh::assert_contains;
 use super::workloads::{InvoicesFixture, kubernetes_object};
-use picket::commands::act::describe_result;
+use picket::commands::act::{describe_approved, describe_result};
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::summary::MessageContent;
 use picket_core::config::Config;
@@ -11,7 +11,10 @@ use picket_core::ledger::EntryState;
 use picket_core::outcome::Report;
 use picket_core::phase::Phase;
 use picket_dashboard_server::entry_view;
+use picket_state_machine::APPROVAL_WAIT_MS;
 use serde_json::json;
+
+const APPROVAL_WAIT_S: i64 = APPROVAL_WAIT_MS / 1000;
 
 async fn start_with_pending_approval() -> InvoicesFixture {
     let mut invoices = InvoicesFixture::start("Deployment", Phase::Assist).await;
@@ -29,7 +32,18 @@ async fn assert_action_not_applied(invoices: &InvoicesFixture, reason: &str) {
     let chat = MessageContent::for_entry(MessageKind::Over, &entry, invoices.mesh.now());
     assert_contains(&format!("{:?}", chat.facts), reason);
     assert_contains(&entry_view::to_entry_view(&entry, None).outcome, reason);
-    assert_contains(&describe_result(&entry).unwrap(), reason);
+    let failure = describe_approved(Some(&entry)).unwrap_err();
+    assert_contains(&failure.to_string(), reason);
+}
+
+/// Approves ten minutes after the offer, of which the last three had no telemetry.
+async fn approve_while_telemetry_lags() -> InvoicesFixture {
+    let mut invoices = start_with_pending_approval().await;
+    invoices.run_out_of_memory(420).await;
+    invoices.mesh.advance_without_telemetry(180).await;
+    invoices.mesh.approve_first_entry().await;
+    invoices.mesh.advance_without_telemetry(10).await;
+    invoices
 }
 
 fn seconds_until_evidence_has_expired() -> i64 {
@@ -63,15 +77,48 @@ async fn approver_learns_that_the_incident_is_over() {
 }
 
 #[tokio::test]
+async fn late_approval_runs_once_telemetry_catches_up() {
+    for is_agent_restarted in [false, true] {
+        let mut invoices = approve_while_telemetry_lags().await;
+        invoices.mesh.advance_without_telemetry(180).await;
+        assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
+        let (entry, reason) = (invoices.mesh.first_entry().await, "current telemetry");
+        assert_contains(&describe_approved(Some(&entry)).unwrap(), reason);
+        let chat = MessageContent::for_entry(MessageKind::Answered, &entry, invoices.mesh.now());
+        assert_contains(&format!("{:?}", chat.facts), reason);
+        let incident = invoices.mesh.incidents().await.remove(0);
+        assert_contains(&incident.decision.unwrap(), reason);
+
+        if is_agent_restarted {
+            let agents = invoices.mesh.agents.as_mut().unwrap();
+            agents.start_over("second".to_owned(), 7);
+        }
+        invoices.run_out_of_memory(60).await;
+        assert_eq!(invoices.memory_limits(), ["64Mi", "384Mi"]);
+        assert_eq!(invoices.mesh.ledger().await.len(), 1);
+    }
+}
+
+#[tokio::test]
 async fn missing_telemetry_does_not_refresh_the_evidence() {
+    let mut invoices = approve_while_telemetry_lags().await;
+    let mesh = &mut invoices.mesh;
+    mesh.advance_without_telemetry(APPROVAL_WAIT_S).await;
+    assert_eq!(mesh.first_entry().await.state, EntryState::Expired);
+    assert_eq!(mesh.ledger().await.len(), 1);
+    assert_action_not_applied(&invoices, "current telemetry").await;
+}
+
+#[tokio::test]
+async fn recovery_in_late_telemetry_ends_the_wait() {
     let mut invoices = start_with_pending_approval().await;
-    invoices
-        .mesh
-        .advance_without_telemetry(seconds_until_evidence_has_expired())
-        .await;
+    invoices.mesh.advance_without_telemetry(600).await;
     invoices.mesh.approve_first_entry().await;
-    invoices.mesh.advance_without_telemetry(40).await;
-    assert_action_not_applied(&invoices, "evidence").await;
+    invoices.mesh.advance_without_telemetry(10).await;
+    assert_eq!(invoices.mesh.first_entry().await.state, EntryState::Queued);
+    invoices.mesh.telemetry_lag_s = 600;
+    invoices.run_healthy(APPROVAL_WAIT_S - 20).await;
+    assert_action_not_applied(&invoices, "is over").await;
 }
 
 #[tokio::test]
@@ -95,7 +142,7 @@ async fn approver_learns_that_the_agent_is_down() {
     let mut invoices = start_with_pending_approval().await;
     invoices.mesh.agents = None;
     invoices.mesh.approve_first_entry().await;
-    invoices.run_out_of_memory(40).await;
+    invoices.run_out_of_memory(APPROVAL_WAIT_S + 10).await;
     assert_action_not_applied(&invoices, "agent did not confirm").await;
 }
 

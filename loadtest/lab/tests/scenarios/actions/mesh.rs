@@ -56,6 +56,8 @@ impl Notifier for RecordingPager {
 
 pub struct TestMesh {
     pub step_s: i64,
+    /// How old telemetry is when it arrives.
+    pub telemetry_lag_s: i64,
     /// Tests set a role to `None` to simulate its outage.
     pub agents: Option<Agents>,
     pub actuator: Option<ClusterActuator>,
@@ -92,6 +94,7 @@ impl TestMesh {
         let source = ClusterSource::watched(reader);
         let mesh = Self {
             step_s: 5,
+            telemetry_lag_s: 0,
             agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
             actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
             observer: picket_assembly::observer(
@@ -167,11 +170,11 @@ impl TestMesh {
         *self.now.lock().unwrap()
     }
 
-    /// Sends an OTLP request stamped with the current virtual time, and runs all roles for one
-    /// step.
+    /// Sends an OTLP request stamped with the virtual time, and runs all roles for one step.
     pub async fn send_telemetry(&mut self, request: &Value) {
         let (now, mut request) = (self.now(), request.clone());
-        set_times(&mut request, now.plus_ms(-self.step_s * 1000), now);
+        let end = now.plus_ms(-self.telemetry_lag_s * 1000);
+        set_times(&mut request, end.plus_ms(-self.step_s * 1000), end);
         let body = request.to_string();
         let (batches, rejected) =
             picket_otlp::normalise_json(body.as_bytes(), &CLUSTER.into(), now).unwrap();

@@ -162,15 +162,6 @@ impl<O: VersionedStore> ObjectReader<O> {
             let at = workload::object_ref(workload);
             let key = (workload::kind(workload), at.name.as_str());
             let pods = pods.get(&key).map_or(&[][..], Vec::as_slice);
-            let facts = ServiceFacts {
-                disruptions_allowed: allowed_disruptions(
-                    workload,
-                    namespace.objects_of_kind(Kind::PodDisruptionBudget),
-                ),
-                guard: guards.guard_for_workload(workload, &self.protected),
-                kept_ready: strategy::min_ready_during_rollout(workload),
-                ..service_facts(workload, pods, reserved)
-            };
             let sets: Vec<&Value> = sets
                 .get(&key)
                 .into_iter()
@@ -178,6 +169,16 @@ impl<O: VersionedStore> ObjectReader<O> {
                 .copied()
                 .filter(|set| is_owned_by(set, workload))
                 .collect();
+            let facts = ServiceFacts {
+                disruptions_allowed: allowed_disruptions(
+                    workload,
+                    namespace.objects_of_kind(Kind::PodDisruptionBudget),
+                ),
+                guard: guards.guard_for_workload(workload, &self.protected),
+                kept_ready: strategy::min_ready_during_rollout(workload),
+                revision: revisions::current_revision_number(workload, &sets),
+                ..service_facts(workload, pods, reserved)
+            };
             let readings = Readings {
                 autoscaler: autoscaler_of(
                     &at,

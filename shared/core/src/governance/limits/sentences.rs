@@ -140,6 +140,15 @@ messages! {
     merge_not_delivered() {
         current: "its pull request was merged, but the change has not reached the cluster: check Argo CD or Flux",
     }
+    awaits_agent() { current: "its agent has not yet confirmed that the change is still needed" }
+    awaits_telemetry(age_s) {
+        current: "Picket needs current telemetry to confirm that the change is still needed; what \
+            it last checked is over {age_s} s old",
+    }
+    awaits_observer(cluster) {
+        current: "Picket needs a current view of {cluster}, but the observer's reports are late",
+    }
+    changed_while_waiting(service) { current: "{service} was changed while the action waited" }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }

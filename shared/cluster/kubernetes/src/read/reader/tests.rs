@@ -68,7 +68,7 @@ async fn reads_pods_and_resources() {
     );
     assert!(!facts.foreign_rollout && !facts.protected);
     assert_eq!((facts.guard, facts.kept_ready), (Guard::Free, Some(3)));
-    assert_eq!(readings.revision, Some((5, 4)));
+    assert_eq!((facts.revision, readings.revision), (Some(5), Some((5, 4))));
     assert_eq!(readings.container.as_deref(), Some("cart"));
     assert_eq!(
         (readings.memory_limit_bytes, readings.cpu_request_cores),
