@@ -2,6 +2,7 @@
 
 use crate::run::{free_port, picket};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -139,18 +140,15 @@ fn three_hours(start_s: i64) -> String {
     lines.concat() + "# EOF\n"
 }
 
-#[tokio::test]
-#[ignore = "needs prometheus"]
-async fn lists_past_incidents_beside_alerts_and_compares_a_policy() {
-    let folder = tempfile::tempdir().unwrap();
-    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 180) * 60;
-    std::fs::write(folder.path().join("past"), three_hours(start_s)).unwrap();
+/// Starts a server with these series, which are in the OpenMetrics format. Returns it and its URL.
+async fn start_prometheus(folder: &Path, series: &str) -> (tokio::process::Child, String) {
+    std::fs::write(folder.join("past"), series).unwrap();
     let address = format!("127.0.0.1:{}", free_port());
     let script = "promtool tsdb create-blocks-from openmetrics past data && \
                   exec prometheus --config.file=/dev/null --storage.tsdb.path=data --web.listen-address=$0";
     let mut server = tokio::process::Command::new("sh")
         .args(["-c", script, &address])
-        .current_dir(folder.path())
+        .current_dir(folder)
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
@@ -161,11 +159,22 @@ async fn lists_past_incidents_beside_alerts_and_compares_a_policy() {
         let next = tokio::time::timeout(Duration::from_secs(60), log.next_line());
         line = next.await.unwrap().unwrap().expect(&line);
     }
+    // The server would die of a closed pipe.
+    tokio::spawn(async move { while let Ok(Some(_)) = log.next_line().await {} });
+    (server, format!("http://{address}"))
+}
+
+#[tokio::test]
+#[ignore = "needs prometheus"]
+async fn lists_past_incidents_beside_alerts_and_compares_a_policy() {
+    let folder = tempfile::tempdir().unwrap();
+    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 180) * 60;
+    let (_server, url) = start_prometheus(folder.path(), &three_hours(start_s)).await;
     let guide = include_str!("../../docs/guides/replay.md");
     let example = guide
         .split("```")
         .find_map(|part| part.strip_prefix("yaml"));
-    let (url, policy) = (format!("http://{address}"), folder.path().join("policy"));
+    let policy = folder.path().join("policy");
     std::fs::write(&policy, example.unwrap().replace("0.5", "0.1")).unwrap();
     let replay = |more: &[&str]| {
         let all = ["replay", "--prometheus", &url, "--since", "6h"];
@@ -211,4 +220,82 @@ async fn lists_past_incidents_beside_alerts_and_compares_a_policy() {
     assert_fails(&misspelt, 1, "is unknown");
     let nothing = ["--prometheus", &url, "--namespace", "other"];
     assert_fails(&nothing, 1, "no metrics of workloads");
+}
+
+/// Returns the series of a case's `traffic.json`, scraped every 30 s from `start_s` on.
+fn series_of_traffic(traffic: &Value, start_s: i64) -> String {
+    let list = |value: &Value| value.as_array().unwrap().clone();
+    let number = |value: &Value| value.as_f64().unwrap();
+    let mut series: BTreeMap<String, String> = BTreeMap::new();
+    for (service, loads) in traffic["services"].as_object().unwrap() {
+        for step in 0..120 * traffic["hours"].as_i64().unwrap() {
+            // The number of requests so far, by their duration.
+            let served = Vec::from_iter(list(loads).iter().map(|load| {
+                let minutes = list(&load["minutes"]).into_iter().map(|period| {
+                    let (from, until) = (number(&period[0]), number(&period[1]));
+                    (step as f64 / 2.0).clamp(from, until) - from
+                });
+                (
+                    number(&load["seconds"]),
+                    minutes.sum::<f64>() * number(&load["a_minute"]),
+                )
+            }));
+            let up_to = |bound: f64| {
+                served
+                    .iter()
+                    .filter(|(s, _)| *s <= bound)
+                    .map(|(_, count)| count)
+                    .sum::<f64>()
+            };
+            for metric in list(&traffic["metrics"]) {
+                let mut labels =
+                    format!(r#"namespace="shop",pod="{service}-7d4b9c6f5-x2x9k",job="{service}""#);
+                for (name, value) in metric["labels"].as_object().unwrap() {
+                    labels += &format!(",{name}={value}");
+                }
+                let mut add = |name: String, le: &str, value: f64| {
+                    let name = format!("{name}{{{labels}{le}}}");
+                    let line = format!("{name} {value} {}\n", start_s + 30 * step);
+                    series.entry(name).or_default().push_str(&line);
+                };
+                let all = up_to(f64::INFINITY);
+                let Some(name) = metric["histogram"].as_str() else {
+                    add(metric["counter"].as_str().unwrap().to_owned(), "", all);
+                    continue;
+                };
+                add(format!("{name}_count"), "", all);
+                add(
+                    format!("{name}_sum"),
+                    "",
+                    served.iter().map(|(s, count)| s * count).sum(),
+                );
+                add(format!("{name}_bucket"), r#",le="+Inf""#, all);
+                for bound in list(&metric["bounds"]) {
+                    add(
+                        format!("{name}_bucket"),
+                        &format!(r#",le="{bound}""#),
+                        up_to(number(&bound)),
+                    );
+                }
+            }
+        }
+    }
+    String::from_iter(series.into_values()) + "# EOF\n"
+}
+
+#[tokio::test]
+#[ignore = "needs prometheus"]
+async fn a_slow_service_pages_although_only_a_counter_has_the_status() {
+    let traffic = include_str!("../fixtures/cases/68-slow-service-with-two-metrics/traffic.json");
+    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 120) * 60;
+    let series = series_of_traffic(&serde_json::from_str(traffic).unwrap(), start_s);
+    let folder = tempfile::tempdir().unwrap();
+    let (_server, url) = start_prometheus(folder.path(), &series).await;
+    let arguments = ["replay", "--prometheus", &url, "--since", "2h"];
+    let out = picket().args(arguments).output().unwrap();
+    assert!(out.status.success(), "{out:?}");
+    let text = String::from_utf8(out.stdout).unwrap();
+    for part in ["1 incident, 1 page", "prices slowed to 1.2 s for 10 min"] {
+        assert!(text.contains(part), "{text}");
+    }
 }
