@@ -36,6 +36,7 @@ async fn page(run: &SignedInRun, workload: &str) {
         sent_by_agent: false,
         has_recovered: false,
         is_about_action: false,
+        context: Default::default(),
     };
     page.publish(&run.bus).await.unwrap();
     wait_for_text(run, "data/chatops/told-of-parts.json", workload).await;

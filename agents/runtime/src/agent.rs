@@ -36,11 +36,15 @@ use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::words::IncidentWords;
 use picket_detection::IncidentEvent;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After this much real time, a cluster's other incidents wait for the next step, so that a storm
 /// in one cluster does not hold up the rest.
 const DIAGNOSING_MS: f64 = 1_000.0;
+/// An incident that has waited this long for its diagnosis gives way only to severity 1, so that
+/// graver ones that are diagnosed again and again do not keep it from paging.
+const TURN_WAIT_MS: i64 = 60_000;
 
 /// The inputs that all agents of a process share in one step.
 #[derive(Copy, Clone)]
@@ -124,6 +128,7 @@ pub(crate) struct Agent<B, C, D, P, N> {
     denials: DenialHistory,
     earlier_events: EarlierEvents,
     action_pages: paging::ActionPages,
+    page_senders: paging::PageSenders,
     /// The suspensions of playbooks whose pages were queued.
     suspensions: BTreeSet<String>,
     /// The agent's autonomy phases when the coordinator's status was last read.
@@ -153,6 +158,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             denials: DenialHistory::default(),
             earlier_events: EarlierEvents::default(),
             action_pages: paging::ActionPages::default(),
+            page_senders: paging::PageSenders::default(),
             suspensions: BTreeSet::new(),
             phase: PhaseState::default(),
             nonce,
@@ -270,8 +276,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 
     pub(crate) fn incidents_due_for_diagnosis(&self, now: Timestamp) -> Vec<IncidentId> {
         let mut due = Vec::from_iter(self.cases.iter().filter(|(_, case)| case.is_due(now)));
-        // Whatever an earlier step has left goes first.
-        due.sort_by_key(|(_, case)| now.since_ms(case.next_at) < self.settings.again_ms);
+        // The gravest go first, and among equals whatever an earlier step has left.
+        due.sort_by_key(|(_, case)| {
+            let severity = case.incident.severity;
+            let is_urgent = severity == Severity::One || now.since_ms(case.next_at) >= TURN_WAIT_MS;
+            (Reverse((is_urgent, severity)), case.next_at)
+        });
         due.into_iter().map(|(id, _)| id.clone()).collect()
     }
 

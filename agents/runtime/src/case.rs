@@ -99,15 +99,10 @@ pub struct IncidentCase {
     /// When the incident began to need an operator. `None` while the agent can still act, and after
     /// the incident has ended.
     pub needs_person_since: Option<Timestamp>,
-    /// Whether the on-call engineer was paged.
+    /// Whether the incident has asked for the on-call engineer since it last opened.
     pub paged: bool,
-    /// Whether the page was published for chat and PagerDuty.
-    pub(super) is_posted: bool,
-    /// The earliest time at which a page for harm is tried again.
-    pub(super) page_retry_at: Timestamp,
-    /// The expiry of the mute that is in force, and that of the last one that has ended.
-    pub(super) muted_until: Option<Timestamp>,
-    pub(super) ended_mute: Option<Timestamp>,
+    pub(super) paging: paging::PageState,
+    pub(super) worsened_at: Option<Timestamp>,
     /// When the incident last opened again, if it had paged before.
     flapped_at: Option<Timestamp>,
     pub(super) has_recovered: bool,
@@ -173,10 +168,8 @@ impl IncidentCase {
             attempts: 0,
             needs_person_since: None,
             paged: false,
-            is_posted: false,
-            page_retry_at: now,
-            muted_until: None,
-            ended_mute: None,
+            paging: paging::PageState::default(),
+            worsened_at: None,
             flapped_at: None,
             has_recovered: false,
             is_accepted: false,
@@ -451,7 +444,8 @@ impl IncidentCase {
         };
         self.decide(decision::of_entry(entry));
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
-        self.set_entry_state(entry.state);
+        self.entry_state = Some(entry.state);
+        self.paging.action_severity = Some(entry.alert_severity());
         self.has_pull_request = entry.pull_request().is_some() && !entry.is_over();
         if entry.outcome.is_some() || entry.state == S::Observing {
             self.record_action(entry);
@@ -567,6 +561,7 @@ impl IncidentCase {
             decision: None,
             entry: self.entry.clone(),
             needs_person_since: self.needs_person_since.filter(|_| self.is_open()),
+            worsened_at: self.worsened_at,
             was_there_before: false,
             has_recovered: self.has_recovered && !self.is_open(),
             suspects: self.suspicion.suspects.clone(),

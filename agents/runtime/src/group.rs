@@ -256,7 +256,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 };
                 result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
-            result = result.and(agent.page_for_harm(&self.clusters, now).await);
+            result = result.and(agent.publish_pages(&self.clusters, now).await);
+            result = result.and(agent.send_pages(status.as_ref(), now).await);
             result = result.and(agent.page_for_actions(now).await);
             result = result.and(agent.publish_investigations().await);
             agent.remove_expired_cases(now);

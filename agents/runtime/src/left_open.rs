@@ -223,6 +223,7 @@ mod tests {
                 decision: None,
                 entry: None,
                 needs_person_since: Some(Timestamp(5)),
+                worsened_at: None,
                 was_there_before: false,
                 suspects: Vec::new(),
                 investigation: None,

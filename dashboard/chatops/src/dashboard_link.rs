@@ -65,7 +65,7 @@ impl DashboardLinks {
         match subject {
             MessageSubject::Entry(_) | MessageSubject::Gone(_) => self.entry_url(subject.id()),
             MessageSubject::Part(_) => self.components_url(),
-            MessageSubject::Problem(update) => self.incident_url(&update.problem.incident),
+            MessageSubject::Problem(update) => self.incident_url(&update.step.page.incident),
             MessageSubject::Notice(notice) if notice.kind == NoticeKind::Playbook => {
                 self.link_to("agents/sre", "playbooks")
             }

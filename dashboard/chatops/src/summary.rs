@@ -4,7 +4,6 @@
 use crate::bridge::decide::MessageKind;
 use crate::bridge::notice::Notice;
 use crate::bridge::pending::MessageSubject;
-use crate::bridge::problems::WorkloadProblem;
 use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
 use picket_core::change::FieldValue;
@@ -13,6 +12,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
+use picket_core::pages::{ProblemPage, StepKind};
 use picket_core::parts::{PartHealth, PartState};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
@@ -53,9 +53,9 @@ impl MessageContent {
             MessageSubject::Entry(entry) => Self::for_entry(kind, entry, now),
             MessageSubject::Gone(id) => Self::for_removed_entry(id),
             MessageSubject::Part(update) => Self::for_component(&update.state),
-            MessageSubject::Problem(update) => match update.muted_until {
-                Some(until) => Self::for_muted_problem(&update.problem, until, now),
-                None => Self::for_workload_problem(&update.problem),
+            MessageSubject::Problem(update) => match update.step.kind {
+                StepKind::Mute(until) => Self::for_muted_problem(&update.step.page, until, now),
+                _ => Self::for_workload_problem(&update.step.page),
             },
             MessageSubject::Notice(notice) => Self::for_notice(notice),
         }
@@ -135,7 +135,7 @@ impl MessageContent {
 
     /// Creates the content for a workload that is broken or works again.
     #[must_use]
-    pub fn for_workload_problem(problem: &WorkloadProblem) -> Self {
+    pub fn for_workload_problem(problem: &ProblemPage) -> Self {
         let (name, footer, broken, over) = if problem.is_cap() {
             let name = format!("cluster {}", problem.workload.cluster);
             (name.clone(), name, "is capped", "needs no more attention")
@@ -150,7 +150,7 @@ impl MessageContent {
         };
         let name = sanitize_line(&name, NAME_CHARS_MAX);
         let footer = sanitize_line(&footer, NAME_CHARS_MAX);
-        if problem.is_over {
+        if problem.over_at.is_some() {
             let title = sanitize_line(&format!("Resolved: {name} {over}"), TITLE_CHARS_MAX);
             return Self {
                 title,
@@ -180,7 +180,7 @@ impl MessageContent {
         }
     }
 
-    fn for_muted_problem(problem: &WorkloadProblem, until: Timestamp, now: Timestamp) -> Self {
+    fn for_muted_problem(problem: &ProblemPage, until: Timestamp, now: Timestamp) -> Self {
         let left = words::format_duration(until.since_ms(now));
         let title = format!("Muted for {left}: {} is still broken", problem.workload);
         Self {
@@ -189,6 +189,18 @@ impl MessageContent {
                    shows who has muted it, and why."
                 .to_owned(),
             facts: vec![("Until", until.to_rfc3339())],
+            ..Self::for_workload_problem(problem)
+        }
+    }
+
+    /// Creates the content that replaces a page when a graver one follows it.
+    #[must_use]
+    pub fn for_raised_problem(problem: &ProblemPage) -> Self {
+        let title = format!("Now {}, see below: {}", problem.severity, problem.workload);
+        Self {
+            title: sanitize_line(&title, TITLE_CHARS_MAX),
+            body: String::new(),
+            facts: Vec::new(),
             ..Self::for_workload_problem(problem)
         }
     }

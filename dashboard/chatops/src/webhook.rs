@@ -7,6 +7,7 @@ use crate::http::{RetryingHttpClient, parse_secure_url};
 use crate::pagerduty::event::dedup_key;
 use crate::routing::routes::Event;
 use crate::summary::{MessageContent, describe_action};
+use picket_core::pages::StepKind;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Clock;
@@ -112,18 +113,20 @@ impl WebhookDelivery {
                 ("component", json!({ "state": "recovered" }))
             }
             MessageSubject::Problem(update) => {
-                let problem = &update.problem;
+                let problem = &update.step.page;
                 event = Some(Event {
                     place: problem.workload.clone(),
-                    agent: update.agent,
+                    agent: update.agent(),
                     severity: problem.severity,
                 });
                 incident = (!problem.is_cap()).then_some(&problem.incident);
                 let about = if problem.is_cap() { "cap" } else { "incident" };
-                let resolution = match update.muted_until {
-                    Some(until) => json!({ "state": "muted", "until": until.to_rfc3339() }),
-                    None if problem.has_recovered => json!({ "state": "recovered" }),
-                    None => json!({ "state": "ended" }),
+                let resolution = match update.step.kind {
+                    StepKind::Mute(until) => {
+                        json!({ "state": "muted", "until": until.to_rfc3339() })
+                    }
+                    _ if problem.has_recovered => json!({ "state": "recovered" }),
+                    _ => json!({ "state": "ended" }),
                 };
                 (about, resolution)
             }

@@ -5,7 +5,7 @@ use crate::inventory::Inventory;
 use crate::pages::entries::made_at;
 use crate::pages::playbook_form;
 use crate::project::PolledState;
-use crate::wire::{Entry, Incident};
+use crate::wire::{Entry, Incident, Tone};
 use crate::{diff, entry_view, in_force, incident_view};
 use picket_core::access::{Access, Permission, Target, is_same_person};
 use picket_core::blind_spot::BlindSpot;
@@ -356,6 +356,13 @@ impl View {
         let (acknowledgement, mute) = self.response_to(record);
         shown.acknowledged_by = acknowledgement.map(|one| one.by.clone());
         shown.muted_until_ms = mute.map(|one| one.until.0);
+        if mute.is_some_and(|mute| record.worsened_at > Some(mute.since)) {
+            let severity = record.incident.severity;
+            shown.state.words += ", worse since the mute";
+            shown.state.tone = Tone::Bad;
+            let note = format!("It has worsened to {severity}, and the mute holds its page back.");
+            shown.words.notes.insert(0, note);
+        }
         let service = entry.map_or(&record.incident.service, |one| &one.work.action().service);
         let mask = self.mask(service, Some(record));
         let words = &mut shown.words;

@@ -141,6 +141,7 @@ fn incident_record(incident: Incident, diagnosis: Option<Diagnosis>) -> Incident
         decision: None,
         entry: None,
         needs_person_since: None,
+        worsened_at: None,
         was_there_before: false,
         suspects: Vec::new(),
         investigation: None,

@@ -5,7 +5,7 @@ use super::outbox::Outbox;
 use super::{mark_if_due, to_json_bytes};
 use crate::grading::{BreachWatch, FlowNames};
 use picket_core::ids::{EntryId, IncidentId, ServiceId};
-use picket_core::pages::ProblemPage;
+use picket_core::pages::{PageContext, ProblemPage};
 use picket_core::pod_inspection::PodInspection;
 use picket_core::ports::{Bus, ClusterReader, PortError, PortResult};
 use picket_core::severity::Severity;
@@ -86,6 +86,7 @@ impl IsolatedPod {
                 sent_by_agent: false,
                 has_recovered: false,
                 is_about_action: true,
+                context: PageContext::default(),
             });
         }
         true

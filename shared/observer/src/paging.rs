@@ -1,5 +1,5 @@
-//! Publishes one on-call page for each problem that the cluster's API shows, and resolves the page
-//! when the workload has recovered.
+//! Publishes one on-call page for each problem that the cluster's API shows, keeps it current, and
+//! resolves it when the workload has recovered.
 
 use super::outbox::Outbox;
 use super::to_json_bytes;
@@ -18,8 +18,8 @@ pub(super) struct OpenOnCallPages {
 }
 
 impl OpenOnCallPages {
-    /// Publishes the on-call pages in `due` unless their workload already has one, and resolves the
-    /// pages of workloads that have no problem any more. Only one that `runs` has recovered.
+    /// Publishes what is new in the pages in `due`, and resolves the pages of workloads that have no
+    /// problem any more. Only one that `runs` has recovered.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,
@@ -38,8 +38,16 @@ impl OpenOnCallPages {
                 .collect();
             self.has_read = true;
         }
-        for page in due {
-            if !self.open.contains_key(&page.workload) {
+        for mut page in due {
+            let earlier = self.open.get(&page.workload);
+            // Receivers know the page by these.
+            if let Some(earlier) = earlier {
+                page.incident = earlier.incident.clone();
+                page.since = earlier.since;
+                page.sent_by_agent = earlier.sent_by_agent;
+            }
+            let page = page.following(earlier);
+            if earlier != Some(&page) {
                 enqueue(&mut self.outbox, &page);
                 self.open.insert(page.workload.clone(), page);
             }

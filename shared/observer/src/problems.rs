@@ -22,7 +22,7 @@ use picket_core::facts::ServiceFacts;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::ProblemPage;
+use picket_core::pages::{PageContext, ProblemPage};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::severity::assess_severity;
 use picket_core::time::Timestamp;
@@ -346,6 +346,7 @@ fn page_for_problem(
         sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
         has_recovered: false,
         is_about_action: false,
+        context: PageContext::default(),
     })
 }
 
@@ -460,6 +461,10 @@ fn incident_for_problem(
         entry: None,
         needs_person_since: (!was_there_before && problem.impact != Impact::AtRisk)
             .then_some(asks_since),
+        worsened_at: known.and_then(|known| {
+            let has_worsened = severity > known.incident.severity;
+            has_worsened.then_some(now).or(known.worsened_at)
+        }),
         was_there_before,
         suspects: Vec::new(),
         investigation: None,

@@ -1,11 +1,12 @@
 //! Pages when the agents lose their autonomy: by the cap of a cluster, or by a STOP. The pages come
 //! from the coordinator's status and not from the bus, where a cluster could end them.
 
-use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
+use picket_chatops::bridge::problems::{ProblemsView, cap_page};
 use picket_chatops::bridge::stop::{announcement, last_ended_epoch};
 use picket_core::coordination::StopView;
 use picket_core::fleet::Fleet;
 use picket_core::ids::ClusterName;
+use picket_core::pages::Need;
 use picket_core::ports::{Coordinator, Notifier, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -20,9 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// stops when the returned view is dropped.
 #[must_use]
 pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) -> ProblemsView {
-    let (sender, receiver) = watch::channel(Vec::<WorkloadProblem>::new());
+    let (sender, receiver) = watch::channel(Vec::<Need>::new());
     tokio::spawn(async move {
-        let mut problems = BTreeMap::<ClusterName, WorkloadProblem>::new();
+        let mut problems = BTreeMap::<ClusterName, Need>::new();
         while !sender.is_closed() {
             // Errors are ignored here, because chat reports a coordinator that does not answer.
             if let Ok(status) = coordinator.status().await {
@@ -32,7 +33,7 @@ pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) ->
                     .chain(status.fleet.caps.keys())
                     .map(|one| {
                         let cap = status.fleet.caps.get(one);
-                        (one.clone(), WorkloadProblem::of_cap(one, cap))
+                        (one.clone(), Need::new(cap_page(one, cap, status.now), true))
                     })
                     .collect();
                 sender.send_replace(problems.values().cloned().collect());
@@ -42,8 +43,6 @@ pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) ->
     });
     Arc::new(move || {
         let mut all = others();
-        // A page from the bus must not pass for that of a cap.
-        all.retain(|problem| !problem.is_cap());
         all.extend_from_slice(&receiver.borrow());
         all
     })
@@ -99,7 +98,7 @@ async fn send_unsent(
         if !cap.paging || sent.get(cluster) == Some(&cap.since) {
             continue;
         }
-        let page = WorkloadProblem::of_cap(cluster, Some(cap));
+        let page = cap_page(cluster, Some(cap), cap.since);
         let key = format!("cap-{}|{cluster}", cap.since.0);
         let text = format!("{} (Next: {})", page.summary, page.next_step);
         pager.notify(&key, &text).await?;

@@ -1,17 +1,14 @@
 //! Takes pages from the bus to the channels: those of the observer, and those of the agents.
 
-use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
+use picket_chatops::bridge::problems::ProblemsView;
 use picket_chatops::routing::surroundings::Surroundings;
-use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
-use picket_core::incident::IncidentStatus;
-use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::ProblemPage;
+use picket_core::ids::ClusterName;
+use picket_core::pages::{Author, Mutes, PageUrlSender, PublishedPages};
 use picket_core::ports::{Bus, Coordinator, Notifier, PortResult};
-use picket_core::steering::{IncidentRef, Steering};
+use picket_core::steering::Steering;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_store::services_named_in;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -23,8 +20,8 @@ const MUTES_INTERVAL: Duration = Duration::from_secs(5);
 /// Names are read anew this often, so that those which the bus has deleted do not pile up.
 const NAMES_LIFETIME: Duration = Duration::from_secs(86_400);
 
-/// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the
-/// observer, so that a pager that is down does not delay the observer's reports.
+/// Sends the pages of one cluster's observer to the pager until the future is dropped. It runs beside
+/// the observer, so that a pager that is down does not delay the observer's reports.
 pub async fn forward_pages<B: Bus>(
     bus: B,
     cluster: ClusterName,
@@ -34,15 +31,21 @@ pub async fn forward_pages<B: Bus>(
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let (mut is_failing, mut mutes) = (false, KnownMutes::default());
+    let mut sender = PageUrlSender::new(cluster, Author::Observer);
     loop {
         ticks.tick().await;
-        let sent = match ProblemPage::list_for_pager(&bus, &cluster).await {
-            Ok(pages) if !pages.is_empty() => {
-                mutes.refresh(&coordinator).await;
-                send_unless_muted(&bus, pages, &pager, |page| mutes.until(page)).await
+        let sent = async {
+            sender.read(&bus).await?;
+            let is_fresh = sender.has_open_page() && mutes.refresh(&coordinator).await;
+            if !sender.is_due(mutes.current()) {
+                return Ok(());
             }
-            other => other.map(drop),
+            if !is_fresh {
+                mutes.read(&coordinator).await;
+            }
+            sender.send(&bus, &pager, mutes.current()).await
         };
+        let sent: PortResult<()> = sent.await;
         if let Err(error) = &sent
             && !is_failing
         {
@@ -50,38 +53,6 @@ pub async fn forward_pages<B: Bus>(
         }
         is_failing = sent.is_err();
     }
-}
-
-/// Sends the pages that are not yet marked as sent, without regard to mutes.
-///
-/// # Errors
-/// Returns an error if the bus or the pager is unavailable.
-pub async fn send_unsent_pages<B: Bus, N: Notifier>(
-    bus: &B,
-    cluster: &ClusterName,
-    pager: &N,
-) -> PortResult<()> {
-    let pages = ProblemPage::list_for_pager(bus, cluster).await?;
-    send_unless_muted(bus, pages, pager, |_| None).await
-}
-
-async fn send_unless_muted(
-    bus: &impl Bus,
-    pages: Vec<(ProblemPage, Option<String>)>,
-    pager: &impl Notifier,
-    muted_until: impl Fn(&ProblemPage) -> Option<Timestamp>,
-) -> PortResult<()> {
-    for (page, unsent) in pages {
-        if let Some(until) = muted_until(&page) {
-            if unsent != Some(page.key_after_mute(until)) {
-                page.mark_muted(bus, until).await?;
-            }
-        } else if let Some(key) = unsent {
-            pager.notify(&key, &page.text()).await?;
-            page.mark_sent(bus).await?;
-        }
-    }
-    Ok(())
 }
 
 /// The mutes as the coordinator last gave them. They expire even while it does not answer.
@@ -93,32 +64,26 @@ struct KnownMutes {
 }
 
 impl KnownMutes {
-    async fn refresh(&mut self, coordinator: &impl Coordinator) {
-        if self
-            .asked_at
-            .is_none_or(|at| at.elapsed() >= MUTES_INTERVAL)
-        {
-            if let Ok(Ok(status)) = tokio::time::timeout(POLL_INTERVAL, coordinator.status()).await
-            {
-                self.known = Some((status.steering, status.now, Instant::now()));
-            }
-            self.asked_at = Some(Instant::now());
+    /// Returns true if it has asked the coordinator.
+    async fn refresh(&mut self, coordinator: &impl Coordinator) -> bool {
+        let is_old = |at: Instant| at.elapsed() >= MUTES_INTERVAL;
+        let is_due = self.asked_at.is_none_or(is_old);
+        if is_due {
+            self.read(coordinator).await;
         }
+        is_due
     }
 
-    fn current(&self) -> Option<(&Steering, Timestamp)> {
+    async fn read(&mut self, coordinator: &impl Coordinator) {
+        if let Ok(Ok(status)) = tokio::time::timeout(POLL_INTERVAL, coordinator.status()).await {
+            self.known = Some((status.steering, status.now, Instant::now()));
+        }
+        self.asked_at = Some(Instant::now());
+    }
+
+    fn current(&self) -> Mutes<'_> {
         let (steering, then, read_at) = self.known.as_ref()?;
         Some((steering, then.plus_ms(read_at.elapsed().as_millis() as i64)))
-    }
-
-    fn until(&self, page: &ProblemPage) -> Option<Timestamp> {
-        let (steering, now) = self.current().filter(|_| !page.is_about_action)?;
-        let incident = IncidentRef {
-            id: page.incident.clone(),
-            service: page.workload.clone(),
-            agent: AgentKind::Sre,
-        };
-        Some(steering.mute_of(&incident, page.since, now)?.until)
     }
 }
 
@@ -132,25 +97,24 @@ pub fn watch_pages<B: Bus + 'static, C: Coordinator + 'static>(
 ) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
-        let mut pages = PublishedPages {
-            surroundings,
-            ..PublishedPages::default()
-        };
+        let (mut pages, mut revision) = (PublishedPages::default(), 0);
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut mutes = KnownMutes::default();
         while !sender.is_closed() {
             ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
-            let is_read = pages.refresh(&bus).await.is_ok();
+            let is_read = read_pages(&bus, &mut pages, &mut revision, &surroundings)
+                .await
+                .is_ok();
             // The channels must know a mute before they get its page.
-            if pages.has_open() {
+            if pages.open().next().is_some() {
                 mutes.refresh(&coordinator).await;
                 let current = mutes.current().map(|(all, now)| (all.clone(), now));
-                pages.surroundings.send_modify(|all| all.mutes = current);
+                surroundings.send_modify(|all| all.mutes = current);
             }
             if is_read {
-                sender.send_replace(pages.problems());
+                sender.send_replace(pages.needs());
             }
         }
     });
@@ -179,247 +143,27 @@ pub async fn watch_names<B: Bus>(bus: B, surroundings: watch::Sender<Surrounding
     }
 }
 
-/// The newest pages about each workload.
-#[derive(Default)]
-struct PublishedPages {
-    of_observers: BTreeMap<ServiceId, ProblemPage>,
-    /// The open pages of agents. Each ends with its incident, also if its agent has restarted.
-    of_agents: BTreeMap<IncidentId, ProblemPage>,
-    ended: BTreeMap<ServiceId, ProblemPage>,
-    /// The last revisions read of observers' pages, agents' pages and incidents.
-    revisions: [u64; 3],
-    /// Gets each incident before the channels get its page.
-    surroundings: watch::Sender<Surroundings>,
-}
-
-impl PublishedPages {
-    async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
-        let [observers, agents, incidents] = self.revisions;
-        // Pages are read before incidents, so that the end of a known page is never missed.
-        let values = [
-            bus.latest(ProblemPage::TOPIC_PREFIX, observers).await?,
-            bus.latest(IncidentRecord::PAGE_TOPIC_PREFIX, agents)
-                .await?,
-            bus.latest(IncidentRecord::TOPIC_PREFIX, incidents).await?,
-        ];
-        for (revision, values) in self.revisions.iter_mut().zip(&values) {
-            *revision = values.iter().map(|v| v.revision).fold(*revision, u64::max);
+/// `revision` is the last one that was read of the incidents. `surroundings` gets each incident before
+/// the channels get its page.
+async fn read_pages(
+    bus: &impl Bus,
+    pages: &mut PublishedPages,
+    revision: &mut u64,
+    surroundings: &watch::Sender<Surroundings>,
+) -> PortResult<()> {
+    pages.read(bus).await?;
+    let records = Vec::from_iter(topics::INCIDENT.all().read_new(bus, revision).await?);
+    pages.follow_incidents(&records);
+    surroundings.send_modify(|all| {
+        for record in &records {
+            all.add(record, &services_named_in(record));
         }
-        let pages = |source: usize| {
-            let values = values[source].iter();
-            values.filter_map(|value| serde_json::from_slice::<ProblemPage>(&value.value).ok())
-        };
-        self.of_observers
-            .extend(pages(0).map(|page| (page.workload.clone(), page)));
-        self.of_agents
-            .extend(pages(1).map(|page| (page.incident.clone(), page)));
-        for value in &values[2] {
-            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
-                continue;
-            };
-            let (incident, named) = (&record.incident, services_named_in(&record));
-            self.surroundings
-                .send_modify(|all| all.add(&record, &named));
-            if incident.status == IncidentStatus::Resolved {
-                self.end(&incident.id, incident.updated_at, record.has_recovered);
+        // An agent's page stands for the observer's, and each broken workload's team must hear of it.
+        for page in pages.open() {
+            if let Some(parties) = all.incidents.get_mut(&page.incident) {
+                parties.affected.insert(page.workload.clone());
             }
         }
-        // An agent's page replaces the observer's, but each broken workload's team must hear of it.
-        self.surroundings.send_modify(|all| {
-            for page in self
-                .of_observers
-                .values()
-                .filter(|one| one.over_at.is_none())
-            {
-                if let Some(parties) = all.incidents.get_mut(&page.incident) {
-                    parties.affected.insert(page.workload.clone());
-                }
-            }
-        });
-        Ok(())
-    }
-
-    fn end(&mut self, incident: &IncidentId, at: Timestamp, has_recovered: bool) {
-        if let Some(mut page) = self.of_agents.remove(incident) {
-            (page.over_at, page.has_recovered) = (Some(at), has_recovered);
-            self.ended.insert(page.workload.clone(), page);
-        }
-    }
-
-    fn has_open(&self) -> bool {
-        !self.of_agents.is_empty() || self.of_observers.values().any(|one| one.over_at.is_none())
-    }
-
-    /// Returns one problem for each workload. It lasts while any page about the workload is open.
-    fn problems(&self) -> Vec<WorkloadProblem> {
-        // The observer repeats an agent's page for each broken workload of the incident.
-        let is_new = |page: &&ProblemPage| {
-            page.over_at.is_some()
-                || page.is_about_action
-                || !self.of_agents.contains_key(&page.incident)
-        };
-        let observers = self.of_observers.values().filter(is_new);
-        let all = self
-            .ended
-            .values()
-            .chain(observers)
-            .chain(self.of_agents.values());
-        let mut all = Vec::from_iter(all.cloned().map(page_to_problem));
-        // The last one wins, and the mute of one incident must not hide another.
-        let surroundings = self.surroundings.borrow();
-        all.sort_by_cached_key(|one| {
-            (
-                !one.is_over,
-                surroundings.muted_until(one, &one.workload).is_none(),
-            )
-        });
-        let newest = BTreeMap::from_iter(all.into_iter().map(|one| (one.workload.clone(), one)));
-        newest.into_values().collect()
-    }
-}
-
-fn page_to_problem(page: ProblemPage) -> WorkloadProblem {
-    let ProblemPage {
-        workload,
-        incident,
-        severity,
-        summary,
-        next_step,
-        since,
-        over_at,
-        has_recovered,
-        is_about_action,
-        ..
-    } = page;
-    WorkloadProblem {
-        workload,
-        incident,
-        severity,
-        summary,
-        next_step,
-        since,
-        is_over: over_at.is_some(),
-        has_recovered,
-        is_about_action,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::ports::PortError;
-    use picket_core::severity::Severity;
-    use std::sync::Mutex;
-
-    /// A pager that is down until `is_up` is set.
-    #[derive(Default)]
-    struct RecordingPager {
-        is_up: bool,
-        sent: Mutex<Vec<(String, String)>>,
-    }
-
-    impl Notifier for RecordingPager {
-        async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
-            if !self.is_up {
-                return Err(PortError::Timeout {
-                    what: "the pager".into(),
-                });
-            }
-            self.sent
-                .lock()
-                .unwrap()
-                .push((key.to_owned(), text.to_owned()));
-            Ok(())
-        }
-    }
-
-    #[tokio::test]
-    async fn page_of_an_agent_is_one_problem_until_its_incident_ends() {
-        let (bus, mut pages) = (InMemoryBus::default(), PublishedPages::default());
-        let page = ProblemPage {
-            workload: ServiceId::new("east", "shop", "cart"),
-            incident: "inc-1".into(),
-            severity: Severity::Three,
-            summary: "cart slowed".into(),
-            next_step: "look".into(),
-            since: Timestamp(1),
-            over_at: None,
-            sent_by_agent: true,
-            has_recovered: false,
-            is_about_action: false,
-        };
-        let topic = format!("{}inc-1", IncidentRecord::PAGE_TOPIC_PREFIX);
-        bus.put(&topic, serde_json::to_vec(&page).unwrap())
-            .await
-            .unwrap();
-        for (status, is_over) in [("open", false), ("resolved", true)] {
-            let record = serde_json::json!({"has_recovered": is_over, "incident": {
-                "id": "inc-1", "agent": "sre", "fingerprint": "f", "service": page.workload,
-                "services": [], "severity": 3, "opened_at": 1, "onset": 1, "updated_at": 2,
-                "status": status, "anomalies": [], "subgraph": [],
-            }});
-            let topic = IncidentRecord::topic(&page.incident);
-            bus.put(&topic, record.to_string().into_bytes())
-                .await
-                .unwrap();
-            pages.refresh(&bus).await.unwrap();
-            let problems: Vec<_> = pages.problems().iter().map(|p| p.is_over).collect();
-            assert_eq!(problems, [is_over]);
-            assert_eq!(pages.problems()[0].has_recovered, is_over);
-            let parties = pages.surroundings.borrow().incidents[&page.incident].clone();
-            assert!(
-                parties.affected.contains(&page.workload)
-                    && parties.retold.contains(&page.workload)
-            );
-        }
-    }
-
-    #[tokio::test]
-    async fn each_page_is_sent_once_even_if_the_pager_was_down_and_once_more_after_a_mute() {
-        let (bus, cluster) = (InMemoryBus::default(), ClusterName::from("east"));
-        let page = |name: &str| ProblemPage {
-            workload: ServiceId::new("east", "shop", name),
-            incident: "api-1".into(),
-            severity: Severity::One,
-            summary: "No pod runs".into(),
-            next_step: "look".into(),
-            since: Timestamp(1),
-            over_at: None,
-            sent_by_agent: false,
-            has_recovered: false,
-            is_about_action: false,
-        };
-        let over = ProblemPage {
-            over_at: Some(Timestamp(2)),
-            ..page("over")
-        };
-        let known = ProblemPage {
-            sent_by_agent: true,
-            ..page("known")
-        };
-        for page in [page("cart"), over, known] {
-            page.publish(&bus).await.unwrap();
-        }
-        let mut pager = RecordingPager::default();
-        assert!(send_unsent_pages(&bus, &cluster, &pager).await.is_err());
-        pager.is_up = true;
-        for _ in 0..2 {
-            send_unsent_pages(&bus, &cluster, &pager).await.unwrap();
-        }
-        let expected = (
-            "api-1|east/shop/cart".to_owned(),
-            "Sev-1 east/shop/cart: No pod runs (Next: look)".to_owned(),
-        );
-        assert_eq!(*pager.sent.lock().unwrap(), [expected]);
-        let muted = Some(Timestamp(9));
-        for (until, count) in [(muted, 1), (muted, 1), (None, 2), (None, 2)] {
-            let pages = ProblemPage::list_for_pager(&bus, &cluster).await.unwrap();
-            send_unless_muted(&bus, pages, &pager, |_| until)
-                .await
-                .unwrap();
-            assert_eq!(pager.sent.lock().unwrap().len(), count);
-        }
-        assert_eq!(pager.sent.lock().unwrap()[1].0, "api-1|east/shop/cart|9");
-    }
+    });
+    Ok(())
 }

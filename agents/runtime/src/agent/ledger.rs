@@ -96,21 +96,20 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .into_iter()
             .filter(is_current)
             .min_by_key(LedgerEntry::is_over);
-        let mark = match earlier.needs_person_since {
-            Some(_) => self.ports.bus.get(&topics::PAGED.at(&id).name, 0).await?,
-            None => None,
-        };
-        if entry.is_none() && mark.is_none() && !has_request {
+        let page = topics::INCIDENT_PAGE.at(&id);
+        let page = page.get_new(&self.ports.bus, &mut 0).await?;
+        let page = page.filter(|page| page.over_at.is_none());
+        if entry.is_none() && earlier.needs_person_since.is_none() && page.is_none() && !has_request
+        {
             return Ok(None);
         }
         let mut case = IncidentCase::new(earlier.incident, now, now);
         (case.diagnosis, case.models.investigation) = (earlier.diagnosis, earlier.investigation);
         case.useless = useless;
         case.needs_person_since = earlier.needs_person_since;
-        if let Some(mark) = mark {
-            case.muted_until = serde_json::from_slice(&mark.value).ok().map(Timestamp);
-            (case.paged, case.is_posted) = (case.muted_until.is_none(), true);
-        }
+        case.worsened_at = earlier.worsened_at;
+        case.paged = page.is_some();
+        case.paging.published = page;
         for request in requests
             .iter()
             .filter(|one| one.proposal.agent == self.profile.kind)

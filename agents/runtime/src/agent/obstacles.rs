@@ -17,10 +17,10 @@ const COOLDOWN_RETRY_DELAY_MS: i64 = 60_000;
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
 {
-    /// Applies to the open cases what people have allowed, asked for or muted.
+    /// Applies to the open cases what people have allowed or asked for.
     pub(super) async fn follow_people(&mut self, round: StepInputs<'_>) -> PortResult<()> {
         let (status, now) = (round.status, round.now);
-        let (mut changed, mut muted) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
         for (id, case) in &mut self.cases {
             if !case.is_open() || self.settings.replay {
                 continue;
@@ -38,24 +38,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             if case.blocker() != before {
                 changed.push(id.clone());
             }
-            let until = status
-                .steering
-                .mute_of(&named, onset, status.now)
-                .map(|mute| mute.until);
-            match (std::mem::replace(&mut case.muted_until, until), until) {
-                (ended @ Some(_), None) => {
-                    (case.ended_mute, case.paged, case.page_retry_at) = (ended, false, now)
-                }
-                (earlier, Some(_)) if earlier != until => muted.push(id.clone()),
-                _ => {}
-            }
         }
         let mut result = Ok(());
         for id in changed {
             result = result.and(self.publish_case(&id).await);
-        }
-        for id in muted {
-            result = result.and(self.mark_paged_or_muted(&id).await);
         }
         result
     }

@@ -1,12 +1,13 @@
-//! Pages the on-call engineer about an incident, once on each channel.
+//! Publishes which incidents need a person, and sends the agent's pages to `mesh.page_url`.
 
 use super::Agent;
 use crate::IncidentCase;
 use crate::cluster::ClusterView;
 use picket_core::anomaly::Symptom;
+use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::Incident;
-use picket_core::pages::has_open_page;
+use picket_core::pages::{Author, PageUrlSender, ProblemPage};
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
@@ -19,6 +20,16 @@ use std::collections::BTreeMap;
 pub(super) struct ActionPages {
     /// The key and the text of each, by the name under which the bus marks it as sent.
     pub unsent: BTreeMap<String, (String, String)>,
+    retry_at: Timestamp,
+}
+
+/// One for each cluster in which a case has a page.
+#[derive(Default)]
+pub(super) struct PageSenders {
+    of_clusters: BTreeMap<ClusterName, PageUrlSender>,
+    /// True if a page was published since they last read the bus.
+    has_news: bool,
+    /// A pager that is down must not cost each step a timeout.
     retry_at: Timestamp,
 }
 
@@ -39,27 +50,34 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
     }
 
-    /// Sends the pages that measured harm or the end of a mute calls for. Both come without a
-    /// diagnosis or a change in the ledger.
-    pub(crate) async fn page_for_harm(
+    /// Publishes the pages that change without a diagnosis or a change in the ledger: for measured
+    /// harm, for an incident that worsens, and at its end.
+    pub(crate) async fn publish_pages(
         &mut self,
         clusters: &BTreeMap<ClusterName, ClusterView>,
         now: Timestamp,
     ) -> PortResult<()> {
         let mut due = Vec::new();
         for (id, case) in &self.cases {
-            if case.is_open()
-                && (case.is_measured() || case.ended_mute.is_some())
-                && ((!case.paged && !case.is_page_muted()) || case.is_page_for_chat())
-                && now >= case.page_retry_at
-                && self.needs_person(case, clusters, now)
-            {
+            let needs_person = || self.needs_person(case, clusters, now);
+            let is_due = match case.open_page() {
+                None => case.is_open() && case.is_measured() && needs_person(),
+                Some(_) if !case.is_open() => true,
+                Some(_) if !clusters.contains_key(&case.incident.service.cluster) => false,
+                Some(page) if needs_person() => {
+                    page.context.is_handled
+                        || case.incident.severity > page.severity
+                        || now.since_ms(case.paging.renewed_at) >= self.settings.again_ms
+                }
+                Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
+            };
+            if is_due {
                 due.push(id.clone());
             }
         }
         let mut result = Ok(());
         for id in due {
-            result = result.and(self.publish_and_page(&id, clusters, now).await);
+            result = result.and(self.publish_page(&id, clusters, now).await.map(drop));
         }
         result
     }
@@ -80,51 +98,113 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             && case.needs_operator(now, self.settings.page_after_ms, interval_ms)
     }
 
-    /// Publishes the state of an incident, and pages the on-call engineer if necessary.
+    /// Publishes the state of an incident, and its page if it has one.
     pub(super) async fn publish_and_page(
         &mut self,
         id: &IncidentId,
         clusters: &BTreeMap<ClusterName, ClusterView>,
         now: Timestamp,
     ) -> PortResult<()> {
-        let needs_person =
-            (self.cases.get(id)).is_some_and(|case| self.needs_person(case, clusters, now));
-        if let Some(case) = self.cases.get_mut(id).filter(|_| needs_person) {
-            case.needs_person_since.get_or_insert(now);
-            case.page_retry_at = now.plus_ms(self.settings.again_ms);
+        let has_published_case = self.publish_page(id, clusters, now).await?;
+        if has_published_case {
+            return Ok(());
         }
-        // Publish first, so that the dashboard shows the case even if the pager is unavailable.
-        self.publish_case(id).await?;
-        let Some(case) = self.cases.get_mut(id).filter(|_| needs_person) else {
+        self.publish_case(id).await
+    }
+
+    /// Returns true if it has also published the case, which it does when that begins to need a person.
+    async fn publish_page(
+        &mut self,
+        id: &IncidentId,
+        clusters: &BTreeMap<ClusterName, ClusterView>,
+        now: Timestamp,
+    ) -> PortResult<bool> {
+        let needs_person = |case| self.needs_person(case, clusters, now);
+        let needs_person = self.cases.get(id).is_some_and(needs_person);
+        let Some(case) = self.cases.get_mut(id) else {
+            return Ok(false);
+        };
+        let page = match case.open_page().cloned() {
+            _ if needs_person => case.page(),
+            Some(mut page) if !case.is_open() => {
+                page.end_with(&case.record());
+                page
+            }
+            Some(mut page) if case.has_need_lapsed(now) => {
+                page.context.is_handled = true;
+                page
+            }
+            _ => return Ok(false),
+        };
+        let is_new_need = needs_person && (case.needs_person_since.is_none() || !case.paged);
+        if needs_person {
+            case.needs_person_since.get_or_insert(now);
+            case.paging.needed_at = now;
+        }
+        // The case goes first, because the notifier routes a page by its incident.
+        if is_new_need {
+            self.publish_case(id).await?;
+        }
+        self.put_page(page, now).await?;
+        Ok(is_new_need)
+    }
+
+    async fn put_page(&mut self, page: ProblemPage, now: Timestamp) -> PortResult<()> {
+        let Some(case) = self.cases.get_mut(&page.incident) else {
             return Ok(());
         };
-        let is_for_chat = case.is_page_for_chat();
-        if case.paged && !is_for_chat {
-            return Ok(());
+        if case.paging.published.as_ref() != Some(&page) {
+            let topic = topics::INCIDENT_PAGE.at(&page.incident);
+            topic.put(&self.ports.bus, &page).await?;
+            self.page_senders.has_news = true;
         }
-        let (bus, service) = (&self.ports.bus, &case.incident.service);
-        if !case.overrides_mute()
-            && has_open_page(bus, &service.cluster, &case.incident.services).await?
-        {
-            (case.paged, case.is_posted) = (true, true);
-            return Ok(());
-        }
-        if is_for_chat {
-            topics::INCIDENT_PAGE.at(id).put(bus, &case.page()).await?;
-            case.is_posted = true;
-        }
-        // The notifier applies a mute to its own channels.
-        if !case.paged && !case.is_page_muted() {
-            let page = case.page();
-            let key = match case.ended_mute {
-                Some(until) => page.key_after_mute(until),
-                None => page.deduplication_key(),
-            };
-            self.ports.notifier.notify(&key, &case.page_text()).await?;
-            case.paged = true;
-            self.mark_paged_or_muted(id).await?;
-        }
+        case.paged = true;
+        case.paging.published = Some(page);
+        case.paging.renewed_at = now;
         Ok(())
+    }
+
+    /// Sends what `mesh.page_url` should know now. `status` is that of this step, which has one
+    /// every few seconds while a case is open.
+    pub(crate) async fn send_pages(
+        &mut self,
+        status: Option<&CoordinatorStatus>,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let fresh;
+        let status = match status {
+            _ if now < self.page_senders.retry_at => return Ok(()),
+            Some(status) => status,
+            None if self.page_senders.has_news => {
+                fresh = self.ports.coordinator.status().await?;
+                &fresh
+            }
+            None => return Ok(()),
+        };
+        self.page_senders.has_news = false;
+        let mut earlier = std::mem::take(&mut self.page_senders.of_clusters);
+        let senders = &mut self.page_senders.of_clusters;
+        for page in self.cases.values().flat_map(|case| &case.paging.published) {
+            let cluster = &page.workload.cluster;
+            senders.entry(cluster.clone()).or_insert_with(|| {
+                let new = || PageUrlSender::new(cluster.clone(), Author::Agent(self.profile.kind));
+                earlier.remove(cluster).unwrap_or_else(new)
+            });
+        }
+        let (bus, mutes) = (&self.ports.bus, Some((&status.steering, status.now)));
+        let mut result = Ok(());
+        for sender in senders.values_mut() {
+            let sent = async {
+                sender.read(bus).await?;
+                sender.send(bus, &self.ports.notifier, mutes).await
+            };
+            result = result.and(sent.await);
+        }
+        if result.is_err() {
+            self.page_senders.has_news = true;
+            self.page_senders.retry_at = now.plus_ms(self.settings.again_ms);
+        }
+        result
     }
 
     /// These pages need no incident, and no mute stops them.
@@ -143,16 +223,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             pages.unsent.pop_first();
         }
         Ok(())
-    }
-
-    /// Tells the next process that the page has gone out, or that one is due after a mute.
-    pub(super) async fn mark_paged_or_muted(&self, id: &IncidentId) -> PortResult<()> {
-        let until = self.cases.get(id).and_then(|case| case.muted_until);
-        let value = until.map_or_else(|| "{}".to_owned(), |at| at.0.to_string());
-        self.ports
-            .bus
-            .put(&topics::PAGED.at(id).name, value.into_bytes())
-            .await
     }
 }
 

@@ -9,6 +9,9 @@ impl IncidentCase {
     /// Takes the incident's new state. What was tried on a victim says nothing about the cause.
     pub(crate) fn follow(&mut self, incident: Incident, now: Timestamp) {
         let has_moved = incident.service != self.incident.service;
+        if incident.severity > self.incident.severity {
+            self.worsened_at = Some(now);
+        }
         self.note_ended_alerts(&incident);
         self.incident = incident;
         if has_moved && self.is_about_victim() {

@@ -7,7 +7,8 @@ use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
 use picket_core::case_decision::CaseDecision;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
-use picket_core::pages::ProblemPage;
+use picket_core::pages::{PageContext, ProblemPage};
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::{IncidentWords, describe_decision, describe_repair};
 
@@ -23,6 +24,20 @@ const DIAGNOSIS_WAIT_MS: i64 = 20_000;
 /// report.
 const FAULT_ENDS_AFTER_MS: i64 = 20_000;
 const PAGE_FACTS_MAX: usize = 3;
+/// A page asks for a person at least this long, so that the notifier sees a brief need too.
+const NEED_LASTS_MS: i64 = 10_000;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PageState {
+    /// The page as it is on the bus.
+    pub published: Option<ProblemPage>,
+    /// When the page's text was last renewed.
+    pub renewed_at: Timestamp,
+    /// When the incident last needed a person.
+    pub needed_at: Timestamp,
+    /// The severity with which the latest entry alerts.
+    pub action_severity: Option<Severity>,
+}
 
 impl IncidentCase {
     /// Returns whether an operator has something to do: the agent asks for a decision, has no
@@ -140,16 +155,12 @@ impl IncidentCase {
             .filter(lasts)
     }
 
-    pub(crate) fn is_page_for_chat(&self) -> bool {
-        !self.is_posted && !self.is_announced_by_ledger()
-    }
-
     pub(crate) fn is_offer_open(&self) -> bool {
         self.is_offer && self.entry_state == Some(EntryState::AwaitingApproval)
     }
 
     /// Returns true if chat and PagerDuty already alert about the incident's ledger entry.
-    pub(crate) fn is_announced_by_ledger(&self) -> bool {
+    fn is_announced_by_ledger(&self) -> bool {
         use EntryState as S;
         let is_alarming = matches!(
             self.entry_state,
@@ -157,25 +168,6 @@ impl IncidentCase {
         );
         self.repetition().is_none()
             && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
-    }
-
-    /// Returns true if a mute holds the page back. It holds back none about Picket's own action.
-    pub(crate) fn is_page_muted(&self) -> bool {
-        self.muted_until.is_some() && !self.has_action_gone_wrong() && !self.is_offer_open()
-    }
-
-    /// Returns true if the case pages although the other pages about its workload are muted.
-    pub(crate) fn overrides_mute(&self) -> bool {
-        self.muted_until.is_some() && self.has_action_gone_wrong()
-    }
-
-    /// Takes the new state of the entry. A page that a mute holds back does not report its failure.
-    pub(super) fn set_entry_state(&mut self, state: EntryState) {
-        let did_override = self.overrides_mute();
-        self.entry_state = Some(state);
-        if self.overrides_mute() && !did_override {
-            (self.paged, self.is_posted) = (false, false);
-        }
     }
 
     pub(super) fn has_action_gone_wrong(&self) -> bool {
@@ -249,21 +241,21 @@ impl IncidentCase {
         (parts.join(" "), words.next())
     }
 
-    pub(crate) fn page_text(&self) -> String {
-        let (incident, (summary, next)) = (&self.incident, self.summary());
-        let next = next
-            .map(|next| format!(" Next: {next}"))
-            .unwrap_or_default();
-        format!(
-            "{} {}: {summary}{next}",
-            incident.severity, incident.service
-        )
+    /// Returns the published page unless it is over.
+    pub(crate) fn open_page(&self) -> Option<&ProblemPage> {
+        let page = self.paging.published.as_ref();
+        page.filter(|page| page.over_at.is_none())
     }
 
-    /// Returns the page for chat and PagerDuty.
+    pub(crate) fn has_need_lapsed(&self, now: Timestamp) -> bool {
+        now.since_ms(self.paging.needed_at) >= NEED_LASTS_MS
+    }
+
+    /// Returns the page with the incident's present severity and text.
     pub(crate) fn page(&self) -> ProblemPage {
         let (incident, (summary, next)) = (&self.incident, self.summary());
-        ProblemPage {
+        let action_severity = self.paging.action_severity;
+        let page = ProblemPage {
             workload: incident.service.clone(),
             incident: incident.id.clone(),
             severity: incident.severity,
@@ -274,7 +266,16 @@ impl IncidentCase {
             sent_by_agent: true,
             has_recovered: false,
             is_about_action: self.has_action_gone_wrong(),
-        }
+            context: PageContext {
+                agent: Some(incident.agent),
+                workloads: incident.services.clone(),
+                action_severity: action_severity.filter(|_| self.is_announced_by_ledger()),
+                is_offer: self.is_offer_open(),
+                has_suspension: self.playbooks.matches.suspension.is_some(),
+                ..PageContext::default()
+            },
+        };
+        page.following(self.open_page())
     }
 }
 

@@ -54,8 +54,7 @@ impl IncidentCase {
     pub(crate) fn follow_playbooks(&mut self, matches: Matches, now: Timestamp) -> Option<EntryId> {
         let work = &mut self.playbooks;
         if matches.suspension.is_some() && matches.suspension != work.matches.suspension {
-            // At the pager, the page of the suspension stands in for that of the incident.
-            (self.paged, self.suspicion.is_page_due) = (true, true);
+            self.suspicion.is_page_due = true;
         }
         let has_waited = work
             .rate_denied_at

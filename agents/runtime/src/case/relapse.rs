@@ -24,7 +24,8 @@ impl IncidentCase {
         if let Some(request) = &mut self.request {
             request.helped_at = None;
         }
-        (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
+        self.needs_person_since = None;
+        self.paged = false;
     }
 
     /// Reopens the case if its symptoms return after a recovery. `interval_ms` is the usual time

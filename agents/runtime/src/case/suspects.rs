@@ -38,10 +38,7 @@ impl IncidentCase {
         }
         let was_repeated = self.repetition().is_some();
         self.suspicion.suspects = suspects;
-        if !was_repeated && self.repetition().is_some() {
-            // An earlier page only asked for an approval.
-            (self.suspicion.is_page_due, self.paged, self.is_posted) = (true, false, false);
-        }
+        self.suspicion.is_page_due |= !was_repeated && self.repetition().is_some();
         true
     }
 

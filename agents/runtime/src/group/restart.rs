@@ -7,6 +7,7 @@ use picket_core::ids::ClusterName;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
+use picket_core::topics;
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     AgentGroup<B, C, D, P, N>
@@ -77,7 +78,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         *self = Self::new(agents.map(|a| (a.profile, a.ports)), settings, nonce);
     }
 
-    /// Writes the incidents and post-mortems to the bus again. The next steps write the findings.
+    /// Writes the incidents, pages and post-mortems again. The next steps write the findings.
     ///
     /// # Errors
     /// Returns an error if the bus is unavailable. The caller can call this again.
@@ -87,7 +88,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             view.requests.forget_published();
         }
         for agent in &self.agents {
-            for id in agent.cases.keys() {
+            for (id, case) in &agent.cases {
+                if let Some(page) = &case.paging.published {
+                    let topic = topics::INCIDENT_PAGE.at(id);
+                    topic.put(&agent.ports.bus, page).await?;
+                }
                 agent.publish_case(id).await?;
             }
         }

@@ -3,7 +3,7 @@
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use super::pending::MessageSubject;
-use super::problems::{ProblemUpdate, ProblemsView};
+use super::problems::{self, ProblemsView};
 use super::queue::ChannelQueue;
 use super::sent_log::{SentMessageLog, SentMessageLogFile};
 use crate::routing::routes::{Event, Routes};
@@ -11,7 +11,7 @@ use crate::routing::surroundings::Surroundings;
 use picket_core::ids::EntryId;
 use picket_core::parts::{ComponentHealthProvider, Part, PartHealth, PartState};
 use picket_core::time::Timestamp;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -53,7 +53,7 @@ pub fn due_component_messages(
     due_health_messages(previous, &update.id, is_broken)
 }
 
-/// Returns the messages that are still needed for a component or workload. `is_broken` is `None` if
+/// Returns the messages that are still needed for a component or a notice. `is_broken` is `None` if
 /// its health is unknown.
 #[must_use]
 pub fn due_health_messages(
@@ -123,34 +123,19 @@ impl HealthNotifier {
                     .receivers(&Event::of_component(state.part.cluster()));
                 let subject = MessageSubject::Part(Box::new(state.into()));
                 for queue in &self.queues {
-                    self.offer(queue, &subject, &receivers);
+                    let is_routed = receivers.contains(queue.receiver());
+                    // Health messages have no deadline, so any timestamp gives the same result.
+                    queue.offer(&subject, is_routed, &self.store, Timestamp::default(), 0);
                 }
             }
-            self.enqueue_problems();
+            let (needs, surroundings) = ((self.problems)(), self.surroundings.borrow());
+            problems::enqueue(
+                needs,
+                &surroundings,
+                &self.routes,
+                &self.store,
+                &self.queues,
+            );
         }
-    }
-
-    fn enqueue_problems(&self) {
-        let (problems, surroundings) = ((self.problems)(), self.surroundings.borrow());
-        let all = self.routes.receivers_of_problems(&problems, &surroundings);
-        for (problem, receivers) in problems.into_iter().zip(all) {
-            for queue in &self.queues {
-                let until = self
-                    .routes
-                    .muted_until(queue.receiver(), &problem, &surroundings);
-                let update = ProblemUpdate::from(problem.clone()).with_mute(until);
-                self.offer(
-                    queue,
-                    &MessageSubject::Problem(Box::new(update)),
-                    &receivers,
-                );
-            }
-        }
-    }
-
-    fn offer(&self, queue: &ChannelQueue, subject: &MessageSubject, receivers: &BTreeSet<&str>) {
-        let is_routed = receivers.contains(queue.receiver());
-        // Health messages have no deadline, so any timestamp gives the same result.
-        queue.offer(subject, is_routed, &self.store, Timestamp::default(), 0);
     }
 }

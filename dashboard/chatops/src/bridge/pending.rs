@@ -1,16 +1,18 @@
-//! A bounded queue with the newest state of each entry, in the order in which the
-//! entries were first queued.
+//! A bounded queue with the newest state of each entry. The gravest pages go first, and the rest in
+//! the order in which it was first queued.
 
 use super::decide::{
     OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_operator,
 };
 use super::notice::Notice;
 use super::parts::{ComponentHealthUpdate, due_component_messages, due_health_messages};
-use super::problems::{ProblemUpdate, due_problem_messages};
+use super::problems::ProblemUpdate;
 use super::sent_log::SentMessageLog;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use tokio::time::Instant;
 
@@ -58,7 +60,7 @@ impl MessageSubject {
             Self::Entry(entry) => due_entry_messages(sent_log, entry, now),
             Self::Gone(id) => due_messages_for_removed_entry(sent_log, id),
             Self::Part(update) => due_component_messages(sent_log, update),
-            Self::Problem(update) => due_problem_messages(sent_log, update),
+            Self::Problem(update) => update.due_messages(sent_log),
             Self::Notice(notice) => {
                 due_health_messages(sent_log, &notice.id, Some(!notice.is_over))
             }
@@ -70,8 +72,16 @@ impl MessageSubject {
             Self::Entry(entry) => needs_operator(entry),
             Self::Gone(_) => false,
             Self::Part(update) => update.state.standing.is_unhealthy(),
-            Self::Problem(update) => !update.problem.is_over,
+            Self::Problem(update) => update.pages(),
             Self::Notice(notice) => !notice.is_over,
+        }
+    }
+
+    /// What is no page about a workload ranks like one of severity 2, and so keeps its order.
+    fn rank(&self) -> Severity {
+        match self {
+            Self::Problem(update) if update.pages() => update.step.page.severity,
+            _ => Severity::Two,
         }
     }
 
@@ -111,6 +121,8 @@ pub struct PendingItems {
     max: usize,
     order: VecDeque<EntryId>,
     items: BTreeMap<EntryId, QueueItem>,
+    /// It lets the others go first, so that a page that always fails does not block them.
+    last_taken: Option<EntryId>,
 }
 
 impl PendingItems {
@@ -121,6 +133,7 @@ impl PendingItems {
             max: max.max(1),
             order: VecDeque::new(),
             items: BTreeMap::new(),
+            last_taken: None,
         }
     }
 
@@ -175,18 +188,25 @@ impl PendingItems {
         gone
     }
 
-    /// Takes the oldest item that is due at `now`.
+    /// Takes the oldest of the gravest items that are due at `now`.
     pub fn take_due(&mut self, now: Instant) -> Option<QueueItem> {
-        let id = self
-            .order
-            .iter()
-            .find(|id| {
-                self.items
-                    .get(*id)
-                    .is_some_and(|i| i.due.is_none_or(|due| due <= now))
-            })
-            .cloned()?;
+        let items = self.order.iter().filter_map(|id| self.items.get(id));
+        let due = items.filter(|item| item.due.is_none_or(|due| due <= now));
+        let next = due.map(|item| &item.subject).min_by_key(|subject| {
+            let is_page = matches!(subject, MessageSubject::Problem(_));
+            let is_retry = is_page && self.last_taken.as_ref() == Some(subject.id());
+            (is_retry, Reverse(subject.rank()))
+        });
+        let id = next?.id().clone();
+        self.last_taken = Some(id.clone());
         self.remove(&id)
+    }
+
+    /// Removes the messages about workloads' pages.
+    pub fn remove_pages(&mut self) {
+        self.items
+            .retain(|_, item| !matches!(item.subject, MessageSubject::Problem(_)));
+        self.order.retain(|id| self.items.contains_key(id));
     }
 
     /// Returns the earliest time at which a delayed item is due.

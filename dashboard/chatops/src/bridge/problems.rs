@@ -1,109 +1,170 @@
-//! Workload problems that operators are notified of although Picket proposes no action.
+//! Turns the steps that `picket_core::pages::due_steps` returns into messages on the channels.
 
-use super::decide::OutgoingMessage;
-use super::parts::due_health_messages;
-use super::sent_log::SentMessageLog;
+use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
+use super::pending::MessageSubject;
+use super::queue::ChannelQueue;
+use super::sent_log::{SentMessageLog, SentMessageLogFile};
+use crate::routing::routes::{Event, Routes};
+use crate::routing::surroundings::Surroundings;
 use picket_core::fleet::ClusterCap;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, IncidentId, ServiceId};
+use picket_core::pages::{
+    Medium, Need, PageContext, ProblemPage, Recipient, Step, StepKind, Told, due_steps,
+};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
-/// A problem of a workload, or the cap of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkloadProblem {
-    pub workload: ServiceId,
-    /// The incident that reported it.
-    pub incident: IncidentId,
-    pub severity: Severity,
-    /// A description in one sentence.
-    pub summary: String,
-    /// The suggested next step for an operator.
-    pub next_step: String,
-    /// When the problem started, on the mesh's clock, which a demo may speed up.
-    pub since: Timestamp,
-    pub is_over: bool,
-    /// True if it is over because Picket saw the workload work again.
-    pub has_recovered: bool,
-    /// True if an action of Picket has gone wrong.
-    pub is_about_action: bool,
-}
+const ID_PREFIX: &str = "problem-";
 
-impl WorkloadProblem {
-    /// Returns the problem of a whole cluster, which lasts while its cap pages. It names no workload
-    /// and no incident.
-    #[must_use]
-    pub fn of_cap(cluster: &ClusterName, cap: Option<&ClusterCap>) -> Self {
-        let describe = |cap: &ClusterCap| {
-            let (phase, why) = (cap.at_most, &cap.why);
-            format!("Agents are capped at {phase} in {cluster}: {why}")
-        };
-        Self {
-            workload: ServiceId::new(cluster.clone(), "", ""),
-            incident: IncidentId::default(),
-            severity: Severity::Two,
-            summary: cap.map(describe).unwrap_or_default(),
-            next_step: format!(
-                "find the cause, then run `picket cluster cap {cluster} --at-most PHASE --why \
-                 REASON`"
-            ),
-            since: cap.map(|cap| cap.since).unwrap_or_default(),
-            is_over: cap.is_none_or(|cap| !cap.paging),
-            has_recovered: false,
-            is_about_action: true,
-        }
-    }
+/// A function that returns the pages, including those that have ended.
+pub type ProblemsView = Arc<dyn Fn() -> Vec<Need> + Send + Sync>;
 
-    /// Returns true if the problem is that of a whole cluster.
-    #[must_use]
-    pub fn is_cap(&self) -> bool {
-        self.workload.name.is_empty()
+/// Returns the page about a whole cluster, which lasts while its cap pages. It names no workload
+/// and no incident.
+#[must_use]
+pub fn cap_page(cluster: &ClusterName, cap: Option<&ClusterCap>, now: Timestamp) -> ProblemPage {
+    let describe = |cap: &ClusterCap| {
+        let (phase, why) = (cap.at_most, &cap.why);
+        format!("Agents are capped at {phase} in {cluster}: {why}")
+    };
+    ProblemPage {
+        workload: ServiceId::new(cluster.clone(), "", ""),
+        incident: IncidentId::default(),
+        severity: Severity::Two,
+        summary: cap.map(describe).unwrap_or_default(),
+        next_step: format!(
+            "find the cause, then run `picket cluster cap {cluster} --at-most PHASE --why REASON`"
+        ),
+        since: cap.map(|cap| cap.since).unwrap_or_default(),
+        over_at: cap.is_none_or(|cap| !cap.paging).then_some(now),
+        sent_by_agent: false,
+        has_recovered: false,
+        is_about_action: true,
+        context: PageContext::default(),
     }
 }
 
-/// A function that returns the problems to report, including those that have ended.
-pub type ProblemsView = Arc<dyn Fn() -> Vec<WorkloadProblem> + Send + Sync>;
-
-/// A problem with the id under which its messages are recorded, for example
+/// A step for one channel, with the id under which it is recorded, for example
 /// `problem-east/shop/cart`. All incidents about a workload share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProblemUpdate {
     pub id: EntryId,
-    pub problem: WorkloadProblem,
-    /// The agent of its incident, which the channel looks up.
-    pub agent: Option<AgentKind>,
-    /// Set if the page is over only because of a mute.
-    pub muted_until: Option<Timestamp>,
-}
-
-impl From<WorkloadProblem> for ProblemUpdate {
-    fn from(problem: WorkloadProblem) -> Self {
-        Self {
-            id: format!("problem-{}", problem.workload).into(),
-            problem,
-            agent: None,
-            muted_until: None,
-        }
-    }
+    pub step: Step,
+    /// The record from which the step follows. Once that has changed, the step is void.
+    pub before: Option<Told>,
 }
 
 impl ProblemUpdate {
-    /// A mute closes the page. An open alert would go on escalating, and PagerDuty would add the
-    /// page after the mute to it without notifying anybody.
     #[must_use]
-    pub fn with_mute(mut self, until: Option<Timestamp>) -> Self {
-        self.problem.is_over |= until.is_some();
-        self.muted_until = until;
-        self
+    pub fn new(step: Step, before: Option<Told>) -> Self {
+        Self {
+            id: problem_id(&step.told.workload),
+            step,
+            before,
+        }
+    }
+
+    /// Returns true if the message notifies somebody.
+    #[must_use]
+    pub const fn pages(&self) -> bool {
+        matches!(self.step.kind, StepKind::Send | StepKind::Raise)
+    }
+
+    /// Returns the agent of the incident that the message names.
+    #[must_use]
+    pub fn agent(&self) -> Option<AgentKind> {
+        self.step.page.context.agent.or(self.step.told.agent)
+    }
+
+    pub(super) fn due_messages(&self, sent: &SentMessageLog) -> Vec<OutgoingMessage> {
+        let channels = NotificationChannel::ALL.into_iter();
+        let due = channels.filter(|channel| sent.page(&self.id, *channel) == self.before.as_ref());
+        due.map(|channel| OutgoingMessage {
+            channel,
+            kind: match (channel, self.pages()) {
+                (NotificationChannel::PagerDuty, true) => MessageKind::Raise,
+                (NotificationChannel::PagerDuty, false) => MessageKind::Resolve,
+                (_, true) => MessageKind::Page,
+                (_, false) => MessageKind::Over,
+            },
+            entry: self.id.clone(),
+            step: 0,
+        })
+        .collect()
     }
 }
 
-/// Returns the messages that are still needed for a problem: one when it starts, and one when it
-/// has ended.
-#[must_use]
-pub fn due_problem_messages(
-    previous: &SentMessageLog,
-    update: &ProblemUpdate,
-) -> Vec<OutgoingMessage> {
-    due_health_messages(previous, &update.id, Some(!update.problem.is_over))
+fn problem_id(workload: &ServiceId) -> EntryId {
+    format!("{ID_PREFIX}{workload}").into()
+}
+
+/// Replaces the pages in each queue with those that are due now.
+pub(super) fn enqueue(
+    mut needs: Vec<Need>,
+    surroundings: &Surroundings,
+    routes: &Routes,
+    store: &SentMessageLogFile,
+    queues: &[Arc<ChannelQueue>],
+) {
+    surroundings.complete(&mut needs);
+    let mutes = surroundings.mutes.as_ref().map(|(all, now)| (all, *now));
+    for queue in queues {
+        let (receiver, channel) = (queue.receiver(), queue.channel());
+        adopt_earlier_pages(&needs, store, queue);
+        let is_routed = |need: &Need, place: &ServiceId| {
+            let event = Event {
+                place: place.clone(),
+                agent: need.agent(),
+                severity: need.page.severity,
+            };
+            routes.receivers(&event).contains(receiver)
+        };
+        let to = Recipient {
+            medium: match channel {
+                NotificationChannel::PagerDuty => Medium::PagerDuty,
+                _ => Medium::Chat,
+            },
+            is_routed: &is_routed,
+        };
+        let told = store.read(|all| Vec::from_iter(all.of(receiver).pages(channel).cloned()));
+        let steps = due_steps(&needs, mutes, to, &told).into_iter();
+        queue.replace_pages(steps.map(|step| {
+            let before = told.iter().find(|told| told.workload == step.told.workload);
+            MessageSubject::Problem(Box::new(ProblemUpdate::new(step, before.cloned())))
+        }));
+    }
+}
+
+/// An earlier release recorded only that a workload's page is open, so this finds out which page.
+fn adopt_earlier_pages(needs: &[Need], store: &SentMessageLogFile, queue: &ChannelQueue) {
+    let (receiver, channel) = (queue.receiver(), queue.channel());
+    let adopted = store.read(|all| {
+        let sent = all.of(receiver);
+        let earlier = sent.ids().filter(|id| sent.is_open(id, channel));
+        let earlier = earlier.filter(|id| sent.page(id, channel).is_none());
+        Vec::from_iter(earlier.filter_map(|id| {
+            let name = id.as_str().strip_prefix(ID_PREFIX)?;
+            let workload = ServiceId::try_from(name.to_owned()).ok()?;
+            let pages = needs.iter().filter(|need| need.page.workload == workload);
+            // The observer's page came first, unless it repeats an agent's.
+            let first = pages.min_by_key(|need| {
+                let page = &need.page;
+                (
+                    page.over_at.is_some(),
+                    page.sent_by_agent,
+                    need.is_observers,
+                )
+            })?;
+            Some((id.clone(), Told::by_earlier_release(first)))
+        }))
+    });
+    if !adopted.is_empty() {
+        // The worker reports a file that cannot be written.
+        _ = store.update_and_save(|all| {
+            for (id, told) in adopted {
+                all.of_mut(receiver).keep_page(&id, channel, &told);
+            }
+        });
+    }
 }

@@ -111,6 +111,25 @@ impl ChannelQueue {
         }
     }
 
+    /// Replaces the waiting messages about workloads' pages. Those that do not fit come again with
+    /// the next call.
+    pub(super) fn replace_pages(&self, pages: impl Iterator<Item = MessageSubject>) {
+        let mut inner = self.lock();
+        inner.pending.remove_pages();
+        // Half of the queue stays free for approval requests.
+        for subject in pages.take(self.max.div_ceil(2)) {
+            let item = QueueItem {
+                subject,
+                stop_epoch: 0,
+                due: None,
+            };
+            inner.put(self.channel, item);
+        }
+        inner.update_length_gauge(self.channel, &self.receiver);
+        drop(inner);
+        self.wakeup.notify_one();
+    }
+
     #[must_use]
     pub const fn channel(&self) -> NotificationChannel {
         self.channel
@@ -190,7 +209,11 @@ impl ChannelQueue {
     pub fn finish_current_item(&self, again: Option<QueueItem>) {
         let mut inner = self.lock();
         inner.in_flight = None;
-        if let Some(item) = again {
+        let is_outdated = |item: &QueueItem| {
+            matches!(item.subject, MessageSubject::Problem(_))
+                && inner.pending.contains(item.subject.id())
+        };
+        if let Some(item) = again.filter(|item| !is_outdated(item)) {
             inner.put(self.channel, item);
         }
         inner.update_length_gauge(self.channel, &self.receiver);

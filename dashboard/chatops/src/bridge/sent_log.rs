@@ -6,10 +6,11 @@
 //! alert.
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
+use super::pending::MessageSubject;
 use crate::routing::settings::{DEFAULT_RECEIVER, Receiver};
 use crate::slack::client::PostedMessageRef;
-use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
+use picket_core::pages::{Told, ToldState};
 use picket_core::ports::{PortError, PortResult};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -61,6 +62,9 @@ pub struct EntryMessages {
     chats: BTreeMap<NotificationChannel, LastMessage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alarm: Option<OpenAlert>,
+    /// For a workload, what each open message or alert has said.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pages: BTreeMap<NotificationChannel, Told>,
     /// Sequence number of the last recorded message. When the log is full, the entry with the
     /// lowest number is evicted.
     noted: u64,
@@ -111,7 +115,7 @@ impl SentMessageLog {
         }
     }
 
-    fn of_mut(&mut self, receiver: &str) -> &mut Self {
+    pub(super) fn of_mut(&mut self, receiver: &str) -> &mut Self {
         match receiver {
             DEFAULT_RECEIVER => self,
             _ => self.receivers.entry(receiver.to_owned()).or_default(),
@@ -140,6 +144,27 @@ impl SentMessageLog {
     #[must_use]
     pub fn messages_for(&self, id: &EntryId) -> Option<&EntryMessages> {
         self.entries.get(id)
+    }
+
+    /// Returns what a channel has heard about a workload, while its page is open.
+    #[must_use]
+    pub fn page(&self, id: &EntryId, channel: NotificationChannel) -> Option<&Told> {
+        self.entries.get(id)?.pages.get(&channel)
+    }
+
+    pub(super) fn pages(&self, channel: NotificationChannel) -> impl Iterator<Item = &Told> {
+        let entries = self.entries.values();
+        entries.filter_map(move |sent| sent.pages.get(&channel))
+    }
+
+    pub(super) fn keep_page(&mut self, id: &EntryId, channel: NotificationChannel, told: &Told) {
+        if let Some(sent) = self.entries.get_mut(id) {
+            if told.state == ToldState::Open {
+                sent.pages.insert(channel, told.clone());
+            } else {
+                sent.pages.remove(&channel);
+            }
+        }
     }
 
     /// Returns the ledger entries that have an unresolved message or alert on at least one channel.
@@ -199,6 +224,9 @@ impl SentMessageLog {
         for sent_log in self.entries.values_mut() {
             sent_log
                 .chats
+                .retain(|channel, _| channels.contains(channel));
+            sent_log
+                .pages
                 .retain(|channel, _| channels.contains(channel));
             sent_log.alarm = sent_log
                 .alarm
@@ -284,16 +312,26 @@ impl SentMessageLogFile {
         &self,
         receiver: &str,
         sent: &OutgoingMessage,
-        entry: Option<&LedgerEntry>,
+        subject: &MessageSubject,
         post: Option<PostedMessageRef>,
     ) -> PortResult<()> {
-        let looks = entry.is_some_and(|e| {
+        let looks = subject.entry().is_some_and(|e| {
             super::decide::needs_operator(e)
                 && e.state != picket_core::ledger::EntryState::AwaitingApproval
         });
-        if let Some(forgotten) =
-            self.update_and_save(|sent_log| sent_log.of_mut(receiver).record(sent, looks, post))?
-        {
+        let record = |all: &mut SentMessageLog| {
+            let sent_log = all.of_mut(receiver);
+            let MessageSubject::Problem(update) = subject else {
+                return sent_log.record(sent, looks, post);
+            };
+            let told = &update.step.told;
+            // An alert stays open when only its earlier key is resolved.
+            let is_change = update.pages() || told.state != ToldState::Open;
+            let forgotten = is_change.then(|| sent_log.record(sent, looks, post));
+            sent_log.keep_page(&sent.entry, sent.channel, told);
+            forgotten.flatten()
+        };
+        if let Some(forgotten) = self.update_and_save(record)? {
             tracing::error!(entry = %forgotten, "too many open entries; dropped the record of messages sent for this one");
             metrics::counter!("picket_chatops_forgotten_total").increment(1);
         }

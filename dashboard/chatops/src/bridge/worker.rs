@@ -184,7 +184,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
     ) {
         let noted: PortResult<()> =
             self.sent_log_for(subject)
-                .record(self.queue.receiver(), sent, subject.entry(), post);
+                .record(self.queue.receiver(), sent, subject, post);
         if let Err(error) = noted {
             tracing::error!(%error, "cannot record a sent message; a restart will send it again");
             metrics::counter!("picket_chatops_unnoted_total").increment(1);

@@ -119,22 +119,22 @@ pub fn problem_trigger_event(
     dashboard: &DashboardLinks,
     now: Timestamp,
 ) -> Value {
-    let workload = &update.problem.workload;
+    let workload = &update.step.page.workload;
     let payload = json!({
         "source": sanitize_line(workload.cluster.as_str(), 120),
-        "severity": severity_name(update.problem.severity),
+        "severity": severity_name(update.step.page.severity),
         "timestamp": now.to_rfc3339(),
         "component": sanitize_line(&workload.name, 120),
         "group": sanitize_line(&workload.namespace, 120),
         "class": "broken_workload",
     });
     let link = dashboard
-        .incident_url(&update.problem.incident)
+        .incident_url(&update.step.page.incident)
         .map(|url| (url, "The incident on picket's dashboard"));
     health_trigger_event(
         routing_key,
         &update.id,
-        MessageContent::for_workload_problem(&update.problem),
+        MessageContent::for_workload_problem(&update.step.page),
         payload,
         link,
     )

@@ -171,7 +171,7 @@ pub(crate) struct Channel {
 impl Channel {
     async fn wait_for_incident(&self, subject: &MessageSubject) {
         let has_incident = match subject {
-            MessageSubject::Problem(update) => !update.problem.is_cap(),
+            MessageSubject::Problem(update) => !update.step.page.is_cap(),
             other => other
                 .entry()
                 .is_some_and(|one| !one.proposal.is_requested()),
@@ -195,11 +195,13 @@ impl Channel {
     fn prepare(&self, mut subject: MessageSubject) -> MessageSubject {
         let surroundings = self.surroundings.borrow();
         if let MessageSubject::Problem(update) = &mut subject {
-            update.agent = surroundings.agent_of(&update.problem);
             // The id becomes the key of an alert, and may name another team's workload.
             if self.receiver != DEFAULT_RECEIVER {
                 let digest = Digest::of(format!("{}|{}", self.receiver, update.id).as_bytes());
                 update.id = format!("problem-{digest}").into();
+            }
+            if update.step.key > 1 {
+                update.id = format!("{}|{}", update.id, update.step.key).into();
             }
         }
         confine(subject, &self.receiver, &self.routes, &surroundings)

@@ -4,11 +4,11 @@ use super::routes::Routes;
 use super::surroundings::{FleetNames, Parties, Surroundings};
 use crate::bridge::notice::{Notice, NoticeKind};
 use crate::bridge::pending::MessageSubject;
-use crate::bridge::problems::WorkloadProblem;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{Outcome, Report};
+use picket_core::pages::ProblemPage;
 use std::collections::BTreeSet;
 
 const ALL_LEFT_OUT: &str =
@@ -40,16 +40,16 @@ pub fn confine(
             filter.apply_to_entry(entry);
         }
         // Only a route for the whole cluster gets its cap.
-        MessageSubject::Problem(update) if update.problem.is_cap() => {}
-        MessageSubject::Problem(update) if shows(&update.problem.workload) => {
-            let filter = TextFilter::new(&update.problem.workload, &shows, parties, surroundings);
-            filter.apply_to_problem(&mut update.problem);
+        MessageSubject::Problem(update) if update.step.page.is_cap() => {}
+        MessageSubject::Problem(update) if shows(&update.step.page.workload) => {
+            let filter = TextFilter::new(&update.step.page.workload, &shows, parties, surroundings);
+            filter.apply_to_problem(&mut update.step.page);
         }
         MessageSubject::Problem(update) => {
             let mut affected = parties.into_iter().flat_map(|one| &one.affected);
             let Some(own) = affected.find(|one| shows(one)) else {
                 // The routes have changed since the page, or its incident is no longer known.
-                let incident = &update.problem.incident;
+                let incident = &update.step.page.incident;
                 return MessageSubject::Notice(Box::new(Notice {
                     id: update.id.clone(),
                     kind: NoticeKind::Incident,
@@ -59,7 +59,7 @@ pub fn confine(
                     is_over: true,
                 }));
             };
-            let problem = &mut update.problem;
+            let problem = &mut update.step.page;
             if has_team(&problem.workload) {
                 (problem.summary, problem.next_step) = (SHARED.to_owned(), NEXT_STEP.to_owned());
             } else {
@@ -84,7 +84,7 @@ pub(super) fn parties_of<'a>(
             let parties = surroundings.incidents.get(&entry.proposal.incident);
             parties.filter(|one| one.entries.contains(proposed))
         }
-        MessageSubject::Problem(update) => surroundings.incidents.get(&update.problem.incident),
+        MessageSubject::Problem(update) => surroundings.incidents.get(&update.step.page.incident),
         _ => None,
     }
 }
@@ -172,7 +172,7 @@ impl<'a> TextFilter<'a> {
             || PUBLIC_NAMES.contains(&word)
     }
 
-    fn apply_to_problem(&self, problem: &mut WorkloadProblem) {
+    fn apply_to_problem(&self, problem: &mut ProblemPage) {
         problem.summary = self.filter(&problem.summary, self.is_own_story);
         // A command with a gap would not run.
         if self.filter(&problem.next_step, self.is_own_story) != problem.next_step {

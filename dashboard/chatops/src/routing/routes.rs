@@ -1,13 +1,10 @@
 //! Decides which receivers get a message. [`Routes::receivers`] is the whole decision.
 
 use super::settings::{DEFAULT_RECEIVER, Route};
-use super::surroundings::Surroundings;
-use crate::bridge::problems::WorkloadProblem;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
-use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -82,71 +79,6 @@ impl Routes {
             receivers.insert(DEFAULT_RECEIVER);
         }
         receivers
-    }
-
-    /// Returns the receivers of each open problem. An incident may page for only one of its
-    /// workloads, so the teams of the others get its first page, unless they have their own.
-    #[must_use]
-    pub fn receivers_of_problems(
-        &self,
-        problems: &[WorkloadProblem],
-        surroundings: &Surroundings,
-    ) -> Vec<BTreeSet<&str>> {
-        let at = |problem: &WorkloadProblem, place: &ServiceId| {
-            self.receivers_at(problem, place, surroundings)
-        };
-        let mut open = Vec::from_iter(problems.iter().enumerate().filter(|(_, one)| !one.is_over));
-        open.sort_by_key(|(_, one)| one.since);
-        let mut all = vec![BTreeSet::new(); problems.len()];
-        let mut told = BTreeSet::new();
-        for &(index, problem) in &open {
-            let own = at(problem, &problem.workload);
-            told.extend(own.iter().map(|name| (&problem.incident, *name)));
-            all[index] = own;
-        }
-        for (index, problem) in open {
-            let incident = surroundings.incidents.get(&problem.incident);
-            let affected = incident.into_iter().flat_map(|one| &one.affected);
-            let others = affected.flat_map(|place| at(problem, place));
-            all[index].extend(others.filter(|name| told.insert((&problem.incident, *name))));
-        }
-        all
-    }
-
-    fn receivers_at(
-        &self,
-        problem: &WorkloadProblem,
-        place: &ServiceId,
-        surroundings: &Surroundings,
-    ) -> BTreeSet<&str> {
-        self.receivers(&Event {
-            place: place.clone(),
-            agent: surroundings.agent_of(problem),
-            severity: problem.severity,
-        })
-    }
-
-    /// Returns until when a mute keeps the problem from a receiver. For a team that gets it only
-    /// because its workloads suffer too, the mutes of those workloads count.
-    #[must_use]
-    pub fn muted_until(
-        &self,
-        receiver: &str,
-        problem: &WorkloadProblem,
-        surroundings: &Surroundings,
-    ) -> Option<Timestamp> {
-        let gets = |place: &ServiceId| {
-            self.receivers_at(problem, place, surroundings)
-                .contains(receiver)
-        };
-        if problem.is_over || gets(&problem.workload) {
-            return surroundings.muted_until(problem, &problem.workload);
-        }
-        let affected = &surroundings.incidents.get(&problem.incident)?.affected;
-        let own = affected.iter().filter(|place| gets(place));
-        // `None` is the least, so one workload without a mute pages.
-        own.map(|place| surroundings.muted_until(problem, place))
-            .min()?
     }
 
     /// Returns true if nothing is kept from the receiver.

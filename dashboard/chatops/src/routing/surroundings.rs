@@ -1,10 +1,10 @@
 //! Which workloads each incident involves, which others exist, and what is muted.
 
-use crate::bridge::problems::WorkloadProblem;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::steering::{IncidentRef, Steering};
+use picket_core::pages::Need;
+use picket_core::steering::Steering;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -119,25 +119,13 @@ impl Surroundings {
         }
     }
 
-    /// Returns the end of the mute that keeps an open problem from the team of `place`.
-    #[must_use]
-    pub fn muted_until(&self, problem: &WorkloadProblem, place: &ServiceId) -> Option<Timestamp> {
-        let (steering, now) = self.mutes.as_ref()?;
-        if problem.is_over || problem.is_about_action {
-            return None;
+    /// Adds to each open page what its incident says.
+    pub fn complete(&self, needs: &mut [Need]) {
+        for need in needs.iter_mut().filter(|need| need.page.over_at.is_none()) {
+            if let Some(parties) = self.incidents.get(&need.page.incident) {
+                need.affected.clone_from(&parties.affected);
+                need.page.context.agent = parties.agent.or(need.page.context.agent);
+            }
         }
-        let incident = IncidentRef {
-            id: problem.incident.clone(),
-            service: place.clone(),
-            agent: self.agent_of(problem)?,
-        };
-        Some(steering.mute_of(&incident, problem.since, *now)?.until)
-    }
-
-    /// Returns the agent of a problem's incident. The observer's pages count as the SRE agent's.
-    #[must_use]
-    pub fn agent_of(&self, problem: &WorkloadProblem) -> Option<AgentKind> {
-        let known = (self.incidents.get(&problem.incident)).and_then(|one| one.agent);
-        (!problem.is_cap()).then_some(known.unwrap_or(AgentKind::Sre))
     }
 }

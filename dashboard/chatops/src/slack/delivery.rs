@@ -41,9 +41,20 @@ impl ChannelSender for SlackDelivery {
         let message = match subject {
             MessageSubject::Entry(entry) => message::entry_message(kind, entry, context),
             MessageSubject::Problem(update)
-                if let (MessageKind::Page, Some(agent)) = (kind, update.agent) =>
+                if let (MessageKind::Page, Some(agent)) = (kind, update.agent()) =>
             {
-                message::page_message(&update.problem, agent, context)
+                let page = &update.step.page;
+                let new = message::page_message(page, agent, context);
+                let posted = self.client.post(&new).await?;
+                // The earlier page would otherwise stay open for ever.
+                if let Some(post) = post {
+                    let content = MessageContent::for_raised_problem(page);
+                    let old = message::plain_message(&content, self.dashboard.subject_url(subject));
+                    if let Err(error) = self.client.update(post, &old).await {
+                        tracing::warn!(%error, "cannot mark an earlier page in Slack as replaced");
+                    }
+                }
+                return Ok(posted);
             }
             _ => message::plain_message(
                 &MessageContent::for_subject(kind, subject, context.now),

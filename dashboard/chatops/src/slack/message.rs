@@ -7,7 +7,6 @@ use super::button::{ApprovalRequest, ButtonAction, ButtonKey};
 use super::interaction::OPEN_ACTION_ID;
 use crate::answers::silence::SilenceProposal;
 use crate::bridge::decide::MessageKind;
-use crate::bridge::problems::WorkloadProblem;
 use crate::dashboard_link::DashboardLinks;
 use crate::summary::MessageContent;
 use crate::text::{escape_and_truncate, sanitize_line};
@@ -15,6 +14,7 @@ use crate::words;
 use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, EntryId};
+use picket_core::pages::ProblemPage;
 use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ pub fn entry_message(
 /// Builds the page about an incident of `agent`, with a button that acknowledges it.
 #[must_use]
 pub fn page_message(
-    problem: &WorkloadProblem,
+    problem: &ProblemPage,
     agent: AgentKind,
     context: MessageContext<'_>,
 ) -> SlackMessage {

@@ -7,6 +7,7 @@ use picket_chatops::bridge::decide::{
     MessageKind, NotificationChannel, OutgoingMessage, due_entry_messages,
     due_messages_for_removed_entry,
 };
+use picket_chatops::bridge::pending::MessageSubject;
 use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentMessageLog, SentMessageLogFile};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -406,7 +407,14 @@ fn sent_messages_survive_restart() {
     let store = SentMessageLogFile::open(&path).unwrap();
     let entry = entry_awaiting_approval("a");
     for out in store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)) {
-        store.record("default", &out, Some(&entry), None).unwrap();
+        store
+            .record(
+                "default",
+                &out,
+                &MessageSubject::Entry(Box::new(entry.clone())),
+                None,
+            )
+            .unwrap();
     }
     drop(store);
     let store = SentMessageLogFile::open(&path).unwrap();

@@ -4,30 +4,25 @@
 use super::bridge::settings_with_all_channels;
 use super::entries::START_TIME;
 use super::mock::MockServer;
+use super::receivers::problem;
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::bridge::problems::WorkloadProblem;
 use picket_chatops::service::{ChatOps, ServiceClocks};
-use picket_core::ids::ServiceId;
+use picket_core::pages::{Need, ProblemPage};
+use picket_core::secret::Secret;
 use picket_core::severity::Severity;
-use picket_test_kit::ScriptedCoordinator;
+use picket_test_kit::{ScriptedCoordinator, eventually};
+use serde_json::json;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
-#[tokio::test]
-async fn reports_broken_workload_once_then_resolves() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let problem = WorkloadProblem {
-        workload: ServiceId::new("east", "shop", "cart"),
-        incident: "api-7".into(),
-        severity: Severity::One,
-        summary: "Container cart ends with exit code 1: <!channel> no such table".into(),
-        next_step: "Read its last lines".into(),
-        since: START_TIME,
-        is_over: false,
-        has_recovered: false,
-        is_about_action: false,
-    };
+/// Runs the service until the returned function is awaited.
+async fn start(
+    folder: &Path,
+    mock: &MockServer,
+    page: &Arc<Mutex<ProblemPage>>,
+) -> impl AsyncFnOnce() + use<> {
     let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
     let ledger = ScriptedCoordinator::default();
     let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
@@ -35,23 +30,29 @@ async fn reports_broken_workload_once_then_resolves() {
         run: clock.clone(),
         wall: clock,
     };
-    let problems = Arc::new(Mutex::new(vec![problem.clone()]));
-    let shown = problems.clone();
-    let chat = ChatOps::start(
-        &settings_with_all_channels(folder.path(), &mock),
-        &folder.path().join("state"),
-        approver,
-        clocks,
-    )
-    .await
-    .unwrap();
-    let chat = chat.with_workload_problems(Arc::new(move || shown.lock().unwrap().clone()));
+    let mut settings = settings_with_all_channels(folder, mock);
+    settings.webhook.url = Secret::new(mock.url("/hook"));
+    let state = folder.join("state");
+    let chat = ChatOps::start(&settings, &state, approver, clocks);
+    let page = page.clone();
+    let view = move || vec![Need::new(page.lock().unwrap().clone(), true)];
+    let chat = chat.await.unwrap().with_workload_problems(Arc::new(view));
     let (end, ended) = oneshot::channel::<()>();
-    let task = tokio::spawn(async move {
-        chat.run(ledger, async move { drop(ended.await) })
-            .await
-            .unwrap()
-    });
+    let task = tokio::spawn(chat.run(ledger, async move { drop(ended.await) }));
+    async move || {
+        end.send(()).unwrap();
+        task.await.unwrap().unwrap();
+    }
+}
+
+#[tokio::test]
+async fn reports_broken_workload_once_then_resolves() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let page = Arc::new(Mutex::new(ProblemPage {
+        summary: "Container cart ends with exit code 1: <!channel> no such table".into(),
+        ..problem("east/shop/cart")
+    }));
+    let stop = start(folder.path(), &mock, &page).await;
 
     let sent = mock
         .wait_for_requests("/api/chat.postMessage", 1)
@@ -70,17 +71,12 @@ async fn reports_broken_workload_once_then_resolves() {
     );
     mock.wait_for_requests("/teams", 1).await;
 
-    let accepted = WorkloadProblem {
-        is_over: true,
-        ..problem.clone()
-    };
-    let title = picket_chatops::summary::MessageContent::for_workload_problem(&accepted).title;
+    let mut ended = page.lock().unwrap().clone();
+    ended.over_at = Some(START_TIME);
+    let title = picket_chatops::summary::MessageContent::for_workload_problem(&ended).title;
     assert!(title.contains("not confirmed"), "{title}");
-    *problems.lock().unwrap() = vec![WorkloadProblem {
-        is_over: true,
-        has_recovered: true,
-        ..problem
-    }];
+    ended.has_recovered = true;
+    *page.lock().unwrap() = ended;
     assert!(
         all_text(&mock.wait_for_requests("/api/chat.update", 1).await[0].body)
             .contains("works again")
@@ -90,7 +86,65 @@ async fn reports_broken_workload_once_then_resolves() {
         "resolve"
     );
     mock.wait_for_requests("/teams", 2).await;
-    end.send(()).unwrap();
-    task.await.unwrap();
+    stop().await;
     assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
+}
+
+#[tokio::test]
+async fn a_page_of_an_earlier_release_is_not_repeated_but_raised_and_closed() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let paged = json!({"stage": "paged", "step": 0});
+    let in_slack = json!({"stage": "paged", "step": 0, "post": {"channel": "C1", "ts": "1.2"}});
+    let earlier = json!({"noted": 4, "entries": {"problem-east/shop/cart": {
+        "chats": {"slack": in_slack, "teams": paged, "webhook": paged},
+        "alarm": {"looks": false, "step": 0},
+        "noted": 4,
+    }}});
+    let log = folder.path().join("state/told-of-parts.json");
+    std::fs::create_dir(folder.path().join("state")).unwrap();
+    std::fs::write(&log, earlier.to_string()).unwrap();
+    let page = Arc::new(Mutex::new(ProblemPage {
+        severity: Severity::Three,
+        ..problem("east/shop/cart")
+    }));
+    let stop = start(folder.path(), &mock, &page).await;
+    let count = |text| std::fs::read_to_string(&log).unwrap().matches(text).count();
+    eventually("the pages are taken over", async || {
+        (count(r#""severity":3"#) == 4).then_some(())
+    })
+    .await;
+
+    let mut worse = page.lock().unwrap().clone();
+    worse.severity = Severity::One;
+    worse.summary = "No pod runs".into();
+    *page.lock().unwrap() = worse;
+    mock.wait_for_requests("/pagerduty", 2).await;
+    let replaced = mock.wait_for_requests("/api/chat.update", 1).await;
+    assert!(all_text(&replaced[0].body).contains("Now Sev-1"));
+    page.lock().unwrap().over_at = Some(START_TIME);
+    let said = async |path, count, keys: [&str; 2]| {
+        let all = mock.wait_for_requests(path, count).await;
+        Vec::from_iter(
+            all.iter()
+                .map(|sent| keys.map(|key| sent.body[key].clone())),
+        )
+    };
+    let (old, new) = (
+        "picket-problem-east/shop/cart",
+        "picket-problem-east/shop/cart|2",
+    );
+    assert_eq!(
+        said("/pagerduty", 3, ["event_action", "dedup_key"]).await,
+        [["trigger", new], ["resolve", old], ["resolve", new]]
+    );
+    assert_eq!(
+        said("/hook", 2, ["status", "key"]).await,
+        [["firing", old], ["resolved", old]]
+    );
+    let raised = &mock.requests_to("/hook")[0].body;
+    assert_eq!(
+        (&raised["severity"], &raised["text"]),
+        (&json!(1), &json!("No pod runs"))
+    );
+    stop().await;
 }

@@ -6,7 +6,7 @@ use super::mock::MockServer;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::pending::MessageSubject;
-use picket_chatops::bridge::problems::WorkloadProblem;
+use picket_chatops::bridge::problems::ProblemUpdate;
 use picket_chatops::routing::channel::ChannelOpener;
 use picket_chatops::routing::confine::confine;
 use picket_chatops::routing::routes::{Event, Routes};
@@ -17,6 +17,7 @@ use picket_chatops::summary::MessageContent;
 use picket_core::access::Bindings;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::ledger::EntryState;
+use picket_core::pages::{Need, PageContext, ProblemPage, Step, StepKind, Told};
 use picket_core::playbook::{PlaybookRecord, Suspension, SuspensionReason};
 use picket_core::requested::ActionRequest;
 use picket_core::selector::Selector;
@@ -65,17 +66,19 @@ fn shared_incident(fault: &str) -> Surroundings {
     }
 }
 
-pub fn problem(workload: &str) -> WorkloadProblem {
-    WorkloadProblem {
+pub fn problem(workload: &str) -> ProblemPage {
+    ProblemPage {
         workload: service(workload),
         incident: "inc-3".into(),
         severity: Severity::One,
         summary: "It logs: no such table".into(),
         next_step: "kubectl -n pay-eu logs ledger".into(),
         since: START_TIME,
-        is_over: false,
+        over_at: None,
+        sent_by_agent: false,
         has_recovered: false,
         is_about_action: false,
+        context: PageContext::default(),
     }
 }
 
@@ -174,24 +177,22 @@ fn sentences_about_other_teams_are_left_out() {
 #[test]
 fn a_node_is_no_other_team() {
     let (routes, node) = (Routes::new(&parse(ROUTES).routes), "east/_/Node/n-1");
-    let page = WorkloadProblem {
+    let page = ProblemPage {
         summary: "Node n-1 is full. ledger slows.".into(),
         ..problem(node)
     };
-    let subject = MessageSubject::Problem(Box::new(page.into()));
+    let step = Step {
+        kind: StepKind::Send,
+        key: 1,
+        told: Told::by_earlier_release(&Need::new(page.clone(), false)),
+        page,
+    };
+    let subject = MessageSubject::Problem(Box::new(ProblemUpdate::new(step, None)));
     let subject = confine(subject, "shop", &routes, &shared_incident(node));
     let shown = MessageContent::for_subject(MessageKind::Page, &subject, START_TIME);
     assert_eq!(shown.title, "Sev-1: east/shop/cart is broken");
     assert!(shown.body.starts_with("Node n-1 is full."), "{shown:?}");
     assert!(!format!("{shown:?}").contains("ledger"), "{shown:?}");
-}
-
-#[test]
-fn a_team_with_its_own_page_gets_no_second_one() {
-    let routes = Routes::new(&parse(ROUTES).routes);
-    let problems = ["east/pay-eu/ledger", "east/shop/cart"].map(problem);
-    let all = routes.receivers_of_problems(&problems, &shared_incident("east/shop/cart"));
-    assert_eq!(Vec::from_iter(all.into_iter().flatten()), ["pay", "shop"]);
 }
 
 /// Mutes a namespace for a minute from `START_TIME`.
@@ -211,25 +212,6 @@ fn mute(namespace: &str) -> Steering {
     }
 }
 
-#[test]
-fn a_mute_reaches_neither_another_team_nor_a_failed_action() {
-    let routes = Routes::new(&parse(ROUTES).routes);
-    let (mut page, mut known) = (
-        problem("east/pay-eu/ledger"),
-        shared_incident("east/pay-eu/ledger"),
-    );
-    for (namespace, is_about_action, expected) in [
-        ("pay-eu", false, [true, false]),
-        ("shop", false, [false, true]),
-        ("*", true, [false, false]),
-    ] {
-        (known.mutes, page.is_about_action) =
-            (Some((mute(namespace), START_TIME)), is_about_action);
-        let muted = ["pay", "shop"].map(|team| routes.muted_until(team, &page, &known).is_some());
-        assert_eq!(muted, expected, "{namespace}");
-    }
-}
-
 #[tokio::test]
 async fn a_mute_closes_the_page_and_its_expiry_pages_again() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
@@ -242,7 +224,9 @@ async fn a_mute_closes_the_page_and_its_expiry_pages_again() {
         .await
         .unwrap();
     let surroundings = chat.surroundings();
-    let chat = chat.with_workload_problems(Arc::new(|| vec![problem("east/shop/cart")]));
+    let chat = chat.with_workload_problems(Arc::new(|| {
+        vec![Need::new(problem("east/shop/cart"), true)]
+    }));
     let task = tokio::spawn(chat.run(ledger, std::future::pending()));
     let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
     for (step, now, event, (method, count), title) in [
@@ -308,11 +292,12 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
     let page = Arc::new(Mutex::new(problem("east/pay-eu/ledger")));
     let shown = page.clone();
     let chat = chat.with_workload_problems(Arc::new(move || {
-        let other = WorkloadProblem {
+        let other = ProblemPage {
             incident: "inc-4".into(),
             ..problem("east/batch/report")
         };
-        vec![other, shown.lock().unwrap().clone()]
+        let pages = [other, shown.lock().unwrap().clone()];
+        pages.map(|page| Need::new(page, true)).into()
     }));
     let task = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));
     let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
@@ -328,7 +313,7 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
     ledger.move_entry_to("act-1", EntryState::Denied);
     assert_eq!(nth("/shop", 3).await["resolution"]["state"], "denied");
 
-    page.lock().unwrap().is_over = true;
+    page.lock().unwrap().over_at = Some(START_TIME);
     let ended = nth("/pay", 2).await;
     assert_eq!(ended["status"], "resolved");
     assert_eq!(ended["key"], paged["key"]);

@@ -119,6 +119,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         decision: None,
         entry: None,
         needs_person_since: None,
+        worsened_at: None,
         was_there_before: false,
         suspects: Vec::new(),
         investigation: None,

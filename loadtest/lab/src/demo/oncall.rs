@@ -87,7 +87,7 @@ async fn forward_page(
     if page.key.starts_with("stop-") {
         return axum::http::StatusCode::ACCEPTED;
     }
-    let service = page.key.rsplit('|').next().unwrap_or_default().to_owned();
+    let service = page.key.split('|').nth(1).unwrap_or_default().to_owned();
     let cluster = service.split('/').next().unwrap_or_default();
     let Some(address) = forwarder.simulators.get(cluster) else {
         return axum::http::StatusCode::NOT_FOUND;

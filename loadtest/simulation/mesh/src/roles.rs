@@ -301,7 +301,7 @@ struct OnCallNotifier(Arc<SimClusterEnvironment>);
 impl Notifier for OnCallNotifier {
     async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {
         self.0
-            .page_operator(key.rsplit('|').next().unwrap_or_default());
+            .page_operator(key.split('|').nth(1).unwrap_or_default());
         Ok(())
     }
 }

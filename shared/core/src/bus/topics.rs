@@ -9,7 +9,7 @@ use crate::ids::{ClusterName, ServiceId};
 use crate::incident_record::{DetectionLag, Freshness, IncidentRecord};
 use crate::log_patterns::NewLogPatterns;
 use crate::outcome::Adjudication;
-use crate::pages::ProblemPage;
+use crate::pages::{ProblemPage, Told};
 use crate::parts::PartReport;
 use crate::pod_inspection::PodEvidence;
 use crate::ports::{PortError, PortResult, Readings};
@@ -75,13 +75,15 @@ topics! {
 
     INCIDENT: IncidentRecord = "incident." Other, Agent Observer => Any;
     /// An agent's page about an incident. It ends with the incident.
-    INCIDENT_PAGE: ProblemPage = "incident-page." Other, Agent => Notifier;
-    /// Tells the replica that takes an incident over that its page has gone out, or until when it is
-    /// muted. The key can also name a requested action, or the suspension of a playbook.
-    PAGED: Unbound = "paged." Other, Agent => Agent;
-    /// The deduplication key of the workload's last page that went to `mesh.page_url`. The
-    /// hub sends the pages of a joined cluster, so its observer has no access.
-    PAGE_SENT: Unbound = "page-sent." InCluster, Notifier => Notifier;
+    INCIDENT_PAGE: ProblemPage = "incident-page." Other, Agent => Agent Notifier;
+    /// Marks the page about a requested action or a suspended playbook as sent. Agents of earlier
+    /// releases mark incidents here too.
+    PAGED: Unbound = "paged." Other, Agent => Agent Notifier;
+    /// The key of the observer's last page that an earlier release sent to `mesh.page_url`.
+    PAGE_SENT: Unbound = "page-sent." InCluster, Notifier => Agent Notifier;
+    /// What `mesh.page_url` has heard of a page. The hub sends the pages of a joined cluster, so its
+    /// observer has no access.
+    TOLD: Told = "told." InCluster, Agent Notifier => Agent Notifier;
     ACTION_QUERY: ActionQuery = "action-query." InCluster, CommandLine Dashboard => Agent;
     ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => CommandLine Dashboard;
     POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;
@@ -219,7 +221,7 @@ mod tests {
              marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
              week.a_b. week-read.a_b \
              stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. page-sent.a_b. \
-             action-query.a_b. action-answer.a_b. \
+             told.a_b. action-query.a_b. action-answer.a_b. \
              post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \
              requests.a_b. detection-lag.a_b telemetry-coverage.a_b unattributed.a_b agents. \
              model-spend. silence. silence-confirmed. notifier. part."

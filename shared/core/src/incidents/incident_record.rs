@@ -29,6 +29,9 @@ pub struct IncidentRecord {
     /// incident, and after it has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_person_since: Option<Timestamp>,
+    /// When its severity last rose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worsened_at: Option<Timestamp>,
     /// True if the problem already existed when Picket first read the cluster. Such an incident is
     /// listed but does not page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -48,10 +51,6 @@ pub struct IncidentRecord {
 impl IncidentRecord {
     /// Prefix of the topics of all incidents.
     pub const TOPIC_PREFIX: &'static str = topics::INCIDENT.prefix;
-
-    /// Prefix of the topics on which agents publish a `ProblemPage` about an incident, followed by
-    /// its id. Such a page ends with its incident.
-    pub const PAGE_TOPIC_PREFIX: &'static str = topics::INCIDENT_PAGE.prefix;
 
     /// Prefix of the ids of incidents that an observer opened, based on what the cluster's API
     /// shows.

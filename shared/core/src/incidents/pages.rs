@@ -1,7 +1,19 @@
-//! On-call pages about problems that a cluster's API shows. The observer opens and resolves them;
-//! the components that send notifications read them from the bus.
+//! On-call pages. The observer and the agents judge whether a person is needed, and publish that as
+//! a [`ProblemPage`]. [`due_steps`] compares those pages with what a receiver was told. The notifier
+//! calls it for each of its channels, and [`PageUrlSender`] for `mesh.page_url`.
 
-use crate::ids::{ClusterName, IncidentId, ServiceId};
+mod due;
+mod page_url;
+mod published;
+#[cfg(test)]
+mod tests;
+
+pub use due::{Author, Medium, Mutes, Need, Recipient, Step, StepKind, Told, ToldState, due_steps};
+pub use page_url::PageUrlSender;
+pub use published::PublishedPages;
+
+use crate::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
+use crate::incident_record::IncidentRecord;
 use crate::ports::{Bus, PortResult};
 use crate::severity::Severity;
 use crate::time::Timestamp;
@@ -15,7 +27,7 @@ pub struct ProblemPage {
     pub workload: ServiceId,
     /// The incident that opened the page.
     pub incident: IncidentId,
-    /// The severity of the incident: 1 or 2.
+    /// The highest severity of the incident so far.
     pub severity: Severity,
     /// The problem in one sentence.
     #[serde(deserialize_with = "crate::redact::older::sentence")]
@@ -27,7 +39,7 @@ pub struct ProblemPage {
     /// When the page ended; `None` while the problem lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub over_at: Option<Timestamp>,
-    /// An agent has already sent a page about the workload to `mesh.page_url`.
+    /// True for an agent's page, and for one of the observer that repeats an agent's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sent_by_agent: bool,
     /// True if the page ended because Picket saw the workload work again.
@@ -36,6 +48,32 @@ pub struct ProblemPage {
     /// True if an action of Picket has gone wrong. No mute holds such a page back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_about_action: bool,
+    #[serde(default)]
+    pub context: PageContext,
+}
+
+/// What decides who still has to hear of a page. Earlier releases publish none of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PageContext {
+    /// The agent of the incident.
+    pub agent: Option<AgentKind>,
+    /// The severity with which the page began.
+    pub first_severity: Option<Severity>,
+    /// True if the page's author raises it when the incident worsens.
+    pub is_kept_current: bool,
+    /// All workloads of an agent's incident.
+    pub workloads: Vec<ServiceId>,
+    /// True while nobody is needed after all, for example during a repair. The page stays open.
+    pub is_handled: bool,
+    /// True if it ended because its incident became part of another.
+    pub is_merged: bool,
+    /// The severity with which chat and PagerDuty hear of the incident's action.
+    pub action_severity: Option<Severity>,
+    /// True while an offer waits for a person.
+    pub is_offer: bool,
+    /// True if the page about a suspended playbook speaks for the incident at `mesh.page_url`.
+    pub has_suspension: bool,
 }
 
 impl ProblemPage {
@@ -48,20 +86,43 @@ impl ProblemPage {
         topics::PAGE.of_service(workload).name
     }
 
-    /// Returns the deduplication key. Receivers treat pages with the same key as one page, as they
-    /// do for the pages of agents.
+    /// Returns true if the page is about a whole cluster, whose agents are capped.
     #[must_use]
-    pub fn deduplication_key(&self) -> String {
-        format!("{}|{}", self.incident, self.workload)
+    pub fn is_cap(&self) -> bool {
+        self.workload.name.is_empty()
+    }
+
+    /// Returns the severity with which the page began.
+    #[must_use]
+    pub fn first_severity(&self) -> Severity {
+        self.context.first_severity.unwrap_or(self.severity)
+    }
+
+    /// Makes this page the successor of `earlier`, whose highest severity it keeps.
+    #[must_use]
+    pub fn following(mut self, earlier: Option<&Self>) -> Self {
+        self.context.is_kept_current = true;
+        self.context.first_severity = Some(earlier.unwrap_or(&self).first_severity());
+        self.severity = self.severity.max(earlier.unwrap_or(&self).severity);
+        self
+    }
+
+    /// Ends the page of an agent whose incident is over.
+    pub fn end_with(&mut self, record: &IncidentRecord) {
+        self.over_at = Some(record.incident.updated_at);
+        self.has_recovered = record.has_recovered;
+        self.context.is_merged = record.incident.merged_into.is_some();
     }
 
     /// Returns the message text, in one line.
     #[must_use]
     pub fn text(&self) -> String {
-        format!(
-            "{} {}: {} (Next: {})",
-            self.severity, self.workload, self.summary, self.next_step
-        )
+        let start = format!("{} {}: {}", self.severity, self.workload, self.summary);
+        if self.sent_by_agent {
+            format!("{start} Next: {}", self.next_step)
+        } else {
+            format!("{start} (Next: {})", self.next_step)
+        }
     }
 
     /// Publishes the page on the bus.
@@ -79,74 +140,4 @@ impl ProblemPage {
     pub async fn list_for_cluster<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
         Ok(topics::PAGE.of(cluster).read(bus).await?.collect())
     }
-
-    /// Returns the open pages of a cluster that no agent sends to `mesh.page_url`, each with the key
-    /// under which it still has to go there.
-    ///
-    /// # Errors
-    /// Returns an error if the bus is unavailable.
-    pub async fn list_for_pager<B: Bus>(
-        bus: &B,
-        cluster: &ClusterName,
-    ) -> PortResult<Vec<(Self, Option<String>)>> {
-        let mut pages = Self::list_for_cluster(bus, cluster).await?;
-        pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
-        if pages.is_empty() {
-            return Ok(Vec::new());
-        }
-        let marks = bus.latest(&topics::PAGE_SENT.of(cluster).name, 0).await?;
-        let marks = Vec::from_iter(
-            marks
-                .into_iter()
-                .filter_map(|one| String::from_utf8(one.value).ok()),
-        );
-        let with_key = |page: Self| {
-            let key = page.deduplication_key();
-            let after_mute = marks
-                .iter()
-                .find(|mark| mark.starts_with(&format!("{key}|")));
-            let unsent = (!marks.contains(&key)).then(|| after_mute.unwrap_or(&key).clone());
-            (page, unsent)
-        };
-        Ok(pages.into_iter().map(with_key).collect())
-    }
-
-    /// Records that the page was sent to `mesh.page_url`. The record has its own topic because the
-    /// observer may update the page at the same time.
-    ///
-    /// # Errors
-    /// Returns an error if the bus is unavailable.
-    pub async fn mark_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
-        let topic = topics::PAGE_SENT.of_service(&self.workload).name;
-        bus.put(&topic, self.deduplication_key().into_bytes()).await
-    }
-
-    /// Returns the key of the page that follows a mute. A receiver would drop one with the old key.
-    #[must_use]
-    pub fn key_after_mute(&self, until: Timestamp) -> String {
-        format!("{}|{}", self.deduplication_key(), until.0)
-    }
-
-    /// Records that the page has to be sent after a mute, even if it was sent before.
-    ///
-    /// # Errors
-    /// Returns an error if the bus is unavailable.
-    pub async fn mark_muted<B: Bus>(&self, bus: &B, until: Timestamp) -> PortResult<()> {
-        let topic = topics::PAGE_SENT.of_service(&self.workload).name;
-        bus.put(&topic, self.key_after_mute(until).into_bytes())
-            .await
-    }
-}
-
-/// Returns true if one of these workloads has an open page that was not sent by an agent. In that
-/// case, agents do not page again.
-pub async fn has_open_page<B: Bus>(
-    bus: &B,
-    cluster: &ClusterName,
-    workloads: &[ServiceId],
-) -> PortResult<bool> {
-    let pages = ProblemPage::list_for_cluster(bus, cluster).await?;
-    Ok(pages.iter().any(|page| {
-        page.over_at.is_none() && !page.sent_by_agent && workloads.contains(&page.workload)
-    }))
 }

@@ -7,8 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The severity of an incident, from 1 (worst) to 4.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+/// The severity of an incident, from 1 (worst) to 4. The graver one compares as greater.
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[schemars(with = "u8")]
 #[serde(into = "u8", try_from = "u8")]
 pub enum Severity {

@@ -3,7 +3,6 @@ use crate::failures::tests::edited_service;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::pages::has_open_page;
 
 const NOW: Timestamp = Timestamp(10_000_000);
 
@@ -183,18 +182,10 @@ async fn waits_for_agent_diagnosis_when_telemetry_exists() {
         [("cart".to_owned(), false, false)],
         "the on-call page must stay open while the workload still has the problem"
     );
-    let services = [found[0].workload.clone()];
-    assert!(
-        has_open_page(&bus, &"east".into(), &services)
-            .await
-            .unwrap(),
-        "the agent must find the open on-call page, so that it sends no second one"
-    );
     update_incidents(&mut incidents, &bus, &[], true, PAGE_GRACE_MS + 10_000).await;
-    assert!(
-        !has_open_page(&bus, &"east".into(), &services)
-            .await
-            .unwrap()
+    assert_eq!(
+        published_pages(&bus).await,
+        [("cart".to_owned(), true, false)]
     );
 }
 
@@ -371,12 +362,6 @@ async fn does_not_repeat_agent_page() {
     assert_eq!(
         published_pages(&bus).await,
         [("cart".to_owned(), false, true)]
-    );
-    assert!(
-        !has_open_page(&bus, &"east".into(), &[found[0].workload.clone()])
-            .await
-            .unwrap(),
-        "an on-call page that an agent sent must count as open"
     );
 }
 

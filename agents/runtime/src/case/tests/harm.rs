@@ -99,7 +99,7 @@ fn page_leaves_out_the_harm_that_has_ended() {
     case.incident
         .anomalies
         .push(measured(Symptom::LatencyHigh, Urgency::Page, true));
-    let text = case.page_text();
+    let text = case.page().text();
     assert!(
         text.contains("has slowed") && !text.contains("fail"),
         "{text}"

@@ -1,6 +1,7 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
 mod models;
+mod paging;
 mod playbooks;
 mod steering;
 

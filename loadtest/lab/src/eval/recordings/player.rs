@@ -10,7 +10,6 @@ use super::telemetry::Arrival;
 use super::variant::{Variant, VariedReader};
 use crate::eval::retry_budget::RetryBudget;
 use anyhow::ensure;
-use picket::roles::notifier::pages::send_unsent_pages;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts};
 use picket_assembly::{AgentProcess, ClusterSource};
@@ -19,6 +18,7 @@ use picket_core::config::Config;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState;
+use picket_core::pages::{Author, PageUrlSender};
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
@@ -58,6 +58,7 @@ struct Mesh {
     observer: Observer<InMemoryBus, ScriptedLedger, VariedReader>,
     agents: AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, Pager>,
     pager: Pager,
+    page_sender: PageUrlSender,
     retries: RetryBudget,
     incident_revision: u64,
 }
@@ -137,6 +138,7 @@ impl Mesh {
             changes,
             observer,
             pager,
+            page_sender: PageUrlSender::new(CLUSTER.into(), Author::Observer),
         }
     }
 
@@ -148,7 +150,8 @@ impl Mesh {
             tokio::task::yield_now().await;
         }
         self.retries.record(self.agents.step(now).await)?;
-        send_unsent_pages(&self.bus, &CLUSTER.into(), &self.pager).await?;
+        self.page_sender.read(&self.bus).await?;
+        self.page_sender.send(&self.bus, &self.pager, None).await?;
         let incidents = topics::INCIDENT.all();
         for record in incidents
             .read_new(&self.bus, &mut self.incident_revision)

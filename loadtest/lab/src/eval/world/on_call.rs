@@ -20,7 +20,7 @@ pub(super) struct SimOnCall {
 
 impl Notifier for SimOnCall {
     async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {
-        let service = key.rsplit('|').next().unwrap_or_default();
+        let service = key.split('|').nth(1).unwrap_or_default();
         let cluster = service.split('/').next().unwrap_or_default();
         if let Some(sim) = self.clusters.get(&ClusterName::from(cluster)) {
             lock_cluster(sim).page_operator(service);
