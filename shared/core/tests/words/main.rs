@@ -281,7 +281,7 @@ fn assessment_says_why_a_step_may_help_or_why_none_would() {
     left.incident.status = picket_core::incident::IncidentStatus::Resolved;
     assert_eq!(
         IncidentWords::of(&left).log_lines,
-        ["New in batch, 3 times: waiting "]
+        ["New in batch, 3 times: waiting"]
     );
 }
 

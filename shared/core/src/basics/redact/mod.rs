@@ -63,11 +63,24 @@ pub fn tells_of_failure(text: &str) -> bool {
 }
 
 fn replace_secrets(text: String) -> String {
-    let text = labelled::mask(replace_all(text, &patterns::BLOCKS));
-    replace_all(text, &patterns::FORMATS)
+    replace_secrets_where(text, |_| true)
 }
 
-fn replace_all(mut text: String, patterns: &[RedactionPattern]) -> String {
+/// Like [`redact`], for a sentence of Picket's own. It keeps public addresses and e-mail addresses.
+fn redact_own(text: &str) -> String {
+    let text = strip_invisible(&strip_colours(text)).into_owned();
+    replace_secrets_where(text, |pattern| !pattern.is_of_names())
+}
+
+fn replace_secrets_where(text: String, applies: fn(&&RedactionPattern) -> bool) -> String {
+    let text = labelled::mask(replace_all(text, patterns::BLOCKS.iter()));
+    replace_all(text, patterns::FORMATS.iter().filter(applies))
+}
+
+fn replace_all<'a>(
+    mut text: String,
+    patterns: impl Iterator<Item = &'a RedactionPattern>,
+) -> String {
     for pattern in patterns {
         if let Cow::Owned(changed) = pattern.apply(&text) {
             text = changed;

@@ -3,7 +3,7 @@
 //! Architecture invariant: nothing that is signed, hashed or applied by the coordinator is read
 //! through these functions, because their results change with the patterns.
 
-use super::{Redacted, mask_objects, redact};
+use super::{Redacted, mask_objects, redact, redact_own};
 use crate::diagnosis::Diagnosis;
 use crate::evidence::EvidenceSource;
 use regex::Captures;
@@ -27,12 +27,12 @@ pub(super) fn output(text: &str) -> Redacted {
 
 fn mask_sentence(text: &str) -> String {
     let Some(label) = QUOTATION.find(text) else {
-        return redact(text);
+        return redact_own(text);
     };
     let (own, rest) = text.split_at(label.end());
     // The names in Picket's command may look generated.
     let (quoted, command) = rest.split_at(rest.rfind(". Next: ").unwrap_or(rest.len()));
-    redact(own) + &output(quoted) + &redact(command)
+    redact_own(own) + &output(quoted) + &redact_own(command)
 }
 
 pub(crate) fn sentence<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {

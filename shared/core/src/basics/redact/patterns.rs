@@ -15,6 +15,11 @@ pub(super) struct RedactionPattern {
 }
 
 impl RedactionPattern {
+    /// Picket's own sentences need these: the peer of a connection, and the author of a change.
+    pub(super) fn is_of_names(&self) -> bool {
+        matches!(self.what, "address" | "e-mail")
+    }
+
     /// Replaces all matches. Text in the group `keep` is kept, and so is a match with `unless`.
     pub(super) fn apply<'a>(&self, text: &'a str) -> Cow<'a, str> {
         self.regex.replace_all(text, |found: &Captures<'_>| {
