@@ -446,6 +446,7 @@ impl IncidentCase {
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
         self.entry_state = Some(entry.state);
         self.paging.action_severity = Some(entry.alert_severity());
+        self.paging.action_since = entry.history.last().map_or(now, |(at, _)| *at);
         self.has_pull_request = entry.pull_request().is_some() && !entry.is_over();
         if entry.outcome.is_some() || entry.state == S::Observing {
             self.record_action(entry);

@@ -61,7 +61,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         for (id, case) in &self.cases {
             let needs_person = || self.needs_person(case, clusters, now);
             let is_due = match case.open_page() {
-                None => case.is_open() && case.is_measured() && needs_person(),
+                None => (case.is_measured() || case.has_outgrown_request()) && needs_person(),
                 Some(_) if !case.is_open() => true,
                 Some(_) if !clusters.contains_key(&case.incident.service.cluster) => false,
                 Some(page) if needs_person() => {

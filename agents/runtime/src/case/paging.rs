@@ -37,6 +37,8 @@ pub(crate) struct PageState {
     pub needed_at: Timestamp,
     /// The severity with which the latest entry alerts.
     pub action_severity: Option<Severity>,
+    /// When the latest entry entered its state.
+    pub action_since: Timestamp,
 }
 
 impl IncidentCase {
@@ -60,7 +62,7 @@ impl IncidentCase {
             _ if self.repetition().is_some() => true,
             (CaseStage::Done, _) => true,
             (CaseStage::Helped, _) => false,
-            (CaseStage::Waiting, _) => self.is_offer_open(),
+            (CaseStage::Waiting, _) => self.is_offer_open() || self.has_outgrown_request(),
             (CaseStage::Diagnose, _) if self.awaits_resolution(now) => false,
             (CaseStage::Diagnose, _) if self.in_cooldown => true,
             (CaseStage::Diagnose, Some(Wait::Evidence)) => {
@@ -153,6 +155,14 @@ impl IncidentCase {
         };
         all.filter(|a| a.harm.is_none() && a.symptom != SHARED_FAULT && !is_context(a))
             .filter(lasts)
+    }
+
+    /// Returns true if the incident has become graver than the request for approval that waits.
+    /// That request may have gone to a channel that nobody reads at night.
+    pub(crate) fn has_outgrown_request(&self) -> bool {
+        self.entry_state == Some(EntryState::AwaitingApproval)
+            && self.worsened_at > Some(self.paging.action_since)
+            && self.paging.action_severity < Some(self.incident.severity)
     }
 
     pub(crate) fn is_offer_open(&self) -> bool {

@@ -405,6 +405,22 @@ fn offer_pages_while_it_awaits_approval() {
 }
 
 #[test]
+fn incident_that_worsens_while_its_repair_awaits_approval_pages() {
+    let mut case = sample_case();
+    let entry = LedgerEntry {
+        state: EntryState::AwaitingApproval,
+        ..withdrawn_entry(LimitRule::Confidence, None)
+    };
+    case.apply_ledger_entry(&entry, Timestamp(0), 4);
+    let later = Timestamp(600_000);
+    assert!(!case.needs_operator(later, 30_000, 5_000));
+    let mut worse = case.incident.clone();
+    worse.severity = Severity::One;
+    case.follow(worse, later);
+    assert!(case.needs_operator(later, 30_000, 5_000));
+}
+
+#[test]
 fn abstention_does_not_erase_the_cause() {
     let unknown = || abstaining_diagnosis(Abstention::UnknownCause);
     let mut case = sample_case();
