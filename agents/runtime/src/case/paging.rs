@@ -158,7 +158,7 @@ impl IncidentCase {
     }
 
     /// Returns true if the incident has become graver than the request for approval that waits.
-    /// That request may have gone to a channel that nobody reads at night.
+    /// The routes chose its receivers by the lower severity, so the pager may not have it.
     pub(crate) fn has_outgrown_request(&self) -> bool {
         self.entry_state == Some(EntryState::AwaitingApproval)
             && self.worsened_at > Some(self.paging.action_since)

@@ -65,7 +65,7 @@ impl ProblemUpdate {
         }
     }
 
-    /// Returns true if the message notifies somebody.
+    /// Returns true if the step sends or raises a page.
     #[must_use]
     pub const fn pages(&self) -> bool {
         matches!(self.step.kind, StepKind::Send | StepKind::Raise)

@@ -64,7 +64,7 @@ pub struct PageContext {
     pub is_kept_current: bool,
     /// All workloads of an agent's incident.
     pub workloads: Vec<ServiceId>,
-    /// True while nobody is needed after all, for example during a repair. The page stays open.
+    /// True while the agent handles the incident, for example in a repair. The page stays open.
     pub is_handled: bool,
     /// True if it ended because its incident became part of another.
     pub is_merged: bool,

@@ -14,7 +14,7 @@ crate::regexes! {
         r"|(?:basic|master|redis|rediscli)[_.-]?auth)|[a-z]Pass|[A-Z\d]_KEY)"
         r"(?i:[_.-]?(?:base|value|hash|b64|base64|hex|prod|production|staging|old|new|confirmation|\d{1,2}))?$";
     HARMLESS_NAME = r"(?i)(?:routing|cache|partition|sort|primary|foreign|label|topology|public|lock)_key$";
-    /// Nobody chooses a word as the value of these.
+    /// Programs generate these values, so a plain word after one is prose.
     GENERATED_NAME = r"(?i)^(?:token|secret|credentials?|authorization)$";
 
     URL = r"\b([A-Za-z][A-Za-z\d+.-]*)://";

@@ -220,7 +220,7 @@ impl Receiver {
                 assert!(!self.spent_keys.contains(&key), "{key} would be dropped");
                 let alert = (told.workload.clone(), page.severity);
                 if let Some((_, before)) = self.alerts.insert(key.clone(), alert) {
-                    assert_eq!(self.media, [Medium::Chat], "{key} would notify nobody");
+                    assert_eq!(self.media, [Medium::Chat], "{key} is already open");
                     assert!(page.severity > before, "{key} is repeated");
                 }
                 let before = self
