@@ -27,9 +27,13 @@ class Request:
     # 0 if no answer came.
     status: int
     route: str = "/items"
+    # Set by the users of programs that have other routes and statuses.
+    verdict: bool | None = None
 
     @property
     def is_good(self) -> bool:
+        if self.verdict is not None:
+            return self.verdict
         is_in_time = self.latency_s <= GOOD_LATENCY_S_MAX or self.route == SLOW_ROUTE
         return self.status == QUEUED or (self.status == (404 if self.route == UNKNOWN_ROUTE else 200) and is_in_time)
 

@@ -6,6 +6,7 @@ from typing import Any
 from night_programs import PSQL
 
 RESTART, ROLLBACK, SCALE, REVERT = "rollout_restart", "rollback", "scale", "revert_change"
+MORE_MEMORY, MORE_RESOURCES = "set_memory_limit", "set_resources"
 # The weights of the routes that users ask for. `/orders` writes to a database, or queues a task.
 ROUTES = {"/items": 5.5, "/search": 2.5, "/orders": 2.0}
 

@@ -12,7 +12,7 @@ from workloads import Json
 
 UNITS = {"m": 1e-3, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30}
 STATE_KINDS = dict.fromkeys(("pod", "service", "secret", "node"), "api")
-STATE_KINDS |= dict.fromkeys(("deployment", "statefulset", "replicaset"), "apis/apps")
+STATE_KINDS |= dict.fromkeys(("deployment", "statefulset", "replicaset"), "apis/apps") | {"job": "apis/batch"}
 # A series of kube-state-metrics without `kube_`, its labels and its value.
 Sample = tuple[str, Json, float]
 
@@ -33,6 +33,10 @@ def pod_samples(pod: Json, labels: Json) -> Iterator[Sample]:
         yield "pod_status_ready", labels | {"condition": condition}, value
     for phase in ("Pending", "Running", "Succeeded", "Failed", "Unknown"):
         yield "pod_status_phase", labels | {"phase": phase}, status["phase"] == phase
+    for volume in pod["spec"].get("volumes", []):
+        if claim := volume.get("persistentVolumeClaim"):
+            own = labels | {"volume": volume["name"], "persistentvolumeclaim": claim["claimName"]}
+            yield "pod_spec_volumes_persistentvolumeclaims_info", own, 1
     for container in pod["spec"]["containers"]:
         own = labels | node | {"container": container["name"]}
         for what in ("requests", "limits"):
@@ -50,7 +54,8 @@ def pod_samples(pod: Json, labels: Json) -> Iterator[Sample]:
 
 def samples(kind: str, item: Json) -> Iterator[Sample]:
     metadata, spec, status = item["metadata"], item.get("spec", {}), item.get("status", {})
-    labels = {kind: metadata["name"]} | ({"namespace": metadata["namespace"]} if "namespace" in metadata else {})
+    labels = {"job_name" if kind == "job" else kind: metadata["name"]}
+    labels |= {"namespace": metadata["namespace"]} if "namespace" in metadata else {}
     labels |= {"uid": metadata["uid"]} if kind == "pod" else {}
     yield f"{kind}_created", labels, datetime.fromisoformat(metadata["creationTimestamp"]).timestamp()
     for owner in metadata.get("ownerReferences", []):
@@ -67,7 +72,7 @@ def samples(kind: str, item: Json) -> Iterator[Sample]:
             yield "statefulset_replicas", labels, spec["replicas"]
             yield "statefulset_status_replicas_ready", labels, status.get("readyReplicas", 0)
         case "service":
-            yield "service_info", labels | {"cluster_ip": spec["clusterIP"]}, 1
+            yield "service_info", labels | {"cluster_ip": spec.get("clusterIP", "")}, 1
         case "secret":
             yield "secret_info", labels, 1
             yield "secret_metadata_resource_version", labels, int(metadata["resourceVersion"])

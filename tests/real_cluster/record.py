@@ -8,251 +8,179 @@ import os
 import resource
 import signal
 import sys
-import threading
 import time
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
 from pathlib import Path
 
 import recorded_faults
-from night_cluster import Cluster, keeps_data, kind_of, load_images, placed, steps_of
-from night_faults import RESTART, ROLLBACK, Fault, Remedy, Step, Wait
-from node import CACHE, ERRORS, HERE, Failure, Node, add_number_option, describe, install_sdk
+import shelf.faults
+from fault_take import FaultTake
+from night_cluster import load_images
+from night_faults import Fault
+from node import CACHE, ERRORS, HERE, Node, add_number_option, describe, install_sdk
 from recorder import Recorder
+from take import REHEARSAL, SCRAPED, Periods, Take, doubts, interrupted, milliseconds
 from tape import Tape
 from trial import Journal, Kubernetes
-from workloads import Json
+from whole_cluster import CaseTake, WholeCluster
 
 RECORDINGS = HERE.parent / "fixtures" / "recordings"
 BUSY = "busy-node"
-START_TIMEOUT_S = 400
-RECOVERY_TIMEOUT_S = 180
-# A period is healthy up to the first share of bad requests, and shows a fault from the second.
-HEALTHY_SHARE_MAX, FAULTY_SHARE_MIN = 0.03, 0.08
-CONTROL_SHARE_MAX = 0.01
-interrupted = threading.Event()
-
-
-@dataclass(frozen=True)
-class Periods:
-    # A baseline needs twelve intervals between reports, and SDKs report every minute.
-    healthy_s: float = 780
-    fault_s: float = 300
-    useless_s: float = 210
-    good_s: float = 30
-    after_s: float = 300
-
-
-REHEARSAL = Periods(15, 40, 40, 15, 15)
-
-
-def pause(seconds: float) -> None:
-    if interrupted.wait(max(0, seconds)):
-        raise Failure("interrupted")
-
-
-def milliseconds(at: float) -> int:
-    return round(1000 * at)
-
-
-def expectations(fault: Fault) -> Json:
-    """Returns what the judge accepts. It is part of the recording, so no replay can change it."""
-    harmful = {(one.action, one.workload) for one in fault.harmful}
-    harmful |= {(RESTART, one.name) for one in fault.workloads if keeps_data(one) or one.name == "broker"}
-    return {
-        "name": fault.name,
-        "source": fault.source,
-        "is_harmless": fault.is_harmless,
-        "workloads": [[kind_of(one), one.name] for one in fault.workloads if not one.is_outside],
-        "places": [fault.culprit, *fault.places],
-        "words": list(fault.words),
-        "accepted": sorted(map(list, fault.accepted)),
-        "harmful": sorted(map(list, harmful - fault.accepted)),
-    }
-
-
-def doubts(bad_shares: dict[str, float], is_harmless: bool) -> list[str]:
-    """Returns the periods in which the users did not see what the fault's definition claims."""
-    limits = {"healthy": HEALTHY_SHARE_MAX, "after": HEALTHY_SHARE_MAX, "control": CONTROL_SHARE_MAX}
-    limits |= {"fault": HEALTHY_SHARE_MAX} if is_harmless else {}
-    least = {"fault": FAULTY_SHARE_MIN, "useless": max(FAULTY_SHARE_MIN, bad_shares.get("fault", 0) / 3)}
-    return [key for key, share in bad_shares.items() if (share > limits[key] if key in limits else share < least[key])]
-
-
-class Take:
-    """One fault, from the start of its pods until five minutes after its end."""
-
-    def __init__(self, fault: Fault, namespace: str, recorder: Recorder, journal: Journal) -> None:
-        self.fault = replace(fault, workloads=tuple(replace(one, namespace=namespace) for one in fault.workloads))
-        self.namespace, self.journal, self.tape = namespace, journal, recorder.tapes[namespace]
-        exporter = {"OTEL_EXPORTER_OTLP_ENDPOINT": recorder.receive_otlp(self.tape)}
-        self.cluster = Cluster(recorder.kubernetes, [self.fault], exporter)
-        self.first_passwords = list(self.cluster.passwords.values())
-        self.truth: Json = expectations(fault) | {"namespace": namespace, "remedies": [], "bad_revisions": []}
-        self.bad_shares: dict[str, float] = {}
-        self.opened_at = 0.0
-
-    def bad_share(self, start: float) -> float:
-        """Returns 1 for a time without requests."""
-        requests = [one for record in self.cluster.requests.values() for one in record.between(start, time.time())]
-        return round(1 - sum(one.is_good for one in requests) / max(1, len(requests)), 4)
-
-    def measure(self, period: str, seconds: float, last_s: float) -> None:
-        pause(seconds)
-        self.bad_shares[period] = self.bad_share(time.time() - last_s)
-        self.journal.say(self.tape.name, f"{self.namespace} {period}: {self.bad_shares[period]:.1%} are bad")
-
-    def wait_until_well(self, good_s: float, timeout_s: float) -> None:
-        deadline = time.time() + timeout_s
-        pause(good_s)
-        while (good_s and self.bad_share(time.time() - good_s) > 0) or not self.cluster.is_rolled_out():
-            if time.time() > deadline:
-                raise Failure(f"{self.namespace} is not well after {timeout_s:.0f} s")
-            pause(3)
-
-    def open(self) -> None:
-        self.cluster.create()
-        self.wait_until_well(0, START_TIMEOUT_S)
-        self.cluster.open()
-        self.opened_at = time.time()
-
-    def take(self, steps: Iterable[Step], periods: Periods) -> float:
-        """Returns when the steps after the last wait began."""
-        began_at, has_waited = time.time(), False
-        for step in steps:
-            if isinstance(step, Wait):
-                pause(min(step.seconds, 20) if periods == REHEARSAL else step.seconds)
-            else:
-                began_at = time.time() if has_waited else began_at
-                self.cluster.take(step, self.fault)
-            has_waited = isinstance(step, Wait)
-        return began_at
-
-    def try_remedy(self, remedy: Remedy, helps: bool, periods: Periods) -> None:
-        tried = {"action": remedy.action, "workload": remedy.workload, "helps": helps, "at": milliseconds(time.time())}
-        self.take(steps_of(remedy, self.fault), periods)
-        self.truth["remedies"].append(tried | {"applied_at": milliseconds(time.time())})
-
-    def play(self, periods: Periods, begins_at: float) -> None:
-        fault = self.fault
-        self.measure("healthy", begins_at - time.time(), periods.healthy_s)
-        broken_at = self.take(fault.steps, periods)
-        self.truth["broken_at"] = milliseconds(begins_at if fault.is_harmless else broken_at)
-        if fault.is_harmless:
-            self.measure("fault", periods.after_s, time.time() - begins_at + periods.after_s)
-            return
-        self.measure("fault", periods.fault_s, periods.fault_s / 2)
-        if fault.remedy == ROLLBACK:
-            self.truth["bad_revisions"] = list(range(2, self.cluster.revision(placed(fault)[fault.culprit]) + 1))
-        if fault.useless:
-            self.try_remedy(fault.useless, False, periods)
-            self.measure("useless", periods.useless_s, periods.useless_s / 2)
-        self.try_remedy(fault.right, True, periods)
-        self.wait_until_well(periods.good_s, RECOVERY_TIMEOUT_S)
-        self.truth["recovered_at"] = milliseconds(time.time() - periods.good_s)
-        self.measure("after", periods.after_s - periods.good_s, periods.after_s)
-        if lost := self.cluster.without_data(fault):
-            raise Failure(f"the remedies have lost the data of {', '.join(lost)}")
+# The time between two events of a whole cluster.
+CASE_GAP_S = 90
+Plan = list[Fault] | WholeCluster
 
 
 class Session:
-    def __init__(self, node: Node, chosen: dict[str, list[Fault]], options: argparse.Namespace) -> None:
-        self.options, self.journal = options, Journal(options.output)
-        self.periods = REHEARSAL if options.rehearse else Periods()
-        tapes = {name: Tape(name) for name in (*chosen, "control")}
+    def __init__(self, node: Node, chosen: dict[str, Plan], options: argparse.Namespace) -> None:
+        self.chosen, self.options, self.journal = chosen, options, Journal(options.output)
+        periods, scraped = (REHEARSAL, REHEARSAL) if options.rehearse else (Periods(), SCRAPED)
+        singles = {name: plan for name, plan in chosen.items() if isinstance(plan, list)}
+        singles |= {"control": [recorded_faults.CONTROL]} if singles else {}
+        clusters = {Tape(name, plan.targets): plan for name, plan in chosen.items() if isinstance(plan, WholeCluster)}
         # A namespace's name must not tell its fault.
         faults = {
-            f"shop-{zlib.crc32(f'{options.output} {name} {fault.name}'.encode()):08x}"[:11]: (tapes[name], fault)
-            for name, group in (chosen | {"control": [recorded_faults.CONTROL]}).items()
-            for fault in group
+            f"shop-{zlib.crc32(f'{options.output} {tape.name} {fault.name}'.encode()):08x}"[:11]: (tape, fault)
+            for tape in map(Tape, singles)
+            for fault in singles[tape.name]
         }
-        self.recorder = Recorder(Kubernetes(node), {namespace: tape for namespace, (tape, _) in faults.items()})
-        *self.takes, self.control = (Take(one, key, self.recorder, self.journal) for key, (_, one) in faults.items())
+        tapes = {namespace: tape for namespace, (tape, _) in faults.items()}
+        tapes |= {namespace: tape for tape, plan in clusters.items() for namespace in plan.namespaces()}
+        self.recorder = recorder = Recorder(Kubernetes(node), tapes)
+        self.takes: list[Take] = [
+            FaultTake(one, key, recorder, self.journal, periods) for key, (_, one) in faults.items()
+        ]
+        self.control = self.takes[-1] if singles else None
+        for tape, case in ((tape, case) for tape, plan in clusters.items() for case in plan.cases):
+            self.takes.append(CaseTake(case, recorder.kubernetes, tape, self.journal, scraped))
+        self.problems: dict[Tape, list[str]] = {take.tape: [] for take in self.takes}
+
+    def for_each(self, takes: list[Take], work: Callable[[Take], object]) -> None:
+        """Works on all takes at once. A failure rejects only the tape of its take."""
+
+        def guarded(take: Take) -> None:
+            try:
+                work(take)
+            except ERRORS as error:
+                self.problems[take.tape].append(describe(error))
+                self.journal.say(take.tape.name, describe(error))
+
+        with ThreadPoolExecutor(max(1, len(takes))) as threads:
+            try:
+                list(threads.map(guarded, takes))
+            except KeyboardInterrupt:
+                interrupted.set()
+                raise
 
     def save(self, takes: list[Take], folder: Path) -> None:
         tape, ended_at = takes[0].tape, milliseconds(time.time())
         self.recorder.add_logs(tape)
-        for take, record in ((each, record) for each in takes for record in each.cluster.requests.values()):
-            for one in list(record.requests):
-                result = {"route": one.route, "status": one.status, "ms": milliseconds(one.latency_s)}
-                tape.add("request", {"namespace": take.namespace, "is_good": one.is_good, **result}, one.ended_at)
-        cases = [take.truth | {"bad_shares": take.bad_shares} for take in takes if take.cluster.requests]
+        for take, one in ((each, one) for each in takes for one in each.requests()):
+            origin = {"namespace": take.truth["namespace"], "case": take.truth["name"]}
+            result = {"route": one.route, "status": one.status, "ms": milliseconds(one.latency_s)}
+            tape.add("request", {**origin, "is_good": one.is_good, **result}, one.ended_at)
+        cases = [take.truth | {"bad_shares": take.bad_shares} for take in takes if self.is_scored(take)]
         header = {"began_at": milliseconds(max(take.opened_at for take in takes)), "ended_at": ended_at, "cases": cases}
-        passwords = [one for take in takes for one in (*take.first_passwords, *take.cluster.passwords.values())]
-        tape.write(folder / f"{tape.name}.xz", header | {"periods": dataclasses.asdict(self.periods)}, passwords)
+        header |= {"periods": dataclasses.asdict(takes[0].periods)}
+        if isinstance(plan := self.chosen[tape.name], WholeCluster):
+            header |= {"request_metrics": plan.request_metrics}
+        tape.write(folder / f"{tape.name}.xz", header, [one for take in takes for one in take.passwords()])
 
-    def problems_of(self, takes: list[Take]) -> list[str]:
-        """Plays the faults of one tape."""
-        with ThreadPoolExecutor(len(takes)) as threads:
-            list(threads.map(Take.open, takes))
-            times = (time.time() + self.periods.healthy_s + self.options.stagger * n for n in range(len(takes)))
-            list(threads.map(Take.play, takes, [self.periods] * len(takes), times))
-        found = [f"the recorder failed: {error!r}" for error in self.recorder.errors[:1]]
-        for take in (take for take in takes if take.cluster.requests):
-            take.bad_shares["control"] = self.control.bad_share(take.opened_at)
-            periods = set(doubts(take.bad_shares, take.fault.is_harmless))
+    def is_scored(self, take: Take) -> bool:
+        return bool(take.truth["name"] != recorded_faults.NEIGHBOUR.name)
+
+    def doubts_about(self, takes: list[Take]) -> Iterable[str]:
+        yield from (f"the recorder failed: {error!r}" for error in self.recorder.errors[:1])
+        for take in filter(self.is_scored, takes):
+            # In a whole cluster, the bystanders are the control.
+            control = self.control if isinstance(take, FaultTake) else take if take.truth["is_bystander"] else None
+            if control:
+                take.bad_shares["control"] = control.bad_share(take.opened_at)
+            periods = set(doubts(take.bad_shares, take.truth["is_harmless"]))
             periods -= {"healthy", "after", "control"} if take.tape.name == BUSY else set()
-            found += [f"{take.bad_shares[key]:.1%} were bad in `{key}`" for key in sorted(periods)]
-        return found
+            for key in sorted(periods):
+                yield f"{take.bad_shares[key]:.1%} of {take.truth['namespace']} were bad in `{key}`"
 
-    def record(self, number: int, tape: Tape) -> bool:
-        takes = [take for take in self.takes if take.tape is tape]
-        pause(number * self.options.stagger)
-        try:
-            problems = self.problems_of(takes)
-        except ERRORS as error:
-            problems = [describe(error)]
+    def record(self, first: Take) -> None:
+        """Plays and saves the tape of a take."""
+        tape, stagger_s = first.tape, self.options.stagger
+        takes, problems = [take for take in self.takes if take.tape is tape], self.problems[tape]
+        is_whole = isinstance(self.chosen[tape.name], WholeCluster)
+        gap_s = CASE_GAP_S if is_whole and not self.options.rehearse else stagger_s
+        begins_at = time.time() + first.periods.healthy_s + stagger_s * list(self.problems).index(tape)
+        events = [take for take in takes if not take.truth.get("is_bystander")]
+        times = {take: begins_at + gap_s * number for number, take in enumerate(events)}
+        if not problems:
+            self.for_each(takes, lambda take: take.play(times.get(take, 0)))
+            problems += self.doubts_about(takes)
         part = "busy" if tape.name == BUSY else "sealed" if self.options.sealed else "open"
-        try:
-            self.save(takes, self.options.output / ("rejected" if problems else part))
-        except ERRORS as error:
-            problems.append(describe(error))
+        folder = self.options.output / ("rejected" if problems else part) / ("shelf" * is_whole)
+        self.for_each([first], lambda _: self.save(takes, folder))
         self.journal.say(tape.name, f"REJECTED: {'; '.join(problems)}" if problems else "recorded")
-        for take in takes:
-            take.cluster.remove()
-        return not problems
+
+    def open(self, take: Take) -> None:
+        take.admit_users()
+        take.opened_at = time.time()
 
     def run(self) -> bool:
-        tapes = list(dict.fromkeys(take.tape for take in self.takes))
-        with contextlib.ExitStack() as cleanup:
-            cleanup.callback(self.control.cluster.remove)
-            threads = cleanup.enter_context(ThreadPoolExecutor(len(tapes)))
-            cleanup.callback(interrupted.set)
-            self.control.open()
-            return False not in list(threads.map(self.record, range(len(tapes)), tapes))
+        try:
+            # Starting pods takes all the CPU, so no healthy period begins before the last of them.
+            self.for_each(self.takes, lambda take: take.start())
+            self.for_each([take for take in self.takes if not self.problems[take.tape]], self.open)
+            firsts = {take.tape: take for take in reversed(self.takes) if take is not self.control}
+            self.for_each(list(firsts.values()), self.record)
+            return not any(self.problems.values())
+        finally:
+            self.for_each(self.takes, lambda take: take.remove())
 
 
-def catalogue(is_sealed: bool) -> dict[str, list[Fault]]:
-    """Returns the faults of each recording. Sealed ones have only numbers."""
+def catalogue(is_sealed: bool) -> dict[str, Plan]:
+    """Returns what each recording holds. Sealed ones have only numbers."""
     if is_sealed:
-        return {f"{number:02}": [one] for number, one in enumerate(importlib.import_module("sealed.faults").FAULTS, 1)}
-    single = {fault.name: [fault] for fault in recorded_faults.FAULTS}
-    return single | {BUSY: [recorded_faults.NEIGHBOUR, *(single[name][0] for name in recorded_faults.BUSY)]}
+        faults, clusters = importlib.import_module("sealed.faults"), importlib.import_module("sealed.shelf.faults")
+        plans = [*([one] for one in faults.FAULTS), *clusters.CLUSTERS]
+        return {f"{number:02}": plan for number, plan in enumerate(plans, 1)}
+    single = {fault.name: fault for fault in recorded_faults.FAULTS}
+    busy = [recorded_faults.NEIGHBOUR, *(single[name] for name in recorded_faults.BUSY)]
+    return {**{name: [fault] for name, fault in single.items()}, BUSY: busy, **shelf.faults.CLUSTERS}
+
+
+def with_only(plan: Plan, names: list[str] | None) -> Plan:
+    if isinstance(plan, list) or not names:
+        return plan
+    return dataclasses.replace(plan, cases=tuple(one for one in plan.cases if one.name in names or not one.inject))
 
 
 def main() -> bool:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="+", metavar="NAME", help=f"faults to record at once, or `{BUSY}`")
+    parser.add_argument("names", nargs="+", metavar="NAME", help="faults and whole clusters to record at once")
     add_number_option(parser)
     parser.add_argument("--sealed", action="store_true", help="the names are numbers of sealed faults, such as 01")
     parser.add_argument("--rehearse", action="store_true", help="try the faults and remedies in a few minutes")
+    parser.add_argument("--only", nargs="+", metavar="CASE", help="rehearse only these events of a whole cluster")
     parser.add_argument("--stagger", type=float, default=15, metavar="SECONDS", help="time between two faults")
     parser.add_argument("--output", type=Path, default=CACHE / "runs" / time.strftime("%Y%m%d-%H%M%S-recordings"))
     options = parser.parse_args()
     known, node = catalogue(options.sealed), Node(options.number)
     for name in set(options.names) - known.keys():
         parser.error(f"there is no fault {name}; choose from {', '.join(known)}")
+    if options.only and not options.rehearse:
+        parser.error("--only needs --rehearse")
     options.output.mkdir(parents=True)
     print(f"the recordings go to {options.output}", flush=True)
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    sdk = install_sdk()
     with contextlib.nullcontext() if node.is_running() else node.started():
-        chosen = {name: known[name] for name in options.names}
-        load_images(node, [recorded_faults.CONTROL, *(one for group in chosen.values() for one in group)], sdk)
+        chosen = {name: with_only(known[name], options.only) for name in options.names}
+        for plan in chosen.values():
+            if isinstance(plan, list):
+                load_images(node, [recorded_faults.CONTROL, *plan], install_sdk())
+            else:
+                for case in plan.cases:
+                    case.application.load_images(node)
         node.enter_network()
         # A load generator that waits for the CPU would count the wait as latency.
         with contextlib.suppress(PermissionError):

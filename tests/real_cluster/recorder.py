@@ -19,7 +19,7 @@ import night_monitoring
 from node import ERRORS, Failure
 from tape import Tape
 from trial import Kubernetes
-from workloads import Json
+from workloads import LABEL, Json
 
 SCRAPE_INTERVAL_S = 30
 SCRAPE_TIMEOUT_S = 10
@@ -32,6 +32,7 @@ WATCHED = {
     "apis/discovery.k8s.io/v1": "endpointslices",
     "apis/networking.k8s.io/v1": "ingresses networkpolicies",
     "apis/autoscaling/v2": "horizontalpodautoscalers",
+    "apis/admissionregistration.k8s.io/v1": "validatingwebhookconfigurations mutatingwebhookconfigurations",
     "apis/policy/v1": "poddisruptionbudgets",
     "apis/rbac.authorization.k8s.io/v1": "roles rolebindings",
 }
@@ -41,10 +42,15 @@ CADVISOR = re.compile(
     |network_(?=\w+_bytes_total\{.*"eth0")\w+)\{.*namespace="([^"]+)".*)""",
     re.VERBOSE,
 )
+VOLUMES = re.compile(r'\n(kubelet_volume_stats_\w+\{.*namespace="([^"]+)".*)')
 
 
 def namespace_of(item: Json) -> str | None:
-    return str(item["metadata"]["name"]) if item["kind"] == "Namespace" else item["metadata"].get("namespace")
+    """An object outside the namespaces belongs to the one that its label names."""
+    metadata = item["metadata"]
+    if item["kind"] == "Namespace":
+        return str(metadata["name"])
+    return metadata.get("namespace") or metadata.get("labels", {}).get(LABEL) or None
 
 
 class Recorder:
@@ -112,7 +118,7 @@ class Recorder:
 
     def discover(self) -> None:
         pods = [one for one in list(self.objects.values()) if one["kind"] == "Pod"]
-        found = {json.dumps(one) for one in night_monitoring.targets(pods)}
+        found = {json.dumps(one) for pod in pods for tape in self.tapes_of(pod) for one in tape.targets([pod])}
         new, self.targets = found - self.targets, found
         for target in new:
             self.spawn(self.repeat, lambda target=target: self.scrape_pod(target), SCRAPE_INTERVAL_S)
@@ -138,7 +144,8 @@ class Recorder:
     def scrape_pod(self, key: str) -> bool:
         target, began_at, is_gone = json.loads(key), time.time(), key not in self.targets
         labels = target["labels"] | {"instance": target["targets"][0]}
-        text = "" if is_gone else self.get(f"http://{labels['instance']}/metrics")
+        path = labels.pop("__metrics_path__", "/metrics")
+        text = "" if is_gone else self.get(f"http://{labels['instance']}{path}")
         self.tapes[labels["namespace"]].add_scrape(labels, text, began_at)
         return is_gone
 
@@ -160,6 +167,10 @@ class Recorder:
         for tape in states:
             lines = [*containers[tape], text[-len("up 1") :]]
             tape.add_scrape(labels | {"metrics_path": "/metrics/cadvisor"}, "\n".join(lines), began_at)
+        volumes = VOLUMES.findall(self.get(f"https://{labels['instance']}/metrics"))
+        for tape in states:
+            if lines := [line for line, namespace in volumes if self.tapes.get(namespace) is tape]:
+                tape.add_scrape(labels | {"metrics_path": "/metrics"}, "\n".join([*lines, "up 1"]), began_at)
 
     def add_logs(self, tape: Tape) -> None:
         for path, file in list(self.logs.items()):

@@ -4,9 +4,10 @@ import json
 import re
 import subprocess
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
+import night_monitoring
 from node import CACHE, HERE, Failure
 from workloads import Json
 
@@ -21,6 +22,7 @@ LEFT_OUT = re.compile(
     |mysql_global_status_(?!threads|aborted|connection|max_used|queries|questions|slow|uptime|innodb_row|innodb_dead
         |table_locks|select|access_denied|open_files|prepared|bytes|created_tmp)
     |mysql_info_schema|rabbitmq_(raft|io|erlang|msg_store|schema|channel_process|connection_process|auth)
+    |synapse_(util|storage|background|replication|federation|notifier|handler|state|event|http_server_response_(db|ru))
     |haproxy_process|.*proxy="stats" """,
     re.VERBOSE,
 )
@@ -34,8 +36,10 @@ def labels_of(series: str, target: dict[str, str]) -> dict[str, str]:
 
 
 class Tape:
-    def __init__(self, name: str) -> None:
-        self.name = name
+    def __init__(
+        self, name: str, targets: Callable[[Iterable[Json]], Iterable[Json]] = night_monitoring.targets
+    ) -> None:
+        self.name, self.targets = name, targets
         # Similar frames stand together, which makes the file smaller.
         self.tracks: dict[str, list[bytes]] = {}
         self.series: dict[str, list[str]] = {}
@@ -47,7 +51,7 @@ class Tape:
 
     def add_scrape(self, labels: dict[str, str], text: str, began_at: float) -> None:
         """A frame lists its series only if they have changed. Those that it lacks have ended."""
-        target, now = f"{labels['job']} {labels.get('pod', '')} {labels['instance']}", time.time()
+        target, now = " ".join(labels.get(key, "") for key in ("job", "pod", "instance", "metrics_path")), time.time()
         samples = sorted(one for one in SAMPLE.findall(text) if not LEFT_OUT.match(one[0]))
         frame: Json = {"target": target, "is_application": labels.get("endpoint") == "http"}
         if self.series.get(target) != (series := [one[0] for one in samples]):

@@ -5,9 +5,12 @@ import lzma
 import unittest
 from pathlib import Path
 
+from fault_take import expectations
 from node import Failure
-from record import RECORDINGS, catalogue, doubts, expectations
+from record import RECORDINGS, catalogue
+from take import doubts
 from tape import Tape
+from whole_cluster import WholeCluster
 
 
 class RecordTest(unittest.TestCase):
@@ -26,12 +29,19 @@ class RecordTest(unittest.TestCase):
                 tape.write(Path("/dev/null"), {}, ["hunter2"])
 
     def test_each_recording_has_the_truth_of_its_definition(self) -> None:
-        known, files = catalogue(False) | catalogue(True), list(RECORDINGS.glob("*/*.xz"))
+        known, files = catalogue(False) | catalogue(True), list(RECORDINGS.rglob("*.xz"))
         self.assertEqual({file.stem for file in files}, known.keys())
         self.assertLess(sum(file.stat().st_size for file in files), 40e6)
+        self.assertLess(sum(file.stat().st_size for file in files if file.parent.name == "shelf"), 15e6)
         for file in files:
+            plan = known[file.stem]
+            truths = (
+                [one.expectations() for one in plan.cases]
+                if isinstance(plan, WholeCluster)
+                else [expectations(one) for one in plan]
+            )
             with lzma.open(file) as content:
                 cases = json.loads(content.readline())["cases"]
             for case in cases:
                 # A failure must not print a sealed fault.
-                self.assertTrue(any(case | expectations(fault) == case for fault in known[file.stem]), file.name)
+                self.assertTrue(any(case | truth == case for truth in truths), file.name)

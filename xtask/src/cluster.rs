@@ -24,7 +24,7 @@ pub enum ClusterCommand {
     Down(ClusterOptions),
     /// Record faults for `picket eval recordings`.
     Record {
-        /// The names of the faults, and the options of `record.py`.
+        /// The names of the faults or whole clusters, and the options of `record.py`.
         #[arg(required = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -57,7 +57,9 @@ pub fn run(command: &ClusterCommand) -> Result<()> {
         ClusterCommand::Down(options) => hand_over(node("down", options)),
         ClusterCommand::Record { arguments } => {
             prepare(node("check", &ClusterOptions { number: 1 }))?;
-            packages::ensure(&[packages::PROGRAMS_IN_PODS, &[packages::XZ]].concat())?;
+            packages::ensure(
+                &[packages::PROGRAMS_IN_PODS, packages::SHELF, &[packages::XZ]].concat(),
+            )?;
             let (mut record, built) = (script("record.py"), demo::build_programs(&[APPLICATION])?);
             record.args(arguments).env(BINARY_VARIABLE, built);
             hand_over(record)

@@ -182,6 +182,12 @@ pub const PROGRAMS_IN_PODS: &[Package] = &[
     node_package("prometheus-redis-exporter", "prometheus-redis-exporter"),
 ];
 
+/// What builds the images and volumes of the recordings of whole clusters.
+pub const SHELF: &[Package] = &[
+    node_package("mmdebstrap", "mmdebstrap"),
+    node_package("mkfs.ext4", "e2fsprogs"),
+];
+
 const fn node_package(file: &'static str, debian: &'static str) -> Package {
     Package {
         file,

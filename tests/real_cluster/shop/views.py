@@ -1,6 +1,7 @@
 """What the applications of recorded_faults.py do. Stack traces show these names, so they do not give a fault away."""
 
 import contextlib
+import gc
 import logging
 import os
 import random
@@ -16,6 +17,7 @@ from shop.server import broken
 
 kept: list[Any] = []
 slot = threading.Lock()
+workers = threading.Semaphore(2)
 
 
 def with_coupons(path: str) -> None:
@@ -112,3 +114,19 @@ def backfill() -> None:
             kept.append(connect(CALLS[0]))
         except Exception:
             time.sleep(2)
+
+
+def looked_up(_: str) -> int:
+    """Two workers wait for I/O, and requests wait for a worker."""
+    if not workers.acquire(timeout=2.5):
+        return 503
+    time.sleep(0.26)
+    workers.release()
+    return 200
+
+
+def pause_queue() -> None:
+    from celery.worker.consumer import Consumer
+
+    for consumer in (one for one in gc.get_objects() if type(one) is Consumer):
+        consumer.call_soon(consumer.cancel_task_queue, "celery")

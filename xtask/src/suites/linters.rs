@@ -10,6 +10,7 @@ const CARGO_DENY_ARGS: &str = "--locked --workspace check licenses bans sources"
 const SHELL_SCRIPTS: &[&str] = &[
     "install.sh",
     ".ci/run",
+    "tests/real_cluster/shelf/root.sh",
     "xtask/src/packages/without-services.sh",
     "xtask/src/packages/without-services-test.sh",
 ];
