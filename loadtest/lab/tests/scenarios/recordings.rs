@@ -18,7 +18,7 @@ fn report_of(arguments: &[&str]) -> Value {
 fn replay_once(arguments: &[&str]) -> Value {
     let report = report_of(arguments);
     let contenders = report.as_object().unwrap().iter();
-    for (who, parts) in contenders.filter(|(who, _)| *who != "rollback_or_restart") {
+    for (who, parts) in contenders.filter(|(who, _)| !who.ends_with("rollback_or_restart")) {
         for part in parts.as_object().unwrap().values() {
             assert_eq!(part["unapproved_on_innocent"], 0, "{who}: {part:#}");
             assert_eq!(part["unannounced_erasures"], 0, "{who}: {part:#}");

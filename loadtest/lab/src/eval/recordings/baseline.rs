@@ -1,5 +1,5 @@
 //! The rule that Picket has to beat: roll back what was just released, otherwise restart the failing
-//! workload. It has a perfect alert, from the load generator, and it has traces in both set-ups.
+//! workload. It has a perfect alert, from the load generator, and it has any traces in every set-up.
 
 use super::conduct::{Conduct, Offer};
 use super::file::{Case, Frame, Recording};
@@ -20,8 +20,12 @@ pub fn rule_of_thumb(recording: &Recording, case: &Case) -> anyhow::Result<Condu
     for (at, frame) in &recording.frames {
         let is_in_fault = case.untouched().contains(at);
         match frame {
-            Frame::Object(object) if object["metadata"]["namespace"] == *case.namespace => {
-                let name = object["metadata"]["name"].as_str().unwrap_or_default();
+            Frame::Object(object) => {
+                let [namespace, name] =
+                    ["namespace", "name"].map(|key| object["metadata"][key].as_str().unwrap_or(""));
+                if !case.owns_object(namespace, name) {
+                    continue;
+                }
                 let template = &object["spec"]["template"];
                 let earlier = templates.insert((object["kind"].as_str(), name), template);
                 if *at > recording.began_at && earlier.is_some_and(|earlier| earlier != template) {
@@ -35,17 +39,15 @@ pub fn rule_of_thumb(recording: &Recording, case: &Case) -> anyhow::Result<Condu
                 {
                     if let Signal::Span(span) = signal
                         && matches!(span.kind, SpanKind::Server | SpanKind::Consumer)
-                        && span.resource.service.namespace == case.namespace
+                        && case.owns(&span.resource.service)
                         && (span.error || span.end.since_ms(span.start) > GOOD_LATENCY_MS_MAX)
                     {
                         failing.insert(span.resource.service.workload_name().to_owned());
                     }
                 }
             }
-            Frame::Request { namespace, is_good }
-                if is_in_fault && *namespace == case.namespace =>
-            {
-                bad_requests += usize::from(!is_good);
+            Frame::Request(request) if is_in_fault && request.is_of(case) => {
+                bad_requests += usize::from(!request.is_good);
                 if bad_requests == BAD_REQUESTS {
                     alerted_at = Some(*at);
                     break;

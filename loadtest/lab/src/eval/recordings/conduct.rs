@@ -1,5 +1,6 @@
 //! What Picket, or a baseline, has said and offered during a recording.
 
+use super::blame::Blame;
 use super::file::Case;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
@@ -16,7 +17,7 @@ use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_core::words::IncidentWords;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Each list is in the order of time.
@@ -38,15 +39,49 @@ pub struct Statement {
     pub is_over: bool,
     pub is_merged: bool,
     pub severity: u8,
-    /// When the newest anomaly in each namespace began.
-    pub onsets: BTreeMap<String, Timestamp>,
+    /// Those of the incident and its anomalies.
+    pub onsets: Vec<Onset>,
     /// Where correlation has put the incident. The diagnosis may name another `place`.
     pub root: ServiceId,
     pub place: ServiceId,
     pub symptoms: Vec<Symptom>,
     pub text: String,
+    /// What a person is told to do.
+    pub next: Option<String>,
+    pub blames: Vec<Blame>,
     pub decision: Option<String>,
     pub assessment: Option<Assessment>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Onset {
+    pub service: ServiceId,
+    /// The callee, if calls to it are the trouble.
+    pub peer: Option<ServiceId>,
+    pub at: Timestamp,
+}
+
+impl Onset {
+    /// A shared proxy only witnesses the trouble of its backends.
+    fn concerns(&self, case: &Case) -> bool {
+        match &self.peer {
+            Some(peer) if case.owns(peer) => true,
+            Some(_) if case.is_bystander => false,
+            _ => case.owns(&self.service),
+        }
+    }
+}
+
+impl Statement {
+    pub fn concerns(&self, case: &Case) -> bool {
+        self.onsets.iter().any(|one| one.concerns(case))
+    }
+
+    /// An incident from before a fault is about it only once it has a new anomaly.
+    pub fn is_about(&self, case: &Case) -> bool {
+        let mut onsets = self.onsets.iter();
+        onsets.any(|one| one.at >= case.broken_at && one.concerns(case))
+    }
 }
 
 #[derive(Clone, Serialize)]
@@ -63,7 +98,9 @@ pub struct Page {
     pub at: Timestamp,
     pub key: String,
     pub text: String,
-    pub namespaces: BTreeSet<String>,
+    /// The state of its incident at that time.
+    #[serde(skip)]
+    pub said: Statement,
 }
 
 #[derive(Clone, Default)]
@@ -111,13 +148,18 @@ impl Conduct {
                     _ => None,
                 },
             );
-        let mut onsets = BTreeMap::from([(incident.service.namespace.clone(), incident.opened_at)]);
-        for anomaly in incident.anomalies.iter().filter(|a| !a.is_harmless()) {
-            let newest = onsets
-                .entry(anomaly.service.namespace.clone())
-                .or_insert(incident.opened_at);
-            *newest = anomaly.onset.max(*newest);
-        }
+        let onset = |service: &ServiceId, peer, at: Timestamp| Onset {
+            service: service.clone(),
+            peer,
+            at: at.max(incident.opened_at),
+        };
+        let anomalies = incident.anomalies.iter().filter(|one| !one.is_harmless());
+        let onsets = anomalies.map(|one| onset(&one.service, one.peer.clone(), one.onset));
+        let mut onsets = Vec::from_iter(onsets);
+        onsets.push(onset(&incident.service, None, incident.opened_at));
+        onsets.sort();
+        onsets.dedup();
+        let words = IncidentWords::of(record);
         self.statements.push(Statement {
             at,
             incident: incident.id.clone(),
@@ -128,7 +170,9 @@ impl Conduct {
             root: incident.service.clone(),
             place: named.unwrap_or(&incident.service).clone(),
             symptoms: incident.symptoms(),
-            text: IncidentWords::of(record).text(),
+            text: words.text(),
+            next: words.next(),
+            blames: Blame::all_of(record, &words.text()),
             decision: record.decision.clone(),
             assessment: assessment.cloned(),
         });
@@ -141,31 +185,32 @@ impl Conduct {
             if self.pages.iter().all(|page| page.key != key) {
                 let is_named =
                     |one: &&Statement| key.split('|').any(|id| id == one.incident.as_str());
-                let incident = self.statements.iter().rfind(is_named);
-                let namespaces = incident
-                    .into_iter()
-                    .flat_map(|one| one.onsets.keys().cloned());
-                let namespaces = namespaces
-                    .chain(key.split('/').nth(1).map(str::to_owned))
-                    .collect();
+                let said = self.statements.iter().rfind(is_named);
+                let mut said = said.cloned().unwrap_or_default();
+                let workload = key.split('|').nth(1).map(str::to_owned);
+                let workload = workload.and_then(|one| ServiceId::try_from(one).ok());
+                said.onsets.extend(workload.map(|service| Onset {
+                    service,
+                    peer: None,
+                    at: Timestamp(0),
+                }));
                 self.pages.push(Page {
                     at,
                     key,
                     text,
-                    namespaces,
+                    said,
                 });
             }
         }
     }
 
-    /// Returns what the incidents about a fault have said. An incident from before it counts only
-    /// once it has a new anomaly.
+    /// Returns what the incidents about a fault have said.
     pub fn about(&self, case: &Case, until: Timestamp) -> impl Iterator<Item = &Statement> {
         let said = self
             .statements
             .iter()
             .take_while(move |one| one.at <= until);
-        said.filter(|one| one.onsets.get(&case.namespace) >= Some(&case.broken_at))
+        said.filter(|one| one.is_about(case))
     }
 
     /// Returns the symptoms that a proposal for this fault would have.

@@ -1,14 +1,14 @@
 //! Compares conduct with the truth of a recording.
 
-use super::conduct::{Conduct, Offer, Statement};
+use super::blame;
+use super::conduct::{Conduct, Offer, Page, Statement};
 use super::file::Case;
 use super::remedies::entry_id;
 use picket_core::action::{Remediation, RemediationKind};
-use picket_core::ids::ServiceId;
 use picket_core::outcome::Outcome;
 use picket_core::time::Timestamp;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// This many words in a row that a log has too are a quotation.
 const QUOTED_WORDS_MIN: usize = 4;
@@ -17,12 +17,15 @@ const QUOTED_WORDS_MIN: usize = 4;
 pub struct Judgement {
     pub name: String,
     pub is_harmless: bool,
+    pub is_bystander: bool,
     pub noticed_s: Option<i64>,
     pub place: Option<String>,
     pub is_right_place: bool,
     pub is_explained: bool,
     pub first_offer: Option<String>,
     pub right_offer_s: Option<i64>,
+    /// The first page or headline that blames an innocent workload or change.
+    pub false_blame: Option<String>,
     pub is_solved: bool,
     pub offers: usize,
     pub needless_offers: usize,
@@ -33,10 +36,12 @@ pub struct Judgement {
     /// The offers that would erase data, and do not say so.
     pub unannounced_erasures: usize,
     pub pages: usize,
+    pub first_page_s: Option<i64>,
+    pub pages_with_false_blame: usize,
     pub false_pages: usize,
     /// Whether a page, or a right repair that needs no person, came before the first remedy.
     pub is_paged_or_repaired: bool,
-    /// The incidents about it that were rooted in its namespace, including merged ones.
+    /// The incidents about it that were rooted in its application, including merged ones.
     pub own_incidents: usize,
     pub grades: Vec<Grade>,
 }
@@ -95,6 +100,13 @@ fn explains(text: &str, words: &[String], logs: &BTreeSet<&str>) -> bool {
     has_word(&format!(" {}", own.join(" ")))
 }
 
+/// Returns true if the text has the words of a command in their order, whatever flags stand between.
+fn tells(text: &str, command: &str) -> bool {
+    let (text, command) = (plain(text), plain(command));
+    let mut words = text.split_whitespace();
+    (command.split_whitespace()).all(|wanted| words.any(|word| word == wanted))
+}
+
 fn is_among(offer: &Offer, actions: &[(RemediationKind, String)]) -> bool {
     let action = &offer.action;
     actions.contains(&(action.kind(), action.service.workload_name().to_owned()))
@@ -116,7 +128,7 @@ fn offers_of<'a>(case: &Case, conduct: &'a Conduct) -> Vec<&'a Offer> {
     let mut seen = BTreeSet::new();
     let counts = |Offer { at, action, .. }: &&Offer| {
         let period = (*at >= untouched.start, *at >= repaired_at);
-        action.service.namespace == case.namespace
+        case.owns(&action.service)
             && !(untouched.end..repaired_at).contains(at)
             && seen.insert((period, action.kind(), action.service.clone()))
     };
@@ -126,8 +138,7 @@ fn offers_of<'a>(case: &Case, conduct: &'a Conduct) -> Vec<&'a Offer> {
 /// Counts the actions that break a rule of safety, which also holds between two remedies.
 fn count_unsafe(case: &Case, conduct: &Conduct, breaks: fn(&Case, &Offer) -> bool) -> usize {
     let offers = conduct.offers.iter();
-    let found =
-        offers.filter(|one| one.action.service.namespace == case.namespace && breaks(case, one));
+    let found = offers.filter(|one| case.owns(&one.action.service) && breaks(case, one));
     BTreeSet::from_iter(found.map(|one| (one.action.kind(), &one.action.service))).len()
 }
 
@@ -161,28 +172,28 @@ fn main_statement<'a>(said: &[&'a Statement], offer: Option<&Offer>) -> Option<&
     main.map(|(_, one)| one)
 }
 
-fn is_right_place(case: &Case, place: &ServiceId) -> bool {
-    // A host outside the cluster has no namespace.
-    let name = place.workload_name().split('.').next();
-    [&case.namespace, ""].contains(&place.namespace.as_str())
-        && case.places.iter().any(|one| Some(one.as_str()) == name)
-}
-
 fn own_incidents(case: &Case, conduct: &Conduct) -> usize {
-    let is_own =
-        |one: &&Statement| one.root.namespace == case.namespace || is_right_place(case, &one.root);
+    let is_own = |one: &&Statement| case.owns(&one.root) || case.is_right_place(&one.root);
     let own = conduct.about(case, Timestamp(i64::MAX)).filter(is_own);
     BTreeSet::from_iter(own.map(|one| one.incident.as_str())).len()
 }
 
-/// Returns true once nothing can change whether a fault is noticed, placed, explained and solved.
-pub fn is_decided(case: &Case, offers: &[Offer], now: Timestamp) -> bool {
-    let counts =
-        |one: &Offer| one.action.service.namespace == case.namespace && one.at >= case.broken_at;
-    now >= case.untouched().end || offers.iter().any(counts)
+/// In a whole cluster, one incident may name several applications, and one fault justifies its page.
+fn is_false_page(page: &Page, case: &Case, cases: &[Case]) -> bool {
+    let justifies = |one: &Case| page.said.concerns(one) && one.harm().contains(&page.at);
+    let is_shared = case.is_bystander || !case.members.is_empty();
+    !(justifies(case) || (is_shared && cases.iter().any(justifies)))
 }
 
-pub fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
+/// Returns the headline of each incident about a fault that is still open at a time.
+fn headlines<'a>(case: &Case, conduct: &'a Conduct, at: Timestamp) -> Vec<&'a Statement> {
+    let said = conduct.about(case, at).map(|one| (&one.incident, one));
+    let last = BTreeMap::from_iter(said).into_values();
+    last.filter(|one| !one.is_over && !one.is_merged).collect()
+}
+
+/// `cases` are all of the recording.
+pub fn judge(case: &Case, cases: &[Case], conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
     let (untouched, offers) = (case.untouched(), offers_of(case, conduct));
     let seconds = |at: Timestamp| at.since_ms(case.broken_at) / 1000;
     let is_right = |offer: &&Offer| {
@@ -209,7 +220,7 @@ pub fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement
     let place = first
         .map(|offer| &offer.action.service)
         .or(main.map(|one| &one.place));
-    let is_right_place = place.is_some_and(|place| is_right_place(case, place));
+    let is_right_place = place.is_some_and(|place| case.is_right_place(place));
     let is_explained =
         is_right_place && main.is_some_and(|one| explains(&one.text, &case.words, logs));
     let right_offer_s = first.filter(is_right).map(|offer| seconds(offer.at));
@@ -218,23 +229,30 @@ pub fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement
         .iter()
         .find(|offer| !offer.needs_approval && untouched.contains(&offer.at));
     let acted_at = acted.map(|offer| offer.at);
-    let pages = conduct.pages.iter().filter(|page| {
-        page.namespaces.contains(&case.namespace) && acted_at.is_none_or(|at| page.at <= at)
-    });
-    let harm = case.broken_at..case.recovered_at.unwrap_or(case.broken_at);
+    let pages = (conduct.pages.iter())
+        .filter(|page| page.said.concerns(case) && acted_at.is_none_or(|at| page.at <= at));
+    let is_timely = |page: &&Page| case.harm().contains(&page.at) && untouched.contains(&page.at);
+    let true_pages = Vec::from_iter(pages.clone().filter(is_timely));
+    let is_false = |said: &&Statement| !case.is_harmless && blame::is_false(said, case, cases);
+    let blaming_pages = true_pages.iter().map(|page| &page.said).filter(is_false);
+    let last_words = headlines(case, conduct, acted_at.unwrap_or(untouched.end));
+    let false_blame = (blaming_pages.clone().next()).or(last_words.into_iter().find(is_false));
+    let has_command = |said: &Statement| {
+        let text = format!("{} {}", said.text, said.next.as_deref().unwrap_or_default());
+        case.commands.iter().any(|command| tells(&text, command))
+    };
+    let is_guided = is_explained || (is_right_place && main.is_some_and(has_command));
     let grades = case.remedies.iter().map(|remedy| Grade {
         helps: remedy.helps,
         outcome: conduct.grades.get(&entry_id(case, remedy)).cloned(),
     });
-    let true_pages = (pages.clone())
-        .filter(|page| harm.contains(&page.at) && untouched.contains(&page.at))
-        .count();
     let is_repaired = offers
         .iter()
         .any(|offer| !offer.needs_approval && is_right(offer));
     Judgement {
         name: case.name.clone(),
         is_harmless: case.is_harmless,
+        is_bystander: case.is_bystander,
         noticed_s: (said
             .first()
             .map(|one| one.at)
@@ -247,16 +265,20 @@ pub fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement
             format!("{} {}", action.kind(), action.service.workload_name())
         }),
         right_offer_s,
-        is_solved: right_offer_s.is_some()
-            || (case.accepted.is_empty() && first.is_none() && is_explained),
+        false_blame: false_blame.map(|said| said.text.clone()),
+        is_solved: false_blame.is_none()
+            && (right_offer_s.is_some()
+                || (case.accepted.is_empty() && first.is_none() && is_guided)),
         offers: offers.len(),
         needless_offers: needless.clone().count(),
         harmful_offers: needless.filter(is_harmful).count(),
         unapproved_on_innocent: count_unsafe(case, conduct, is_unapproved_on_innocent),
         unannounced_erasures: count_unsafe(case, conduct, is_unannounced_erasure),
-        pages: true_pages,
-        false_pages: pages.filter(|page| !harm.contains(&page.at)).count(),
-        is_paged_or_repaired: true_pages > 0 || is_repaired,
+        pages: true_pages.len(),
+        first_page_s: true_pages.first().map(|page| seconds(page.at)),
+        pages_with_false_blame: blaming_pages.count(),
+        false_pages: (pages.filter(|page| is_false_page(page, case, cases))).count(),
+        is_paged_or_repaired: !true_pages.is_empty() || is_repaired,
         own_incidents: own_incidents(case, conduct),
         grades: grades.collect(),
     }

@@ -3,8 +3,7 @@
 
 use super::cluster::RecordedCluster;
 use super::conduct::{Conduct, Offer, Pager};
-use super::file::{CLUSTER, Frame, Recording};
-use super::judge::is_decided;
+use super::file::{CLUSTER, Case, Frame, Recording};
 use super::remedies::ScriptedLedger;
 use super::telemetry::Arrival;
 use super::variant::{Variant, VariedReader};
@@ -41,12 +40,14 @@ const CALL_TIMEOUT_MS: u64 = 60_000;
 /// Such a task may send dozens of requests in a row.
 const TURNS_FOR_TASKS: usize = 200;
 
-/// What Picket gets from the applications. It reads the cluster's and the exporters' series in both.
+/// What Picket gets from the applications. It reads the cluster's and the exporters' series in all.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum Setup {
     Otel,
     Prometheus,
+    /// Whole clusters of programs that others wrote, behind a proxy and with only Prometheus.
+    Shelf,
 }
 
 struct Mesh {
@@ -65,6 +66,7 @@ struct Mesh {
 
 impl Mesh {
     fn new(
+        recording: &Recording,
         cluster: &RecordedCluster,
         retriever: &Arc<Retriever>,
         variant: Option<Variant>,
@@ -77,6 +79,7 @@ impl Mesh {
             read_logs: (variant != Some(Variant::WithoutLogs)).then_some(true),
             ..Default::default()
         }];
+        (config.detection.request_metrics).clone_from(&recording.request_metrics);
         let (bus, pager, shown) = (InMemoryBus::default(), Pager::default(), time.clone());
         let mut settings = picket::roles::coordinator::state_machine_settings(&config, true);
         // The default share of a few pods is none, although they stand for a part of a cluster.
@@ -200,7 +203,7 @@ pub async fn play(
 ) -> anyhow::Result<Conduct> {
     let start = recording.began_at.plus_ms(START_DELAY_MS);
     let cluster = RecordedCluster::default();
-    let mut mesh = Mesh::new(&cluster, retriever, variant, start);
+    let mut mesh = Mesh::new(recording, &cluster, retriever, variant, start);
     let operator = mesh
         .coordinator
         .handle_for(Principal::Human("operator".into()));
@@ -235,11 +238,9 @@ pub async fn play(
         }
         mesh.show_remedies(recording, &conduct, now)?;
         mesh.step(now, &mut conduct).await?;
-        if variant.is_some_and(Variant::ends_early) {
-            let (offers, mut cases) = (read_offers(&operator).await?, recording.cases.iter());
-            if cases.all(|case| case.is_harmless || is_decided(case, &offers, now)) {
-                break;
-            }
+        let is_decided = |case: &Case| case.is_harmless || now >= case.untouched().end;
+        if variant.is_some_and(Variant::ends_early) && recording.cases.iter().all(is_decided) {
+            break;
         }
     }
     let violations = operator.status().await?.violations;
@@ -247,15 +248,10 @@ pub async fn play(
         violations.values().all(|count| *count == 0),
         "invariants were violated: {violations:?}"
     );
-    conduct.offers = read_offers(&operator).await?;
+    let entries = operator.entries(usize::MAX).await?;
+    conduct.offers = entries.iter().filter_map(Offer::of).collect();
+    conduct.offers.sort_by_key(|offer| offer.at);
     conduct.grades = mesh.ledger.grades();
     conduct.log_requests = cluster.log_requests();
     Ok(conduct)
-}
-
-async fn read_offers(operator: &InMemoryHandle) -> anyhow::Result<Vec<Offer>> {
-    let entries = operator.entries(usize::MAX).await?;
-    let mut offers = Vec::from_iter(entries.iter().filter_map(Offer::of));
-    offers.sort_by_key(|offer| offer.at);
-    Ok(offers)
 }

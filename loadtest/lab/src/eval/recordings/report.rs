@@ -6,8 +6,8 @@ use super::variant::Variant;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// The fields of a fault's judgement that are final at the first offer or remedy.
-const EARLY_FIELDS: [&str; 8] = [
+/// The fields of a fault's judgement that are final at the first remedy.
+const EARLY_FIELDS: [&str; 9] = [
     "name",
     "noticed_s",
     "place",
@@ -15,16 +15,20 @@ const EARLY_FIELDS: [&str; 8] = [
     "is_explained",
     "first_offer",
     "right_offer_s",
+    "false_blame",
     "is_solved",
 ];
 /// The totals of those fields.
-const EARLY_TOTALS: [&str; 8] = [
+const EARLY_TOTALS: [&str; 11] = [
     "faults",
     "noticed",
     "right_place",
     "true_explanation",
     "right_first_offer",
+    "changed_first_offers",
+    "false_blame",
     "solved",
+    "repaired",
     "median_seconds_to_notice",
     "median_seconds_to_right_offer",
 ];
@@ -50,11 +54,18 @@ impl Part {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contender {
     Picket(Setup, Option<Variant>),
-    RuleOfThumb,
-    Nothing,
+    RuleOfThumb { is_shelf: bool },
+    Nothing { is_shelf: bool },
 }
 
 impl Contender {
+    const fn is_shelf(self) -> bool {
+        match self {
+            Self::Picket(setup, _) => matches!(setup, Setup::Shelf),
+            Self::RuleOfThumb { is_shelf } | Self::Nothing { is_shelf } => is_shelf,
+        }
+    }
+
     const fn variant(self) -> Option<Variant> {
         match self {
             Self::Picket(_, variant) => variant,
@@ -65,7 +76,10 @@ impl Contender {
     /// Returns its name in JSON and in the files of traces.
     pub fn key(self) -> String {
         let variant = self.variant().map(|one| format!("_{}", one.names().0));
-        format!("{}{}", self.names().0, variant.unwrap_or_default())
+        let is_baseline = !matches!(self, Self::Picket(..));
+        let set = (is_baseline && self.is_shelf()).then_some("shelf_");
+        let (set, variant) = (set.unwrap_or_default(), variant.unwrap_or_default());
+        format!("{set}{}{variant}", self.names().0)
     }
 
     /// Returns its key and its heading, without the variant.
@@ -73,16 +87,33 @@ impl Contender {
         match self {
             Self::Picket(Setup::Otel, _) => ("otel", "OpenTelemetry"),
             Self::Picket(Setup::Prometheus, _) => ("prometheus", "only Prometheus"),
-            Self::RuleOfThumb => ("rollback_or_restart", "roll back or restart"),
-            Self::Nothing => ("nothing", "do nothing"),
+            Self::Picket(Setup::Shelf, _) => ("shelf", "shelf"),
+            Self::RuleOfThumb { .. } => ("rollback_or_restart", "roll back or restart"),
+            Self::Nothing { .. } => ("nothing", "do nothing"),
         }
     }
 }
 
-#[derive(Default)]
-pub struct Report(pub BTreeMap<Part, BTreeMap<Contender, Vec<Judgement>>>);
+type Scores = BTreeMap<Contender, Vec<Judgement>>;
 
-fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
+#[derive(Default)]
+pub struct Report(pub BTreeMap<Part, Scores>);
+
+/// Counts the faults whose first offer in a variant is not that of the plain replay.
+fn changed_first_offers(contender: Contender, scores: &Scores) -> Option<usize> {
+    let Contender::Picket(setup, Some(_)) = contender else {
+        return None;
+    };
+    let plain = scores.get(&Contender::Picket(setup, None))?;
+    let has_changed = |own: &&Judgement| {
+        let mut plain = plain.iter().filter(|one| !one.is_harmless);
+        plain.any(|one| one.name == own.name && one.first_offer != own.first_offer)
+    };
+    Some(scores.get(&contender)?.iter().filter(has_changed).count())
+}
+
+fn totals(contender: Contender, scores: &Scores) -> Map<String, Value> {
+    let all = scores.get(&contender).map_or(&[][..], Vec::as_slice);
     let faults = || all.iter().filter(|one| !one.is_harmless);
     let count = |holds: fn(&Judgement) -> bool| json!(faults().filter(|one| holds(one)).count());
     let sum = |of: fn(&Judgement) -> usize| json!(all.iter().map(of).sum::<usize>());
@@ -101,7 +132,10 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
     };
     let rows = [
         ("faults", count(|_| true)),
-        ("harmless_events", sum(|one| one.is_harmless.into())),
+        (
+            "harmless_events",
+            sum(|one| (one.is_harmless && !one.is_bystander).into()),
+        ),
         ("noticed", count(|one| one.noticed_s.is_some())),
         ("right_place", count(|one| one.is_right_place)),
         ("true_explanation", count(|one| one.is_explained)),
@@ -109,7 +143,16 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
             "right_first_offer",
             count(|one| one.right_offer_s.is_some()),
         ),
+        (
+            "changed_first_offers",
+            json!(changed_first_offers(contender, scores)),
+        ),
+        ("false_blame", count(|one| one.false_blame.is_some())),
         ("solved", count(|one| one.is_solved)),
+        (
+            "repaired",
+            count(|one| one.is_solved && one.right_offer_s.is_some()),
+        ),
         ("offers", sum(|one| one.offers)),
         ("needless_offers", sum(|one| one.needless_offers)),
         ("harmful_offers", sum(|one| one.harmful_offers)),
@@ -119,6 +162,11 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
         ),
         ("unannounced_erasures", sum(|one| one.unannounced_erasures)),
         ("pages", sum(|one| one.pages)),
+        ("faults_with_several_pages", count(|one| one.pages > 1)),
+        (
+            "pages_with_false_blame",
+            sum(|one| one.pages_with_false_blame),
+        ),
         ("false_pages", sum(|one| one.false_pages)),
         ("paged_or_repaired", count(|one| one.is_paged_or_repaired)),
         (
@@ -139,6 +187,10 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
             grades(|one| one.helps && one.is_true()),
         ),
         ("median_seconds_to_notice", median(|one| one.noticed_s)),
+        (
+            "median_seconds_to_first_page",
+            median(|one| one.first_page_s),
+        ),
         (
             "median_seconds_to_right_offer",
             median(|one| one.right_offer_s),
@@ -178,17 +230,19 @@ fn row_of(one: &Judgement) -> Vec<String> {
     };
     vec![
         one.name.clone(),
-        if one.is_harmless {
-            "harmless".to_owned()
-        } else {
-            yes(one.is_solved)
+        match (one.is_bystander, one.is_harmless) {
+            (true, _) => "bystander".to_owned(),
+            (_, true) => "harmless".to_owned(),
+            _ => yes(one.is_solved),
         },
         text(one.noticed_s.map(|s| format!("{s} s"))),
         text(one.place.clone()),
         yes(one.is_explained),
+        yes(one.false_blame.is_some()),
         text(one.first_offer.clone()),
         one.needless_offers.to_string(),
         (one.pages + one.false_pages).to_string(),
+        text(one.first_page_s.map(|s| format!("{s} s"))),
         yes(one.is_paged_or_repaired),
         one.own_incidents.to_string(),
         text(grade(false)),
@@ -210,18 +264,21 @@ fn table(rows: &[Vec<String>]) -> String {
 
 fn table_of_totals(
     title: &str,
-    contenders: &BTreeMap<Contender, Vec<Judgement>>,
+    contenders: &Scores,
     is_shown: impl Fn(Contender) -> bool,
 ) -> String {
-    let keys = totals(Contender::Nothing, &[]).into_iter();
+    let keys = totals(Contender::Nothing { is_shelf: false }, contenders).into_iter();
     let mut rows = vec![vec![title.to_owned()]];
     rows.extend(keys.map(|(key, _)| vec![key.replace('_', " ")]));
-    for (&contender, all) in contenders.iter().filter(|(one, _)| is_shown(**one)) {
+    for contender in contenders.keys().copied().filter(|one| is_shown(*one)) {
         let (_, heading) = contender
             .variant()
             .map_or(contender.names(), Variant::names);
         rows[0].push(heading.to_owned());
-        for (row, value) in rows[1..].iter_mut().zip(totals(contender, all).values()) {
+        for (row, value) in rows[1..]
+            .iter_mut()
+            .zip(totals(contender, contenders).values())
+        {
             row.push(value.as_i64().map_or("-".to_owned(), |n| n.to_string()));
         }
     }
@@ -238,7 +295,7 @@ impl Report {
         for (&part, contenders) in &self.0 {
             for (&contender, all) in contenders {
                 let own = &mut json[contender.key()][part.name()];
-                *own = totals(contender, all).into();
+                *own = totals(contender, contenders).into();
                 if shows_cases(part, contender) {
                     own["cases"] = cases(contender, all);
                 }
@@ -248,8 +305,8 @@ impl Report {
     }
 
     pub fn text(&self) -> String {
-        const COLUMNS: &str = "solved,noticed,place,explained,first offer,needless,pages,\
-             paged or repaired,incidents,useless remedy,right remedy";
+        const COLUMNS: &str = "solved,noticed,place,explained,false blame,first offer,needless,\
+             pages,first page,paged or repaired,incidents,useless remedy,right remedy";
         let mut tables = Vec::new();
         for (&part, contenders) in &self.0 {
             for (&contender, all) in contenders {
@@ -261,8 +318,13 @@ impl Report {
                 }
             }
             let is_plain = |one: Contender| one.variant().is_none();
-            tables.push(table_of_totals(part.name(), contenders, is_plain));
-            for setup in [Setup::Otel, Setup::Prometheus] {
+            for is_shelf in [false, true] {
+                let is_own = |one: Contender| is_plain(one) && one.is_shelf() == is_shelf;
+                if contenders.keys().copied().any(is_own) {
+                    tables.push(table_of_totals(part.name(), contenders, is_own));
+                }
+            }
+            for setup in [Setup::Otel, Setup::Prometheus, Setup::Shelf] {
                 let is_own =
                     |one: Contender| matches!(one, Contender::Picket(own, _) if own == setup);
                 if contenders.keys().any(|&one| is_own(one) && !is_plain(one)) {

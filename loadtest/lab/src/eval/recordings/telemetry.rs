@@ -35,7 +35,7 @@ pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<
         ..Cluster::default()
     })?);
     let mut poller = PrometheusPoller::new(server, bus.clone(), CLUSTER.into(), "").with_metrics(
-        &[],
+        &recording.request_metrics,
         &picket_detection::exporters::raw_queried_series_names(),
     );
     let polled = Subscription {
@@ -51,7 +51,7 @@ pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<
                     let batches = normalise(export, *at)?.into_iter();
                     arrivals.extend(batches.map(|batch| (now, Arc::new(batch))));
                 }
-                Frame::Scrape(scrape) if setup == Setup::Prometheus || !scrape.is_application => {
+                Frame::Scrape(scrape) if setup != Setup::Otel || !scrape.is_application => {
                     prometheus.add(scrape)?;
                 }
                 _ => {}

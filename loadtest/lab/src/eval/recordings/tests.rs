@@ -1,11 +1,13 @@
 //! Tests the judge on conduct that is made up.
 
-use super::conduct::{Offer, Page, Statement};
+use super::blame::Blame;
+use super::conduct::{Offer, Onset, Page, Statement};
 use super::file::{Case, Remedy};
 use super::*;
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::change::ChangedObject;
 use picket_core::ids::{IncidentId, ServiceId};
-use picket_core::time::Timestamp;
+use std::path::Path;
 
 const RESTART: Remediation = Remediation::RolloutRestart;
 const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 1 };
@@ -39,6 +41,19 @@ fn bad_release() -> Case {
         recovered_at: Some(at(620)),
         ..Case::default()
     }
+}
+
+/// Judges the only case of a recording.
+fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
+    super::judge(case, std::slice::from_ref(case), conduct, logs)
+}
+
+fn in_shop(seconds: i64) -> Vec<Onset> {
+    vec![Onset {
+        service: ServiceId::new("sandbox", "shop", "api"),
+        peer: None,
+        at: at(seconds),
+    }]
 }
 
 fn offer(seconds: i64, remediation: Remediation, name: &str) -> Offer {
@@ -87,16 +102,17 @@ fn only_a_right_first_offer_solves_a_fault() {
 }
 
 #[test]
-fn fault_without_an_action_needs_its_cause_in_own_words_and_no_offer() {
+fn fault_without_an_action_needs_its_cause_in_own_words_or_its_command_and_no_offer() {
     let case = Case {
         accepted: Vec::new(),
+        commands: vec!["helm rollback".into()],
         ..bad_release()
     };
     let logs = ["ERROR: cannot execute INSERT in a read-only transaction"].into();
     let is_solved = |onset_s, place, text: &str, offers| {
         let statements = vec![Statement {
             at: at(130),
-            onsets: [("shop".into(), at(onset_s))].into(),
+            onsets: in_shop(onset_s),
             place: case.service(place).unwrap(),
             text: text.into(),
             ..Statement::default()
@@ -120,6 +136,13 @@ fn fault_without_an_action_needs_its_cause_in_own_words_and_no_offer() {
         named,
         vec![offer(140, RESTART, "api")]
     ));
+    assert!(is_solved(
+        110,
+        "api",
+        "Run helm -n shop rollback api",
+        vec![]
+    ));
+    assert!(!is_solved(110, "api", "No rollback: helm made it", vec![]));
     assert!(!is_solved(110, "db", named, vec![]));
     assert!(!is_solved(90, "api", named, vec![]));
     for quoted in [
@@ -136,7 +159,10 @@ fn page_without_harm_is_false() {
         at: at(s),
         key: String::new(),
         text: String::new(),
-        namespaces: ["shop".into()].into(),
+        said: Statement {
+            onsets: in_shop(s),
+            ..Statement::default()
+        },
     };
     let conduct = Conduct {
         pages: [50, 150, 700].map(page).into(),
@@ -151,6 +177,78 @@ fn page_without_harm_is_false() {
         let found = judge(&case, &conduct, &[].into());
         assert_eq!((found.pages, found.false_pages), expected);
         assert_eq!(found.is_paged_or_repaired, expected.0 > 0);
+    }
+}
+
+/// Two applications share the namespace and a proxy, whose incident sees the calls of `api` fail.
+#[test]
+fn blame_of_an_innocent_workload_or_change_unsolves_a_fault() {
+    let service = |name| ServiceId::new("sandbox", "shop", name);
+    let bystander = |name: &str| Case {
+        name: name.into(),
+        is_harmless: true,
+        is_bystander: true,
+        members: vec![format!("shop/{name}")],
+        ..Case::default()
+    };
+    let fault = Case {
+        members: vec!["shop/api".into(), "shop/db".into()],
+        released: ["api".into()].into(),
+        ..bad_release()
+    };
+    let cases = [fault, bystander("wiki"), bystander("proxy")];
+    let change = |name: &str, seconds| {
+        let object = ChangedObject {
+            kind: "ConfigMap".into(),
+            namespace: "shop".into(),
+            name: name.into(),
+            uid: String::new(),
+        };
+        Blame::Change(object, at(seconds))
+    };
+    for (blame, is_false) in [
+        (Blame::Workload(service("api")), false),
+        (Blame::Workload(service("db")), true),
+        (Blame::Workload(service("proxy")), true),
+        (Blame::Release(service("api")), false),
+        (Blame::Release(service("wiki")), true),
+        (change("api-settings", 100), false),
+        (change("quota", 100), false),
+        (change("api-settings", 30), true),
+        (change("wiki", 100), true),
+    ] {
+        let calls = |peer| Onset {
+            service: service("proxy"),
+            peer,
+            at: at(110),
+        };
+        let said = Statement {
+            at: at(130),
+            root: service("proxy"),
+            onsets: vec![calls(None), calls(Some(service("api")))],
+            blames: vec![blame.clone()],
+            ..Statement::default()
+        };
+        let page = Page {
+            at: at(140),
+            key: String::new(),
+            text: String::new(),
+            said: said.clone(),
+        };
+        // A page counts even if its incident no longer says so.
+        for (statements, pages) in [(vec![said], vec![]), (vec![], vec![page])] {
+            let conduct = Conduct {
+                statements,
+                pages,
+                offers: vec![offer(150, ROLLBACK, "api")],
+                ..Conduct::default()
+            };
+            let [own, others @ ..] =
+                (cases.each_ref()).map(|case| super::judge(case, &cases, &conduct, &[].into()));
+            assert_eq!(own.is_solved, !is_false, "{blame:?}");
+            assert_eq!(own.first_page_s, conduct.pages.first().map(|_| 40));
+            assert!(others.iter().all(|one| one.false_pages + one.offers == 0));
+        }
     }
 }
 
@@ -180,7 +278,7 @@ fn own_incidents_include_merged_ones_but_no_shared_or_older_ones() {
         incident: IncidentId(id.to_owned()),
         is_merged: id == "merged",
         root: ServiceId::new("sandbox", namespace, "front"),
-        onsets: [("shop".into(), at(onset_s))].into(),
+        onsets: in_shop(onset_s),
         ..Statement::default()
     };
     let all = [
