@@ -17,6 +17,7 @@ from sealed.shelf import programs
 from sealed.shelf.manifests import Workload, item
 from sealed.shelf.overlays import Overlay
 from sealed.shelf.proxies import Proxy, host_of
+from take import START_TIMEOUT_S
 from workloads import Json
 
 PASSWORD = secrets.token_hex(12)
@@ -54,7 +55,7 @@ class Site(Overlay):
 
     def install(self) -> None:
         super().install()
-        eventually(lambda: self.seed() and is_right(self.read()), 240, f"{self.main.name} to answer")
+        eventually(lambda: self.seed() and is_right(self.read()), START_TIMEOUT_S, f"{self.main.name} to answer")
 
     def exchange(self, method: str, path: str, body: bytes = b"", headers: Json | None = None) -> tuple[int, str]:
         """Returns the status, or 0 if no answer came, and the header Location."""

@@ -5,9 +5,11 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 
+from node import eventually
 from sealed.shelf.manifests import Workload, item
 from sealed.shelf.overlays import Overlay
 from sealed.shelf.programs import HAPROXY, Program
+from take import START_TIMEOUT_S
 from workloads import LABEL, Json
 
 RBAC = "rbac.authorization.k8s.io"
@@ -16,10 +18,6 @@ global
   log stdout format raw local0
   maxconn 1000
   nbthread 1
-resolvers cluster
-  parse-resolv-conf
-  hold valid 30s
-  timeout resolve 10s
 defaults
   mode http
   log global
@@ -31,7 +29,6 @@ defaults
   timeout connect 2s
   timeout client 30s
   timeout server 10s
-  default-server resolvers cluster init-addr last,libc,none
 frontend stats
   bind :8404
   no log
@@ -117,9 +114,15 @@ class HAProxy(Proxy):
     def __init__(self, namespace: str) -> None:
         super().__init__(Workload(HAPROXY, namespace, "haproxy", cpu="150m"))
         self.routes = self.backends = ""
+        self.services: list[str] = []
+
+    def prepare(self) -> None:
+        """HAProxy looks the names up once, at its start."""
+        eventually(lambda: self.kubectl(self.main, "get", "services", *self.services), START_TIMEOUT_S, "the Services")
 
     def add_route(self, backend: Workload) -> list[Json]:
         name, address = backend.name, f"{backend.name}.{backend.namespace}.svc.cluster.local:{backend.program.port}"
+        self.services.append(name)
         self.routes += f"  use_backend {name} if {{ hdr(host) -i {host_of(backend)} }}\n"
         self.backends += f"backend {name}\n  server {name} {address}\n"
         self.main.files = {"haproxy.cfg": HAPROXY_CONFIG + self.routes + self.backends}
