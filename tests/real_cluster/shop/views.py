@@ -17,7 +17,7 @@ from shop.server import broken
 
 kept: list[Any] = []
 slot = threading.Lock()
-workers = threading.Semaphore(2)
+worker = threading.Lock()
 
 
 def with_coupons(path: str) -> None:
@@ -117,11 +117,11 @@ def backfill() -> None:
 
 
 def looked_up(_: str) -> int:
-    """Two workers wait for I/O, and requests wait for a worker."""
-    if not workers.acquire(timeout=2.5):
+    """The pod's one worker waits for I/O, and requests wait for the worker."""
+    if not worker.acquire(timeout=2.5):
         return 503
-    time.sleep(0.26)
-    workers.release()
+    time.sleep(0.13)
+    worker.release()
     return 200
 
 
