@@ -186,7 +186,7 @@ MIRROR = Case(
     Release("gitea", "mirror"),
     then(kubectl("delete deployment gitea"), upgrade(port=8080)),
     helm_rollback("gitea"),
-    words=("8080", "containerPort"),
+    words=("3000", "containerPort"),
     source="incidentfox/incidentfox#84, jetstack/version-checker#140",
     useless=restart("gitea"),
 )

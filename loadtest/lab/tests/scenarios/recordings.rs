@@ -62,6 +62,21 @@ fn picket_and_the_baselines_are_scored_and_the_remedies_graded() {
 
 #[test]
 #[ignore = "needs prometheus, xz"]
+fn whole_cluster_is_scored_by_application_with_the_same_result_each_time() {
+    let [report, again] = [&["engineering"]; 2].map(|name| replay_once(name));
+    assert_eq!(report, again);
+    let open = &report["shelf"]["open"];
+    assert_eq!([&open["faults"], &open["harmless_events"]], [4, 1]);
+    let cases = open["cases"].as_array().unwrap();
+    // It has the same program as `opensource`, whose fault begins first.
+    let forge = cases.iter().find(|one| one["name"] == "forge").unwrap();
+    assert_eq!(forge["first_offer"], "rollback gitea", "{forge:#}");
+    assert_eq!(forge["is_solved"], true, "{forge:#}");
+    assert_eq!(report["shelf_rollback_or_restart"]["open"]["solved"], 2);
+}
+
+#[test]
+#[ignore = "needs prometheus, xz"]
 fn no_running_pods_log_is_requested_until_read_logs_is_set() {
     let folder = tempfile::tempdir().unwrap();
     let trace = format!("--trace={}", folder.path().display());
@@ -95,7 +110,7 @@ fn no_open_recording_gets_a_wrong_grade_or_anything_unsafe() {
     for (setup, solved_min) in [("otel", 24), ("prometheus", 21)] {
         let count = |key: &str| report[setup]["open"][key].as_u64().unwrap();
         assert!(
-            count("faults") == 26 && count("solved") >= solved_min,
+            count("faults") == 29 && count("solved") >= solved_min,
             "{setup}"
         );
         assert!(10 * count("needless_offers") <= count("offers"), "{setup}");
