@@ -17,8 +17,8 @@ const FORMAT: u32 = 1;
 pub const CLUSTER: &str = "sandbox";
 /// The programs that keep data, as `tests/real_cluster/night_cluster.py` names their images.
 const STORE_IMAGES: [&str; 4] = ["/postgres:", "/mariadb:", "/redis:", "/rabbitmq:"];
-/// Kubernetes dates changes in whole seconds.
-const DATING_ERROR_MS: i64 = 2000;
+/// The observer may date a change by its own last step, up to five seconds before.
+const DATING_ERROR_MS: i64 = 10_000;
 const NO_XZ: &str = "cannot run `xz`; install the package xz-utils";
 
 #[derive(Deserialize)]
