@@ -33,9 +33,10 @@ impl Blame {
             let change = &suspect.change;
             all.push(Self::Change(change.object.clone(), change.at));
         }
-        let Some((diagnosis, place)) =
-            (record.diagnosis.as_ref()).and_then(|one| Some((one, one.place()?)))
-        else {
+        let Some(diagnosis) = &record.diagnosis else {
+            return all;
+        };
+        let Some(place) = diagnosis.place() else {
             return all;
         };
         let remedy = diagnosis.verdict.remedy();
@@ -45,9 +46,10 @@ impl Blame {
             Verdict::Abstained { .. } => remedy.map(|(cause, _)| cause),
         };
         let rollback = remedy.filter(|(_, action)| action.kind() == RemediationKind::Rollback);
-        let is_named = match *place == record.incident.service {
-            true => text.contains(&format!("probably in {}", place.name)),
-            false => text.contains(place.workload_name()),
+        let is_named = if *place == record.incident.service {
+            text.contains(&format!("probably in {}", place.name))
+        } else {
+            text.contains(place.workload_name())
         };
         all.extend(match (cause, &details.blamed_change, rollback) {
             (Some(BAD_CHANGE), Some(change), _) => {
@@ -68,12 +70,14 @@ impl Blame {
     fn is_true(&self, case: &Case, cases: &[Case]) -> bool {
         match self {
             // What no application owns, such as a node, is neither known to be guilty nor innocent.
-            Self::Workload(one) => {
-                case.is_right_place(one) || cases.iter().all(|any| !any.owns(one))
+            Self::Workload(service) => {
+                case.is_right_place(service) || cases.iter().all(|other| !other.owns(service))
             }
-            Self::Release(one) => case.owns(one) && case.released.contains(one.workload_name()),
+            Self::Release(service) => {
+                case.owns(service) && case.released.contains(service.workload_name())
+            }
             Self::Change(object, at) => {
-                let owns = |one: &Case| one.owns_object(&object.namespace, &object.name);
+                let owns = |case: &Case| case.owns_object(&object.namespace, &object.name);
                 case.changes().contains(at) && (owns(case) || !cases.iter().any(owns))
             }
         }
@@ -83,12 +87,12 @@ impl Blame {
 /// Returns true if a statement about a fault blames something innocent. An incident of a shared
 /// proxy or a node may be about several faults, and it is enough that it is right about one.
 pub fn is_false(said: &Statement, case: &Case, cases: &[Case]) -> bool {
-    let faults = || cases.iter().filter(|one| !one.is_harmless);
-    let subjects = match faults().find(|one| one.owns(&said.root)) {
+    let faults = || cases.iter().filter(|case| !case.is_harmless);
+    let subjects = match faults().find(|fault| fault.owns(&said.root)) {
         Some(owner) if owner.name != case.name => return false,
         Some(_) => vec![case],
-        None => Vec::from_iter(faults().filter(|one| said.is_about(one))),
+        None => faults().filter(|fault| said.is_about(fault)).collect(),
     };
-    let is_true = |blame: &Blame| subjects.iter().any(|one| blame.is_true(one, cases));
+    let is_true = |blame: &Blame| subjects.iter().any(|fault| blame.is_true(fault, cases));
     !said.blames.iter().all(is_true)
 }
