@@ -1,59 +1,32 @@
-//! The evidence engine. It explains a shared fault first. Otherwise it follows the comparisons that
-//! point to a cause, weighs the other possible causes, searches the knowledge base and validates
-//! the best candidates. The result is a cause with a remedy, or an abstention with its reason.
+//! The evidence engine. [`EvidenceEngine::analyse_incident`] lists its stages in order.
 
-mod found;
+mod causes;
+mod choice;
 mod hypothesis;
 mod leads;
-mod mitigating;
+mod report;
+mod search;
+mod shared_fault;
 
 pub(crate) use hypothesis::is_unexplained;
+pub(crate) use search::knowledge_base_query;
 
 use crate::calibration::Calibrator;
-use crate::catalogue::{Catalogue, CauseProfile, Lead};
-use crate::circumstances::{details_for_approver, is_protected};
-use crate::experience::reject_repeated_failure;
+use crate::catalogue::{Catalogue, CauseProfile};
 use crate::intervals::window_for_reports_ms;
-use crate::mitigation::objections_to_request;
+use crate::mitigation::{Facts, objections_to_request};
 use crate::rank::rank_services;
 use crate::reason::{ScoredCause, score_all_causes};
-use crate::remedy::choose_remedy;
 use crate::retrieve::Retriever;
-use crate::self_healing::self_healing_reason;
-use crate::sentence;
-use crate::signs::{
-    DiagnosticSignEvaluator, describe_idle_time, describe_measured_and_usual, symptom_description,
-};
-use crate::validate::{
-    HypothesisRejection, check_no_competing_cause, passage_supports_remedy, validate_hypothesis,
-};
-use found::{build_diagnosis, for_approval};
 use picket_core::action::{Action, Reversibility};
 use picket_core::anomaly::Anomaly;
-use picket_core::details::Details;
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::evidence::{Evidence, EvidenceSource};
+use picket_core::cause::Cause;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::harm::WORK_UNDONE;
+use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::knowledge::Passage;
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine, PortResult};
-use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Maximum number of candidates listed in a diagnosis.
-const RANKED_CANDIDATES_MAX: usize = 5;
-/// Maximum number of candidates that are validated.
-const VALIDATED_CANDIDATES_MAX: usize = 3;
-/// Maximum number of pieces of evidence in a diagnosis.
-const EVIDENCE_MAX: usize = 24;
-/// Maximum number of alerts whose text is included in a query to the knowledge base.
-const QUERY_ALERTS_MAX: usize = 2;
-/// If the best candidate is less probable than this, the cause counts as unknown.
-const KNOWN_CAUSE_PROBABILITY_MIN: f64 = 0.5;
-/// Two candidates are ambiguous if the second is at least this probable and both together
-/// reach `AMBIGUOUS_PAIR_PROBABILITY_MIN`.
-const AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN: f64 = 0.2;
-const AMBIGUOUS_PAIR_PROBABILITY_MIN: f64 = 0.75;
 
 /// Thresholds for naming a cause.
 #[derive(Clone, Debug, PartialEq)]
@@ -135,195 +108,69 @@ impl EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
-        self.analyse_incident(incident, context)
+        self.analyse_incident(incident, context, None)
             .map(|analysis| analysis.diagnosis)
     }
 
-    /// Same as [`Self::diagnose_sync`], but also returns all candidates.
+    /// Same as [`Self::diagnose_sync`], but also returns all weighed causes. `named` is the cause
+    /// that a model has found, with its service.
     pub(crate) fn analyse_incident(
         &self,
         incident: &Incident,
         context: &DiagnosisContext,
+        named: Option<&(Cause, ServiceId)>,
     ) -> PortResult<IncidentAnalysis> {
         let fresh = self.without_stale_anomalies(incident, context);
-        if fresh.anomalies.is_empty() {
-            let diagnosis = self.abstain(
-                incident,
-                context,
-                &Calibrator::default(),
-                &[],
-                Abstention::Stale,
-            );
-            return Ok(IncidentAnalysis {
-                diagnosis,
-                weighed: Vec::new(),
-                fresh: incident.clone(),
-            });
+        let of_root = shared_fault::own_part_of_root(&fresh);
+        let mut inquiry = self.gather_facts(of_root.as_ref().unwrap_or(&fresh), context)?;
+
+        let mut candidates = vec![inquiry.best_cause()?];
+        candidates.extend(inquiry.playbook());
+        candidates.extend(inquiry.cause_of_model(named, &candidates[0])?);
+        candidates.extend(inquiry.mitigations());
+
+        let mut choice = inquiry.choose(candidates)?;
+        if of_root.is_some() {
+            shared_fault::spare_victims(&mut choice, &fresh, &inquiry);
         }
-        if let Some(fault) = incident.shared_fault() {
-            return Ok(IncidentAnalysis {
-                diagnosis: self.explain_shared_fault(&fresh, fault, context)?,
-                weighed: Vec::new(),
-                fresh,
-            });
-        }
-        if let Some(idle) = fresh
-            .anomalies
-            .first()
-            .filter(|_| !fresh.anomalies.iter().any(Anomaly::is_observed_long_enough))
-        {
-            let why = Abstention::TooEarly {
-                why: describe_idle_time(idle),
-            };
-            let diagnosis = self.abstain(incident, context, &Calibrator::default(), &[], why);
-            return Ok(IncidentAnalysis {
-                diagnosis,
-                weighed: Vec::new(),
-                fresh,
-            });
-        }
-        // The calibrator is fitted to earlier diagnoses that were graded. Without any, it does not
-        // change the probabilities.
-        let calibrator = Calibrator::fit(&context.reliability.to_samples());
-        let ranked = rank_services(&fresh, context);
-        let mut weighed = score_all_causes(&self.catalogue, &fresh, context, &ranked);
-        let found = self.choose_cause_or_abstain(&fresh, context, &calibrator, &mut weighed)?;
-        let mut diagnosis = self.mitigate(found, (&fresh, context), &calibrator, &weighed)?;
+
+        let mut diagnosis = inquiry.report(&choice, &fresh)?;
         crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
         Ok(IncidentAnalysis {
             diagnosis,
-            weighed,
-            fresh,
+            weighed: inquiry.weighed,
+            objection_to_model: choice.objection_to_model,
+            fresh: if fresh.anomalies.is_empty() {
+                incident.clone()
+            } else {
+                fresh
+            },
         })
     }
 
-    fn choose_cause_or_abstain(
-        &self,
-        incident: &Incident,
-        context: &DiagnosisContext,
-        calibrator: &Calibrator,
-        weighed: &mut Vec<ScoredCause>,
-    ) -> PortResult<Diagnosis> {
-        let confidence = |candidate: &ScoredCause| calibrator.apply(candidate.probability);
-        // If faults overlap, several causes can be true. Prefer the causes that this agent handles,
-        // then those on the service with the main symptom.
-        let mut sure: Vec<_> = (0..weighed.len())
-            .filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].profile))
-            .collect();
-        sure.sort_by(|a, b| {
-            let order = |w: &ScoredCause| {
-                (
-                    self.catalogue.agent_of(w.cause) != Some(incident.agent),
-                    w.service != incident.service,
-                )
-            };
-            order(&weighed[*a])
-                .cmp(&order(&weighed[*b]))
-                .then(weighed[*b].score.total_cmp(&weighed[*a].score))
-        });
-        let leading = sure.first().map(|i| weighed[*i].profile);
-        // A lead with a doubt counts only where the weighed evidence offers no remedy.
-        let accepts: fn(&Lead) -> bool = match leading {
-            _ if weighed.iter().any(ScoredCause::excludes_others) => |_| false,
-            Some(cause) if !cause.remedies.is_empty() => |lead| lead.doubt.is_none(),
-            _ => |_| true,
+    fn gather_facts<'a>(
+        &'a self,
+        incident: &'a Incident,
+        context: &'a DiagnosisContext,
+    ) -> PortResult<Inquiry<'a>> {
+        let mut inquiry = Inquiry {
+            engine: self,
+            incident,
+            context,
+            calibrator: Calibrator::fit(&context.reliability.to_samples()),
+            weighed: Vec::new(),
+            facts: None,
         };
-        if let Some(found) = self.follow_leads(incident, context, calibrator, weighed, accepts)? {
-            return Ok(found);
-        }
-        if let Some(why) = self_healing_reason(incident, context, leading, &self.settings) {
-            return Ok(self.abstain(
-                incident,
-                context,
-                calibrator,
-                weighed,
-                Abstention::SelfHealing { why },
-            ));
-        }
-        let mut against = None;
-        for index in sure.into_iter().take(VALIDATED_CANDIDATES_MAX) {
-            assign_evidence_ids(&mut weighed[index].evidence);
-            let chosen = &weighed[index];
-            let protected = is_protected(&chosen.service, context);
-            let action = if protected {
-                None
-            } else {
-                choose_remedy(chosen, incident, context)
-            };
-            let passages = self.search_passages(incident, chosen, action.as_ref())?;
-            let checked = check_no_competing_cause(chosen)
-                .and_then(|()| reject_repeated_failure(chosen, action.as_ref(), context))
-                .and_then(|()| {
-                    validate_hypothesis(
-                        &self.catalogue,
-                        &chosen.to_hypothesis(),
-                        action.as_ref(),
-                        &chosen.evidence,
-                        &passages,
-                        incident,
-                        context,
-                    )
-                });
-            match checked {
-                Ok(documents) => {
-                    let found = build_diagnosis(
-                        incident, context, weighed, index, action, protected, documents, &passages,
-                    );
-                    let found = Diagnosis {
-                        confidence: confidence(chosen),
-                        ..found
-                    };
-                    let signs = DiagnosticSignEvaluator::new(&chosen.service, incident, context);
-                    return Ok(match (chosen.profile.doubt)(&signs) {
-                        Some(why) => for_approval(found, &why),
-                        None => found,
-                    });
-                }
-                Err(HypothesisRejection::Contradicted(why)) => {
-                    against = against.or(Some(Abstention::Contradicted { why }))
-                }
-                Err(HypothesisRejection::Rivalled(rival)) => {
-                    against = against.or(Some(Abstention::Ambiguous {
-                        between: [chosen.cause, rival],
-                    }))
-                }
-                // Skip this candidate without giving a reason.
-                Err(HypothesisRejection::NoCause | HypothesisRejection::Uncited) => {}
-            }
-        }
-        if let Some(best) = weighed.first_mut()
-            && let Some(lead) = self.lead_for_cheap_remedy(best, incident, context, calibrator)
-        {
-            assign_evidence_ids(&mut best.evidence);
-            return self.diagnose_lead(&lead, incident, context, calibrator, weighed);
-        }
-        let why = against.unwrap_or_else(|| self.abstention_reason(calibrator, weighed));
-        Ok(self.abstain(incident, context, calibrator, weighed, why))
-    }
-
-    /// Searches the knowledge base for passages about a candidate and its remedy.
-    pub(crate) fn search_passages(
-        &self,
-        incident: &Incident,
-        chosen: &ScoredCause,
-        action: Option<&Action>,
-    ) -> PortResult<Vec<Passage>> {
-        let mut found = self.retriever.search(
-            &knowledge_base_query(incident, chosen, action),
-            self.settings.top_k,
-        )?;
-        if !found
+        if incident
+            .anomalies
             .iter()
-            .any(|passage| passage_supports_remedy(passage, chosen.cause, action))
+            .any(Anomaly::is_observed_long_enough)
         {
-            // With many symptoms, their words can outweigh those of the cause, so search
-            // for the cause alone too.
-            found.extend(self.retriever.search(
-                &search_terms_for_cause(chosen, action).join(". "),
-                self.settings.top_k,
-            )?);
+            let ranked = rank_services(incident, context);
+            inquiry.weighed = score_all_causes(&self.catalogue, incident, context, &ranked);
+            inquiry.facts = inquiry.facts_from(&incident.service, Some(&self.retriever))?;
         }
-        Ok(found)
+        Ok(inquiry)
     }
 
     /// Removes anomalies that are too old to be evidence, and those that began after `context.now`,
@@ -366,89 +213,48 @@ impl EvidenceEngine {
             _ => self.settings.min_confidence,
         }
     }
+}
 
-    fn abstention_reason(&self, calibrator: &Calibrator, weighed: &[ScoredCause]) -> Abstention {
-        let Some(best) = weighed.first() else {
-            return Abstention::UnknownCause;
-        };
-        if let Some(second) = weighed.get(1) {
-            let together = best.probability + second.probability;
-            // The probabilities of compatible causes can add up to more than 1. In that case both
-            // are reported as uncertain, not as ambiguous.
-            if calibrator.apply(best.probability) < self.required_confidence(best.profile)
-                && second.probability >= AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN
-                && (AMBIGUOUS_PAIR_PROBABILITY_MIN..=1.0).contains(&together)
-            {
-                return Abstention::Ambiguous {
-                    between: [best.cause, second.cause],
-                };
-            }
+/// What all stages know about one incident.
+struct Inquiry<'a> {
+    engine: &'a EvidenceEngine,
+    incident: &'a Incident,
+    context: &'a DiagnosisContext,
+    /// It is fitted to earlier diagnoses that were graded. Without any, it changes no probability.
+    calibrator: Calibrator,
+    /// The most probable first.
+    weighed: Vec<ScoredCause>,
+    /// `None` without harm, and for an agent without mitigations.
+    facts: Option<Facts<'a>>,
+}
+
+impl<'a> Inquiry<'a> {
+    fn facts_from(
+        &self,
+        start: &ServiceId,
+        retriever: Option<&Retriever>,
+    ) -> PortResult<Option<Facts<'a>>> {
+        if self.context.mitigations.permitted.is_empty() {
+            return Ok(None);
         }
-        if best.probability < KNOWN_CAUSE_PROBABILITY_MIN {
-            return Abstention::UnknownCause;
-        }
-        Abstention::LowConfidence {
-            percent: (calibrator.apply(best.probability) * 100.0).floor() as u8,
-        }
+        let scene = (self.incident, self.context);
+        Facts::gather(start, scene, &self.engine.settings, retriever)
     }
 
-    fn abstain(
-        &self,
-        incident: &Incident,
-        context: &DiagnosisContext,
-        calibrator: &Calibrator,
-        weighed: &[ScoredCause],
-        why: Abstention,
-    ) -> Diagnosis {
-        let best = weighed.first();
-        let mut evidence: Vec<Evidence> = best
-            .map(|b| b.evidence.iter().take(EVIDENCE_MAX / 2).cloned().collect())
-            .unwrap_or_default();
-        evidence.extend(
-            incident
-                .anomalies
-                .iter()
-                .take(EVIDENCE_MAX - evidence.len())
-                .map(|a| Evidence {
-                    id: String::new(),
-                    source: EvidenceSource::Anomaly,
-                    text: format!(
-                        "{}: {} ({})",
-                        a.service.name,
-                        symptom_description(a.symptom),
-                        describe_measured_and_usual(a)
-                    ),
-                    weight: 0.0,
-                    at: a.last_seen,
-                }),
-        );
-        assign_evidence_ids(&mut evidence);
-        let mut details = Details::filled();
-        if let Abstention::Offered { action, .. } = &why {
-            details = details_for_approver(action, context);
-            details
-                .approval_reasons
-                .insert(0, "the cause is not certain".to_owned());
+    /// Returns the facts as they look from a workload.
+    fn facts_at(&self, workload: &ServiceId) -> PortResult<Option<Facts<'a>>> {
+        if *workload == self.incident.service {
+            return Ok(self.facts.clone());
         }
-        Diagnosis {
-            incident: incident.id.clone(),
-            at: context.now,
-            sentence: sentence::describe_abstention(&self.catalogue, incident, &why, best),
-            verdict: Verdict::Abstained { why },
-            confidence: best.map_or(0.0, |b| calibrator.apply(b.probability)),
-            evidence,
-            ranking: weighed
-                .iter()
-                .take(RANKED_CANDIDATES_MAX)
-                .map(ScoredCause::to_candidate)
-                .collect(),
-            documents: Vec::new(),
-            reasoner: "evidence".to_owned(),
-            latency_ms: 0.0,
-            cost_usd: 0.0,
-            opinions: Vec::new(),
-            details,
-        }
+        self.facts_from(workload, Some(&self.engine.retriever))
+    }
+
+    fn confidence(&self, cause: &ScoredCause) -> f64 {
+        self.calibrator.apply(cause.probability)
+    }
+
+    fn is_sure(&self, cause: &ScoredCause) -> bool {
+        self.confidence(cause) >= self.engine.required_confidence(cause.profile)
     }
 }
 
@@ -458,6 +264,8 @@ pub(crate) struct IncidentAnalysis {
     pub diagnosis: Diagnosis,
     /// All candidates, most probable first.
     pub weighed: Vec<ScoredCause>,
+    /// Why the cause that a model has named leads to no offer.
+    pub objection_to_model: Option<String>,
     /// The incident without outdated anomalies.
     pub fresh: Incident,
 }
@@ -481,25 +289,6 @@ impl DiagnosticEngine for EvidenceEngine {
     }
 }
 
-/// Numbers the evidence, and removes texts that it already contains.
-fn assign_evidence_ids(evidence: &mut Vec<Evidence>) {
-    let mut texts = BTreeSet::new();
-    evidence.retain(|one| texts.insert(one.text.clone()));
-    for (index, one) in evidence.iter_mut().enumerate() {
-        one.id = format!("e{}", index + 1);
-    }
-}
-
-/// Returns search terms for the cause and its remedy.
-fn search_terms_for_cause(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
-    let mut parts = vec![
-        chosen.cause.as_str().replace('_', " "),
-        chosen.profile.description.to_owned(),
-    ];
-    parts.extend(action.map(|a| a.kind().as_str().replace('_', " ")));
-    parts
-}
-
 /// Work left undone and a burning budget follow from any other harm, and say nothing about its
 /// cause. If they are the only harm, figures that have recovered must not earn a remedy.
 fn keep_what_explains_harm(anomalies: &mut Vec<Anomaly>) {
@@ -515,26 +304,4 @@ fn keep_what_explains_harm(anomalies: &mut Vec<Anomaly>) {
         // A slight deviation can burn a strict budget.
         anomalies.retain(|a| !a.is_harmless_now() || (a.is_harmless() && !is_undone));
     }
-}
-
-/// Returns the query for the knowledge base: the cause, its remedy and the symptoms.
-pub(crate) fn knowledge_base_query(
-    incident: &Incident,
-    chosen: &ScoredCause,
-    action: Option<&Action>,
-) -> String {
-    let mut parts = search_terms_for_cause(chosen, action);
-    parts.extend(
-        incident
-            .symptoms_of(&chosen.service)
-            .into_iter()
-            .map(|s| symptom_description(s).into_owned()),
-    );
-    // The text of an alert contains the description of its rule and the name of its runbook.
-    let alerts = incident
-        .anomalies
-        .iter()
-        .filter(|a| a.service == chosen.service && a.alert_level().is_some());
-    parts.extend(alerts.take(QUERY_ALERTS_MAX).map(|a| a.series.clone()));
-    parts.join(". ")
 }

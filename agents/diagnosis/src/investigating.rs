@@ -7,7 +7,7 @@
 use crate::engine::{EvidenceEngine, is_unexplained};
 use picket_core::action::Action;
 use picket_core::cause::Cause;
-use picket_core::diagnosis::Diagnosis;
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::IncidentId;
 use picket_core::incident::Incident;
 use picket_core::investigation::{Investigation, InvestigationEnd};
@@ -128,9 +128,17 @@ impl<E> InvestigatingEngine<E> {
         let Some(named) = first.conclusion.and_then(|found| found.known_cause) else {
             return Ok(Err("the model named no cause of the catalogue".to_owned()));
         };
-        let offer = self
+        let analysis = self
             .evidence
-            .offer_for_hypothesis(&named, incident, context)?;
+            .analyse_incident(incident, context, Some(&named))?;
+        let offer = match analysis.diagnosis.verdict {
+            Verdict::Abstained {
+                why: Abstention::Offered { by_model: true, .. },
+            } => Ok(analysis.diagnosis),
+            _ => Err(analysis
+                .objection_to_model
+                .unwrap_or_else(|| "the reasoner has a result of its own".to_owned())),
+        };
         Ok(offer.and_then(|offer| {
             if self.investigators.len() < 2 {
                 return Err("no second model is configured to check the cause".to_owned());

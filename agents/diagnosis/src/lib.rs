@@ -5,11 +5,20 @@
 //! given a [`Catalogue`] of them.
 //!
 //! The crate is pure: the time comes from [`picket_core::ports::DiagnosisContext::now`], and
-//! external calls go only to the ports that the caller passes in. The steps are: [`rank`] finds the
-//! service, [`retrieve`] searches the knowledge base, [`reason`] computes log-odds for each cause
-//! in the catalogue, [`validate`] checks the result against the call graph, [`size`] computes the
-//! remedy's values, and [`engine`] combines them. If language models are configured, [`model`] asks
-//! for their opinion, and [`redact`] removes secrets and personal data from the question.
+//! external calls go only to the ports that the caller passes in.
+//!
+//! One line of decision leads to every remedy, and [`engine`] lists its stages:
+//!
+//! 1. **Facts.** [`rank`] orders the services, [`reason`] weighs each cause of the catalogue, and
+//!    [`mitigation`] finds the harm, its place, and the new errors in the logs.
+//! 2. **Candidates.** They are the best cause that passes [`validate`], with the remedy that [`size`]
+//!    computes; a team's playbook; a cause that a model has named; and the mitigations.
+//! 3. **Choice.** One pass raises objections to each candidate, and chooses to act, offer, wait or
+//!    explain.
+//! 4. **Report.** One function converts the choice to a diagnosis.
+//!
+//! If language models are configured, [`model`] asks for their opinion on that diagnosis, and
+//! [`redact`] removes secrets and personal data from the question.
 
 pub mod bm25;
 pub mod calibration;

@@ -1,12 +1,11 @@
-//! Turns a diagnosis into the offer of a team's playbook. Picket's objections are shown but veto
-//! nothing, because the team knows its workload.
+//! Says whether a team's playbook can run, and words its offer.
 
 use crate::circumstances::{details_for_approver, reason_to_wait};
 use crate::mitigation::{erases_data, review_request, size_request};
 use picket_core::action::{Action, Remediation};
 use picket_core::action_query::WantedAction;
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::playbook::{PLAYBOOK, PlaybookRef};
+use picket_core::diagnosis::Diagnosis;
+use picket_core::playbook::PlaybookRef;
 use picket_core::ports::DiagnosisContext;
 
 /// Returns why the action cannot work now, such as an autoscaler that would undo it.
@@ -26,17 +25,16 @@ pub fn reason_not_to_run(action: &Action, context: &DiagnosisContext) -> Option<
         .or_else(|| reason_to_wait(action, context))
 }
 
-/// Replaces the verdict, and keeps the evidence. `details.approval_reasons` then says why even an
-/// autonomous agent would ask.
-pub fn offer_playbook(
+/// `details.approval_reasons` then says why even an autonomous agent would ask.
+pub(crate) fn describe_playbook(
     diagnosis: &mut Diagnosis,
-    playbook: PlaybookRef,
-    action: Action,
+    playbook: &PlaybookRef,
+    action: &Action,
     objections: Vec<String>,
     context: &DiagnosisContext,
 ) {
-    let mut reasons = details_for_approver(&action, context).approval_reasons;
-    if erases_data(&action, context) {
+    let mut reasons = details_for_approver(action, context).approval_reasons;
+    if erases_data(action, context) {
         reasons.push("it erases data".to_owned());
     }
     let names_others = !objections.is_empty();
@@ -50,9 +48,11 @@ pub fn offer_playbook(
 
     let details = &mut diagnosis.details;
     // The costs contain the warnings about this action.
-    (details.warnings, details.stops_all_pods) = (Vec::new(), false);
-    (details.approval_reasons, details.playbook) = (reasons, Some(Box::new(playbook)));
-    details.is_filled = true;
+    details.warnings.clear();
+    details.stops_all_pods = false;
+    details.needs_approval = !reasons.is_empty();
+    details.approval_reasons = reasons;
+    details.playbook = Some(Box::new(playbook.clone()));
     let assessment = details.assessment.get_or_insert_default();
     if names_others && assessment.parties.is_empty() {
         assessment.parties = review.parties;
@@ -62,14 +62,4 @@ pub fn offer_playbook(
     let doubts = review.objections.join("; ");
     assessment.unchecked =
         Vec::from_iter((!doubts.is_empty()).then(|| format!("It may not help: {doubts}")));
-
-    // The confidence is in a cause, and a playbook claims none.
-    (diagnosis.confidence, diagnosis.documents) = (0.0, Vec::new());
-    diagnosis.verdict = Verdict::Abstained {
-        why: Abstention::Offered {
-            cause: PLAYBOOK,
-            action,
-            by_model: false,
-        },
-    };
 }

@@ -303,7 +303,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         }
         let case = &self.cases[id];
-        let Some((diagnosis, needs_approval)) = self.diagnose(case, round).await? else {
+        let Some(diagnosis) = self.diagnose(case, round).await? else {
             return Ok(());
         };
         let denied = self.denial_reason(&case.incident, &diagnosis);
@@ -311,7 +311,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         };
         case.next_at = now.plus_ms(self.settings.again_ms);
-        case.plan_needs_approval = needs_approval;
+
         let view = round.clusters.get(&case.incident.service.cluster);
         let is_mitigation = diagnosis
             .verdict
@@ -466,7 +466,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let is_during_incident =
             || view.is_some_and(|v| v.incident_around(&action.service).is_some());
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
-            || case.plan_needs_approval
+            || diagnosis.details.needs_approval
             || (only_raises_requests(&action) && is_during_incident())
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
         let known = self.profile.causes.iter().find(|own| own.cause == cause);
@@ -475,7 +475,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             proposal_severity((known.proposal_severity)(&case.incident), &action, readings)
         });
         let is_playbook = diagnosis.details.playbook.is_some();
-        if (is_offer && known.is_some()) || (is_playbook && case.plan_needs_approval) {
+        if (is_offer && known.is_some()) || (is_playbook && diagnosis.details.needs_approval) {
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
         }

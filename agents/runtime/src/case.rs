@@ -111,8 +111,7 @@ pub struct IncidentCase {
     pub(super) is_offer: bool,
     /// Whether its open entry is a pull request that a person merges.
     pub(super) has_pull_request: bool,
-    /// Whether the plan behind the latest diagnosis needs approval.
-    pub(super) plan_needs_approval: bool,
+
     /// The steps of a containment that have ended.
     pub(super) finished_steps: Vec<Action>,
     has_proposed_step: bool,
@@ -175,7 +174,7 @@ impl IncidentCase {
             is_accepted: false,
             is_offer: false,
             has_pull_request: false,
-            plan_needs_approval: false,
+
             finished_steps: Vec::new(),
             has_proposed_step: false,
             monthly_saving_usd: None,

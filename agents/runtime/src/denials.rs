@@ -59,6 +59,21 @@ impl DenialHistory {
         });
     }
 
+    /// Like [`Self::is_denied_for`], for any cause and any workload of the incident.
+    pub(super) fn is_kind_denied(
+        &self,
+        incident: &Incident,
+        kind: RemediationKind,
+        known: impl Fn(&IncidentId) -> bool,
+    ) -> bool {
+        self.0.iter().filter(|d| d.kind == kind).any(|d| {
+            d.incident == incident.id
+                || (!known(&d.incident)
+                    && incident.services.contains(&d.service)
+                    && incident.onset <= d.at)
+        })
+    }
+
     /// Returns whether an operator denied this kind of action for this incident.
     ///
     /// Incidents get new ids when the agent restarts. A denial for an id that is not `known`

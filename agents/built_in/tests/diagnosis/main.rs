@@ -110,6 +110,7 @@ impl IncidentScene {
             mitigations: picket_core::mitigation::MitigationScope {
                 permitted: picket_built_in_agents::agent_profile(AgentKind::Sre).mitigations,
                 tried: Vec::new(),
+                playbook: None,
             },
         };
         Self {

@@ -1,22 +1,17 @@
 //! Decides from the measurements alone whether a cause that a model names may lead to a proposal.
 
-use super::{
-    AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN, EvidenceEngine, assign_evidence_ids, build_diagnosis,
-    is_protected,
-};
-use crate::calibration::Calibrator;
-use crate::experience::reject_repeated_failure;
+use super::Inquiry;
+use super::causes::AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN;
+use super::choice::{Candidate, Source};
 use crate::mitigation::Objection;
-use crate::reason::ScoredCause;
 use crate::remedy::choose_remedy;
 use crate::self_healing::self_healing_reason;
-use crate::validate::{HypothesisRejection, validate_hypothesis};
+use crate::validate::HypothesisRejection;
 use picket_core::cause::Cause;
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::ids::ServiceId;
-use picket_core::incident::Incident;
 use picket_core::mitigation::MITIGATION;
-use picket_core::ports::{DiagnosisContext, PortResult};
+use picket_core::ports::PortResult;
 
 /// Returns true if the reasoner has no explanation. With other abstentions it waits, or offers the
 /// remedy of a cause.
@@ -35,85 +30,61 @@ pub(crate) fn is_unexplained(verdict: &Verdict) -> bool {
         )
 }
 
-impl EvidenceEngine {
-    /// Returns the offer of the cause's remedy, or why there is none. A model may settle a choice
-    /// between causes that the measurements both support, so rivals are no reason to refuse.
-    pub(crate) fn offer_for_hypothesis(
+impl Inquiry<'_> {
+    /// A model may settle a choice between causes that the measurements both support, so rivals are
+    /// no reason to refuse. `own` is the reasoner's candidate.
+    pub(super) fn cause_of_model(
         &self,
-        (cause, service): &(Cause, ServiceId),
-        incident: &Incident,
-        context: &DiagnosisContext,
-    ) -> PortResult<Result<Diagnosis, String>> {
-        let refuse = |why: &str| Ok(Err(why.to_owned()));
-        let mut analysis = self.analyse_incident(incident, context)?;
-        let (incident, weighed) = (&analysis.fresh, &mut analysis.weighed);
-        if !is_unexplained(&analysis.diagnosis.verdict) {
+        named: Option<&(Cause, ServiceId)>,
+        own: &Candidate,
+    ) -> PortResult<Option<Candidate>> {
+        let Some((cause, service)) = named else {
+            return Ok(None);
+        };
+        let (incident, context) = (self.incident, self.context);
+        let refuse = |why: &str| {
+            Ok(Some(Candidate {
+                source: Source::Model(None),
+                action: None,
+                objections: vec![Objection::Veto(why.to_owned())],
+            }))
+        };
+        if matches!(own.source, Source::Cause(_)) && own.action.is_none() {
             return refuse("the reasoner has a result of its own");
         }
-        if self.catalogue.agent_of(*cause) != Some(incident.agent) {
+        if self.engine.catalogue.agent_of(*cause) != Some(incident.agent) {
             return refuse("another agent handles this cause");
         }
-        let is_it = |one: &ScoredCause| one.cause == *cause && one.service == *service;
-        let Some(index) = weighed
-            .iter()
-            .position(|one| is_it(one) && one.is_confirmed)
+        let mut confirmed = self.weighed.iter().filter(|known| known.is_confirmed);
+        let Some(known) =
+            confirmed.find(|known| (known.cause, &known.service) == (*cause, service))
         else {
             return refuse("the measurements lack evidence that this cause requires");
         };
-        assign_evidence_ids(&mut weighed[index].evidence);
-        let chosen = &weighed[index];
-        let confidence =
-            Calibrator::fit(&context.reliability.to_samples()).apply(chosen.probability);
-        if confidence.min(chosen.probability) < AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN {
+        if self.confidence(known).min(known.probability) < AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN {
             return refuse("the other measurements speak against this cause");
         }
-        let profile = Some(chosen.profile);
-        if let Some(why) = self_healing_reason(incident, context, profile, &self.settings) {
+        let settings = &self.engine.settings;
+        if let Some(why) = self_healing_reason(incident, context, Some(known.profile), settings) {
             return refuse(&why);
         }
-        let action = choose_remedy(chosen, incident, context)
-            .filter(|_| !is_protected(&chosen.service, context));
-        let passages = self.search_passages(incident, chosen, action.as_ref())?;
-        let checked = reject_repeated_failure(chosen, action.as_ref(), context).and_then(|()| {
-            validate_hypothesis(
-                &self.catalogue,
-                &chosen.to_hypothesis(),
-                action.as_ref(),
-                &chosen.evidence,
-                &passages,
-                incident,
-                context,
-            )
-        });
-        let documents = match checked {
-            Ok(documents) => documents,
-            Err(HypothesisRejection::Contradicted(why)) => return refuse(&why),
-            Err(_) => return refuse("no measurement speaks for this cause"),
-        };
-        let found = build_diagnosis(
-            incident, context, weighed, index, action, false, documents, &passages,
-        );
-        let Some((cause, action)) = found.verdict.remedy() else {
-            return refuse("no remedy for this cause applies");
-        };
-        if let (Some(Objection::Veto(why) | Objection::Wait(why)), _) =
-            self.review((cause, action), (incident, context))?
-        {
-            return refuse(&why);
+        let action = choose_remedy(known, incident, context);
+        match self.validate_cause(known, known.profile, action)? {
+            Ok(Candidate {
+                source: Source::Cause(finding),
+                action: action @ Some(_),
+                objections,
+            }) => {
+                let source = Source::Model(Some(finding));
+                Ok(Some(Candidate {
+                    source,
+                    action,
+                    objections,
+                }))
+            }
+            Ok(_) => refuse("no remedy for this cause applies"),
+            Err(HypothesisRejection::Contradicted(why)) => refuse(&why),
+            Err(_) => refuse("no measurement speaks for this cause"),
         }
-        let why = Abstention::Offered {
-            cause,
-            action: action.clone(),
-            by_model: true,
-        };
-        Ok(Ok(Diagnosis {
-            verdict: Verdict::Abstained { why },
-            confidence,
-            sentence: format!(
-                "Two models suggest that {} It needs approval.",
-                found.sentence
-            ),
-            ..found
-        }))
     }
 }

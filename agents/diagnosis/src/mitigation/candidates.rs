@@ -17,7 +17,7 @@ const STALE_ADDRESS_MS: i64 = 5 * 60_000;
 
 /// What speaks for a candidate. The weaker it is, the more objections apply.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ground {
+pub(crate) enum Ground {
     Cause(Cause),
     /// A change or a comparison points to it.
     Measured,
@@ -30,17 +30,17 @@ pub(super) enum Ground {
 }
 
 pub(crate) struct Candidate {
-    pub(super) action: Action,
-    pub(super) ground: Ground,
+    pub action: Action,
+    pub ground: Ground,
     /// Why it may help.
-    pub(super) why: String,
+    pub why: String,
 }
 
 impl Candidate {
-    pub fn for_cause(cause: Cause, action: &Action) -> Self {
+    pub fn on_ground(ground: Ground, action: &Action) -> Self {
         Self {
             action: action.clone(),
-            ground: Ground::Cause(cause),
+            ground,
             why: String::new(),
         }
     }
@@ -62,7 +62,7 @@ impl Candidate {
     }
 }
 
-pub(super) fn candidates(facts: &Facts<'_>) -> Vec<Candidate> {
+pub(crate) fn candidates(facts: &Facts<'_>) -> Vec<Candidate> {
     let (origin, parties) = (&facts.place.origin, facts.parties());
     let ends = || facts.place.dependency.iter().chain([origin]);
     let rollbacks = parties

@@ -37,6 +37,7 @@ pub(super) struct Release {
     pub came_with_harm: bool,
 }
 
+#[derive(Clone)]
 pub(crate) struct Facts<'a> {
     pub(super) scene: Scene<'a>,
     pub(super) settings: &'a EngineSettings,

@@ -7,6 +7,7 @@ use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
+#[derive(Clone)]
 pub(super) struct Harm {
     pub sufferers: BTreeSet<ServiceId>,
     pub since: Timestamp,

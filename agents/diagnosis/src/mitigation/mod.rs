@@ -1,5 +1,5 @@
-//! Decides what to do about harm, whether or not its cause is in the catalogue:
-//! harm → place → facts → candidates → objections → offer.
+//! Finds what to do about harm, whether or not its cause is in the catalogue:
+//! harm → place → facts → candidates → objections. The engine chooses among the candidates.
 
 mod candidates;
 mod errors;
@@ -11,11 +11,11 @@ mod place;
 mod request;
 mod scene;
 
-pub(crate) use candidates::Candidate;
+pub(crate) use candidates::{Candidate, Ground, candidates};
 pub(crate) use facts::Facts;
 pub(crate) use objections::{Objection, objections_to, patience_for_guess_ms};
 pub use offer::add_costs;
-pub(crate) use offer::{Offer, assess, choose_offer, erases_data};
-pub(crate) use request::objections_to_request;
+pub(crate) use offer::{assess, describe_veto, erases_data};
+pub(crate) use request::{objections_as_advice, objections_to_request};
 pub use request::{review_request, size_request};
 pub use scene::direct_callees;

@@ -1,70 +1,22 @@
-//! The last step: the first candidate without a veto, with what it costs, or why there is none.
+//! Words for what is known about a fault, what an action costs, and why another is not offered.
 
-use super::candidates::candidates;
 use super::facts::{Facts, describe_trouble};
-use super::objections::{Objection, objections_to};
+
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::error_runbook::End;
 use picket_core::mitigation::Assessment;
 use picket_core::ports::DiagnosisContext;
 
-/// After this many actions without effect, a person takes over.
-const ATTEMPTS_MAX: usize = 2;
 /// An incident keeps this many log patterns of each workload, and this many in all.
 const SAVED_PATTERNS_MAX: (usize, usize) = (5, 15);
 const NAMES_MAX: usize = 3;
 
-pub(crate) enum Offer {
-    Now(Action),
-    /// There is a candidate, but it is too early for it.
-    Later(String),
-    None,
-}
-
-pub(crate) fn choose_offer(facts: &Facts<'_>) -> (Offer, Assessment) {
-    let (context, mut found) = (facts.scene.context, assess(facts));
-    if context.mitigations.tried.len() >= ATTEMPTS_MAX {
-        found.rejected = vec!["Two actions did not help, so Picket offers no third".to_owned()];
-        return (Offer::None, found);
+pub(crate) fn describe_veto(action: &Action, why: String, facts: &Facts<'_>) -> String {
+    // The runbook's advice is a whole sentence.
+    if facts.kind().is_some_and(|kind| kind.does_not_help == why) {
+        return why;
     }
-    'candidates: for candidate in candidates(facts) {
-        let (action, mut doubts) = (&candidate.action, Vec::new());
-        for objection in objections_to(&candidate, facts) {
-            match objection {
-                Objection::Veto(why) => {
-                    let is_advice = facts.kind().is_some_and(|kind| kind.does_not_help == why);
-                    let why = if is_advice {
-                        why
-                    } else {
-                        describe_veto(action, &why)
-                    };
-                    if !found.rejected.contains(&why) {
-                        found.rejected.push(why);
-                    }
-                    continue 'candidates;
-                }
-                Objection::Wait(why) => {
-                    found.rejected.clear();
-                    return (Offer::Later(why), found);
-                }
-                Objection::Doubt(why) => doubts.push(why),
-            }
-        }
-        found
-            .observations
-            .retain(|one| !candidate.why.contains(one));
-        if !doubts.is_empty() {
-            found.unchecked = vec![format!("It may not help: {}", doubts.join("; "))];
-        }
-        found.place = action.service.clone();
-        found.why = Some(candidate.why);
-        return (Offer::Now(candidate.action), found);
-    }
-    (Offer::None, found)
-}
-
-fn describe_veto(action: &Action, why: &str) -> String {
     let what = match action.kind() {
         RemediationKind::RolloutRestart => "restart of",
         RemediationKind::Rollback => "rollback of",

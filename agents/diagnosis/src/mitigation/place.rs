@@ -17,6 +17,7 @@ const JOB_LEAD_MS: i64 = 120_000;
 /// Metrics may date harm this much before its cause.
 const JOB_SKEW_MS: i64 = 30_000;
 
+#[derive(Clone)]
 pub(super) struct Place {
     /// The application that runs into the fault.
     pub origin: ServiceId,

@@ -103,34 +103,31 @@ fn scale(readings: &Readings, from: u32, replicas: u32) -> Result<Remediation, S
     }
 }
 
-/// Judges the action as Picket would if it had thought of it. Returns `None` without harm.
+/// Returns `None` without harm.
 pub(crate) fn objections_to_request(
     action: &Action,
     scene: (&Incident, &DiagnosisContext),
     settings: &EngineSettings,
     retriever: &Retriever,
 ) -> PortResult<Option<Vec<String>>> {
-    let Some(facts) = Facts::gather(&scene.0.service, scene, settings, Some(retriever))? else {
-        return Ok(None);
-    };
+    let facts = Facts::gather(&scene.0.service, scene, settings, Some(retriever))?;
+    Ok(facts.map(|facts| objections_as_advice(action, &facts)))
+}
+
+/// Judges the action as Picket would if it had thought of it.
+pub(crate) fn objections_as_advice(action: &Action, facts: &Facts<'_>) -> Vec<String> {
     // The rules for scaling are about more replicas.
     if matches!(action.remediation, Remediation::Scale { replicas, from } if replicas < from) {
-        return Ok(Some(vec![
-            "it takes capacity away during an incident".to_owned(),
-        ]));
+        return vec!["it takes capacity away during an incident".to_owned()];
     }
-    let own = candidates(&facts)
+    let own = candidates(facts)
         .into_iter()
         .find(|own| own.action.kind() == action.kind() && own.action.service == action.service);
-    let candidate = Candidate {
-        action: action.clone(),
-        ground: own.map_or(Ground::Guess, |own| own.ground),
-        why: String::new(),
-    };
-    let all = objections_to(&candidate, &facts).into_iter();
-    Ok(Some(Vec::from_iter(all.map(
-        |(Objection::Veto(why) | Objection::Wait(why) | Objection::Doubt(why))| why,
-    ))))
+    let candidate = Candidate::on_ground(own.map_or(Ground::Guess, |own| own.ground), action);
+    objections_to(&candidate, facts)
+        .into_iter()
+        .map(|(Objection::Veto(why) | Objection::Wait(why) | Objection::Doubt(why))| why)
+        .collect()
 }
 
 /// Adds what holds even without an incident to the engine's objections, `judged`.

@@ -368,7 +368,7 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
-        let analysis = self.evidence.analyse_incident(incident, context)?;
+        let analysis = self.evidence.analyse_incident(incident, context, None)?;
         // Skip the models if no action can follow: the incident is self-healing, or the evidence is
         // too old or too new.
         let settled = matches!(
@@ -380,7 +380,8 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
             }
         );
         let is_known = analysis.weighed.iter().any(ScoredCause::excludes_others)
-            || analysis.fresh.shared_fault().is_some();
+            || analysis.fresh.shared_fault().is_some()
+            || analysis.diagnosis.details.playbook.is_some();
         if self.panel.models.is_empty() || settled || is_known {
             return Ok(analysis.diagnosis);
         }

@@ -1,5 +1,6 @@
 //! Diagnoses an incident with the plans of the agent's planner.
 
+use super::playbooks::add_playbook_notes;
 use super::{Agent, StepInputs};
 use crate::IncidentCase;
 use crate::cluster::ClusterView;
@@ -7,7 +8,7 @@ use crate::intrusion::is_security_event;
 use crate::plan::{Plan, PlanInputs, add_facts};
 use crate::suspects::{add_to_context, approval_reason, failure_of};
 use picket_core::action::RemediationKind;
-use picket_core::diagnosis::Diagnosis;
+use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::mitigation::MitigationScope;
@@ -24,12 +25,11 @@ use std::collections::{BTreeMap, BTreeSet};
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
 {
-    /// Returns the diagnosis, and whether its plan needs approval.
     pub(super) async fn diagnose(
         &self,
         case: &IncidentCase,
         round: StepInputs<'_>,
-    ) -> PortResult<Option<(Diagnosis, bool)>> {
+    ) -> PortResult<Option<Diagnosis>> {
         let (now, kind) = (round.now, self.profile.kind);
         let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
             return Ok(None);
@@ -52,6 +52,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             MitigationScope {
                 permitted: self.profile.mitigations,
                 tried: case.useless.clone(),
+                playbook: None,
             },
             now,
         );
@@ -75,12 +76,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 event.last_seen = event.last_seen.max(context.now);
             }
         }
+        let notes = self.add_playbook(case, &mut context, now);
         let started = (self.settings.stopwatch)();
         let mut diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
-        add_costs(&mut diagnosis, &context);
-        self.apply_playbook(case, &mut diagnosis, (&incident, &context), now);
+        if diagnosis.details.playbook.is_none() {
+            add_costs(&mut diagnosis, &context);
+        }
+        add_playbook_notes(&mut diagnosis, notes, &incident);
         add_figures(&mut diagnosis, &incident, &context);
         let api_facts = |service: &ServiceId| view.readings(service)?.api_facts();
         diagnosis.details.api = api_facts(&incident.service).map(Box::new);
@@ -116,10 +120,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             diagnosis.add_approval_reason(why);
         }
         add_whereabouts(&mut diagnosis, &incident, &context, api_facts);
-        let needs_approval = doubt.is_some()
-            || plan.is_some_and(|p| p.needs_approval)
-            || (is_playbook && !diagnosis.details.approval_reasons.is_empty());
-        Ok(Some((diagnosis, needs_approval)))
+        diagnosis.details.needs_approval |= plan.is_some_and(|plan| plan.needs_approval);
+        Ok(Some(diagnosis))
     }
 
     /// Returns true if a step waits for an approval that it would not need if it were proposed now.
@@ -129,9 +131,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         view: &ClusterView,
         now: Timestamp,
     ) -> bool {
-        let proposed = case.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
-        case.plan_needs_approval
-            && case.is_offer_open()
+        let asked = case.diagnosis.as_ref().filter(|d| d.details.needs_approval);
+        let proposed = asked
+            .map(|d| &d.verdict)
+            .filter(|verdict| matches!(verdict, Verdict::Cause { .. }));
+        let proposed = proposed.and_then(Verdict::remedy);
+        case.is_offer_open()
             && self.phase.phase_in(&case.incident.service.cluster) == Phase::Autonomous
             && proposed.is_some_and(|(_, action)| {
                 let plans = self.plans(case, &case.incident, view, now);

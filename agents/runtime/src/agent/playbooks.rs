@@ -1,14 +1,15 @@
 //! The SRE agent's part in the teams' playbooks: it offers them, and pages when one is suspended.
 
 use super::{Agent, StepInputs};
-use crate::case::{IncidentCase, NextStep};
-use crate::playbooks::{Match, Matches, describe_suspension, match_playbooks};
+use crate::case::IncidentCase;
+use crate::playbooks::{Matches, describe_suspension, match_playbooks};
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::blocker::Blocker;
 use picket_core::coordination::Command;
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::ids::AgentKind;
+use picket_core::diagnosis::Diagnosis;
+use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident::Incident;
+use picket_core::mitigation::PlaybookTurn;
 use picket_core::phase::Phase;
 use picket_core::playbook::{PLAYBOOK, PlaybookRecord};
 use picket_core::ports::{
@@ -16,7 +17,7 @@ use picket_core::ports::{
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::playbook::{offer_playbook, reason_not_to_run};
+use picket_diagnosis::playbook::reason_not_to_run;
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
@@ -86,84 +87,45 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         result
     }
 
-    /// Puts a playbook in the place of the engine's offer, or says why none runs.
-    pub(super) fn apply_playbook(
+    /// Makes the next playbook a candidate of the diagnosis. Returns why others do not run.
+    pub(super) fn add_playbook(
         &self,
         case: &IncidentCase,
-        diagnosis: &mut Diagnosis,
-        (incident, context): (&Incident, &DiagnosisContext),
+        context: &mut DiagnosisContext,
         now: Timestamp,
-    ) {
-        let matches = &case.playbooks.matches;
-        let mut notes = matches.notes.clone();
-        if let Some(next) = &matches.next
-            && !self.does_cause_go_first(case, diagnosis, next)
-        {
-            let (name, trigger) = (&next.playbook.name, &next.playbook.trigger);
-            match &next.action {
-                Some(action) if let Some(why) = reason_not_to_run(action, context) => {
-                    notes.push(format!("The playbook {name} cannot run: {why}"))
-                }
-                Some(action) => {
-                    let objections = match self.ports.engine.objections(action, incident, context) {
-                        Ok(judged) => judged.unwrap_or_default(),
-                        Err(error) => vec![format!("Picket could not judge this: {error}")],
-                    };
-                    offer_playbook(
-                        diagnosis,
-                        next.playbook.clone(),
-                        action.clone(),
-                        objections,
-                        context,
-                    );
-                }
-                None if case.awaited_playbook(now).is_some() => {
-                    let why = format!("the playbook {name} will run by itself if {trigger} lasts");
-                    diagnosis.sentence = format!("Picket waits: {why}.");
-                    diagnosis.details.assessment = None;
-                    diagnosis.verdict = Verdict::Abstained {
-                        why: Abstention::SelfHealing { why },
-                    };
-                }
-                None => {}
-            }
-        }
-        if diagnosis.verdict.remedy().is_some() {
-            for note in notes {
-                diagnosis.add_warning(&format!("{note}."));
-            }
-        } else if !notes.is_empty() {
-            let assessment = diagnosis.details.assessment.get_or_insert_default();
-            if assessment.place.name.is_empty() {
-                assessment.place = incident.service.clone();
-            }
-            notes.append(&mut assessment.rejected);
-            assessment.rejected = notes;
-        }
-    }
-
-    /// The remedy of a known cause goes first if it is another action, or if it alone needs no person.
-    fn does_cause_go_first(
-        &self,
-        case: &IncidentCase,
-        diagnosis: &Diagnosis,
-        next: &Match,
-    ) -> bool {
-        let Verdict::Cause {
-            action: Some(action),
-            ..
-        } = &diagnosis.verdict
-        else {
-            return false;
+    ) -> Vec<String> {
+        let mut notes = case.playbooks.matches.notes.clone();
+        let Some(next) = &case.playbooks.matches.next else {
+            return notes;
         };
-        let is_autonomous = self.phase.phase_in(&action.service.cluster) == Phase::Autonomous;
-        (!next.is_like(action) || (is_autonomous && !next.is_unattended))
-            && case.playbooks.turn.as_ref() != Some(&next.playbook.digest)
-            && self.denial_reason(&case.incident, diagnosis).is_none()
-            && matches!(
-                case.next_step(diagnosis, self.profile.causes),
-                NextStep::Propose(_)
-            )
+        match &next.action {
+            Some(action) if let Some(why) = reason_not_to_run(action, context) => {
+                notes.push(format!(
+                    "The playbook {} cannot run: {why}",
+                    next.playbook.name
+                ));
+            }
+            None if case.awaited_playbook(now).is_none() => {}
+            action => {
+                let is_known = |other: &IncidentId| self.cases.contains_key(other);
+                let has_begun = case.playbooks.turn.as_ref() == Some(&next.playbook.digest);
+                let remedies = self.profile.causes.iter().flat_map(|cause| cause.remedies);
+                let open = remedies.copied().filter(|kind| {
+                    !has_begun
+                        && case.may_propose(*kind, now)
+                        && !self.denials.is_kind_denied(&case.incident, *kind, is_known)
+                });
+                let is_autonomous = self.phase.phase_in(&next.service.cluster) == Phase::Autonomous;
+                context.mitigations.playbook = Some(PlaybookTurn {
+                    playbook: next.playbook.clone(),
+                    action: action.clone(),
+                    yields_to: open.collect(),
+                    keeps: (next.is_unattended || !is_autonomous)
+                        .then(|| (next.kind, next.service.clone())),
+                });
+            }
+        }
+        notes
     }
 
     /// Queues one page for each suspension, also if its incident has ended.
@@ -196,5 +158,25 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.action_pages
             .unsent
             .retain(|mark, _| !lifted.contains(mark));
+    }
+}
+
+/// Says why playbooks do not run.
+pub(super) fn add_playbook_notes(
+    diagnosis: &mut Diagnosis,
+    mut notes: Vec<String>,
+    incident: &Incident,
+) {
+    if diagnosis.verdict.remedy().is_some() {
+        for note in notes {
+            diagnosis.add_warning(&format!("{note}."));
+        }
+    } else if !notes.is_empty() {
+        let assessment = diagnosis.details.assessment.get_or_insert_default();
+        if assessment.place.name.is_empty() {
+            assessment.place = incident.service.clone();
+        }
+        notes.append(&mut assessment.rejected);
+        assessment.rejected = notes;
     }
 }

@@ -53,6 +53,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let scope = MitigationScope {
             permitted: self.profile.mitigations,
             tried: case.map(|case| case.useless.clone()).unwrap_or_default(),
+            playbook: None,
         };
         let context = view.diagnosis_context(
             &around,

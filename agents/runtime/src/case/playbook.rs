@@ -3,6 +3,7 @@
 use super::{CaseStage, IncidentCase};
 use crate::playbooks::{Match, Matches};
 use picket_core::action::Digest;
+use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::EntryId;
@@ -31,6 +32,13 @@ pub(crate) struct PlaybookWork {
 impl IncidentCase {
     pub(crate) fn offered_playbook(&self) -> Option<&PlaybookRef> {
         self.diagnosis.as_ref()?.details.playbook.as_deref()
+    }
+
+    /// Returns false if such an action did not help, or if the cluster would refuse it.
+    pub(crate) fn may_propose(&self, kind: RemediationKind, now: Timestamp) -> bool {
+        let refusal = self.not_possible.get(&kind);
+        !self.tried.contains(&kind)
+            && refusal.is_none_or(|(_, until)| until.is_some_and(|until| until <= now))
     }
 
     /// Returns the playbook that is about to run unattended.

@@ -39,6 +39,9 @@ pub struct Details {
     pub obstacle: Option<Obstacle>,
     /// True if the workload's update strategy lets the action stop all pods at once.
     pub stops_all_pods: bool,
+    /// True if a person must decide about the remedy in every phase.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_approval: bool,
     /// Clauses that say why a person must decide.
     pub approval_reasons: Vec<String>,
     /// Sentences for the approver.

@@ -123,6 +123,7 @@ impl Diagnosis {
     pub fn add_approval_reason(&mut self, why: &str) {
         self.sentence = format!("{} A person must decide, because {why}.", self.sentence);
         self.details.approval_reasons.push(why.to_owned());
+        self.details.needs_approval = true;
     }
 
     /// Adds sentences for the approver.

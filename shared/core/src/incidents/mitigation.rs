@@ -4,6 +4,7 @@ use crate::action::{Action, RemediationKind};
 use crate::cause::Cause;
 use crate::ids::{DocumentId, ServiceId};
 use crate::log_patterns::LogPattern;
+use crate::playbook::PlaybookRef;
 use serde::{Deserialize, Serialize};
 
 /// What a mitigation has in the place of a cause.
@@ -16,6 +17,27 @@ pub struct MitigationScope {
     pub permitted: &'static [RemediationKind],
     /// The actions that were carried out and did not end the harm.
     pub tried: Vec<Action>,
+    pub playbook: Option<PlaybookTurn>,
+}
+
+/// A team's playbook that applies to an incident.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlaybookTurn {
+    pub playbook: PlaybookRef,
+    /// `None` while it waits to run by itself.
+    pub action: Option<Action>,
+    /// The remedies that a known cause may propose before it.
+    pub yields_to: Vec<RemediationKind>,
+    /// Its own step, unless a known cause could take that with less approval.
+    pub keeps: Option<(RemediationKind, ServiceId)>,
+}
+
+impl PlaybookTurn {
+    #[must_use]
+    pub fn yields_to(&self, remedy: &Action) -> bool {
+        self.yields_to.contains(&remedy.kind())
+            && self.keeps != Some((remedy.kind(), remedy.service.clone()))
+    }
 }
 
 impl MitigationScope {

@@ -1,0 +1,255 @@
+//! Raises the objections to each candidate, and chooses one.
+
+use super::Inquiry;
+use super::causes::Finding;
+use crate::mitigation::{self, Ground, Objection, describe_veto, erases_data, objections_to};
+use crate::size::default_remedy_for;
+use picket_core::action::Action;
+use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
+use picket_core::diagnosis::Abstention;
+use picket_core::playbook::PlaybookRef;
+use picket_core::ports::PortResult;
+
+/// After this many actions without effect, a person takes over.
+const ATTEMPTS_MAX: usize = 2;
+
+/// Something that Picket could do, or say in its place.
+pub(super) struct Candidate {
+    pub source: Source,
+    pub action: Option<Action>,
+    /// Those that its source has raised.
+    pub objections: Vec<Objection>,
+}
+
+pub(super) enum Source {
+    Cause(Box<Finding>),
+    NoCause(Abstention),
+    /// `None` if the measurements do not support the model's cause.
+    Model(Option<Box<Finding>>),
+    Playbook(PlaybookRef),
+    /// With why it may help.
+    Mitigation(Ground, String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// The action needs no approval, as far as the diagnosis can tell.
+    Act,
+    /// A person decides, and reads these doubts.
+    Offer(Vec<String>),
+    Wait(String),
+    Explain,
+}
+
+pub(super) struct Choice {
+    pub candidate: Candidate,
+    pub decision: Decision,
+    /// Why Picket offers no mitigation. `None` if the choice did not come to them.
+    pub rejected: Option<Vec<String>>,
+    pub objection_to_model: Option<String>,
+}
+
+impl Candidate {
+    pub const fn no_cause(why: Abstention) -> Self {
+        Self {
+            source: Source::NoCause(why),
+            action: None,
+            objections: Vec::new(),
+        }
+    }
+}
+
+impl Inquiry<'_> {
+    pub(super) fn playbook(&self) -> Option<Candidate> {
+        let turn = self.context.mitigations.playbook.as_ref()?;
+        let (name, trigger) = (&turn.playbook.name, &turn.playbook.trigger);
+        let why = format!("the playbook {name} will run by itself if {trigger} lasts");
+        Some(Candidate {
+            source: Source::Playbook(turn.playbook.clone()),
+            action: turn.action.clone(),
+            objections: turn
+                .action
+                .is_none()
+                .then_some(Objection::Wait(why))
+                .into_iter()
+                .collect(),
+        })
+    }
+
+    pub(super) fn mitigations(&self) -> impl Iterator<Item = Candidate> {
+        let facts = self.facts.iter().filter(|_| !self.has_given_up());
+        facts
+            .flat_map(mitigation::candidates)
+            .map(|step| Candidate {
+                source: Source::Mitigation(step.ground, step.why),
+                action: Some(step.action),
+                objections: Vec::new(),
+            })
+    }
+
+    const fn has_given_up(&self) -> bool {
+        self.context.mitigations.tried.len() >= ATTEMPTS_MAX
+    }
+
+    /// Takes the first candidate that settles the matter. Without one, the first candidate, which is
+    /// about the cause, explains the incident.
+    pub(super) fn choose(&self, candidates: Vec<Candidate>) -> PortResult<Choice> {
+        let mut choice = Choice {
+            candidate: Candidate::no_cause(Abstention::UnknownCause),
+            decision: Decision::Explain,
+            rejected: None,
+            objection_to_model: None,
+        };
+        let mut rejected = Vec::new();
+        if self.has_given_up() {
+            rejected.push("Two actions did not help, so Picket offers no third".to_owned());
+        }
+        for candidate in candidates {
+            let decision = self.decide(&candidate)?;
+            tracing::debug!(incident = %self.incident.id, action = ?candidate.action, ?decision, "Judged a candidate");
+            match (&candidate.source, decision) {
+                (Source::Model(_), Err(why) | Ok(Decision::Wait(why))) => {
+                    choice.objection_to_model = Some(why);
+                }
+                (Source::Mitigation(..), Err(why)) => {
+                    let step = candidate.action.as_ref().zip(self.facts.as_ref());
+                    let why = step.map(|(action, facts)| describe_veto(action, why, facts));
+                    rejected.extend(why.filter(|why| !rejected.contains(why)));
+                }
+                (_, Err(why)) => {
+                    choice.candidate = Candidate::no_cause(Abstention::Contradicted { why });
+                }
+                (Source::Mitigation(..), Ok(decision)) => {
+                    let is_wait = matches!(decision, Decision::Wait(_));
+                    // A named cause tells more than that it is too early for a guess.
+                    let names_cause = matches!(choice.candidate.source, Source::Cause(_))
+                        && choice.decision == Decision::Explain;
+                    if is_wait {
+                        rejected.clear();
+                    }
+                    if !(is_wait && names_cause) {
+                        choice.candidate = candidate;
+                        choice.decision = decision;
+                    }
+                    break;
+                }
+                (_, Ok(decision)) => {
+                    let is_settled = self.settles(&candidate, &decision)?;
+                    choice.candidate = candidate;
+                    choice.decision = decision;
+                    if is_settled {
+                        return Ok(choice);
+                    }
+                }
+            }
+        }
+        choice.rejected = Some(rejected);
+        Ok(choice)
+    }
+
+    /// Returns what the strongest objection leaves of a candidate, or else the veto.
+    fn decide(&self, candidate: &Candidate) -> PortResult<Result<Decision, String>> {
+        let mut objections = candidate.objections.clone();
+        match (&candidate.source, &candidate.action) {
+            (Source::NoCause(Abstention::SelfHealing { why }), _) => {
+                objections.push(Objection::Wait(why.clone()));
+            }
+            (Source::Cause(finding) | Source::Model(Some(finding)), Some(action))
+                if !self.was_tried(action) =>
+            {
+                objections.extend(self.objections_to_remedy(finding.cause.cause, action)?);
+            }
+            (Source::Mitigation(ground, _), Some(action)) => {
+                let step = mitigation::Candidate::on_ground(*ground, action);
+                objections.extend(
+                    self.facts
+                        .iter()
+                        .flat_map(|facts| objections_to(&step, facts)),
+                );
+            }
+            // The team knows its workload, so the objections to a playbook only inform the approver.
+            _ => {}
+        }
+        objections.sort_by_key(Objection::rank);
+        let mut doubts = Vec::new();
+        for objection in objections {
+            match objection {
+                Objection::Veto(why) => return Ok(Err(why)),
+                Objection::Wait(why) => return Ok(Ok(Decision::Wait(why))),
+                Objection::Doubt(why) => doubts.push(why),
+            }
+        }
+        Ok(Ok(match candidate.source {
+            _ if candidate.action.is_none() => Decision::Explain,
+            Source::Cause(_) if doubts.is_empty() => Decision::Act,
+            _ => Decision::Offer(doubts),
+        }))
+    }
+
+    /// The remedy of a cause may run without approval. It is therefore also judged without the texts
+    /// of errors, so that no text can clear the way for it.
+    fn objections_to_remedy(&self, cause: Cause, action: &Action) -> PortResult<Vec<Objection>> {
+        let (target, remedy) = (
+            &action.service,
+            mitigation::Candidate::on_ground(Ground::Cause(cause), action),
+        );
+        let views = [self.facts_at(target)?, self.facts_from(target, None)?];
+        let views = views.iter().flatten();
+        let mut all: Vec<_> = views
+            .flat_map(|facts| objections_to(&remedy, facts))
+            .collect();
+        // This holds without harm too, as for a forecast. Pods that crash have lost their data already.
+        let symptoms = self.incident.symptoms_of(target);
+        let has_crashed =
+            symptoms.contains(&Symptom::OomKilled) || symptoms.contains(&Symptom::CrashLoop);
+        let applies = !self.context.mitigations.permitted.is_empty();
+        if applies && erases_data(action, self.context) && !has_crashed {
+            all.push(Objection::Doubt("it erases data".to_owned()));
+        }
+        Ok(all)
+    }
+
+    fn was_tried(&self, action: &Action) -> bool {
+        self.context
+            .mitigations
+            .has_tried(action.kind(), &action.service)
+    }
+
+    /// Returns false if a later candidate may still do better.
+    fn settles(&self, candidate: &Candidate, decision: &Decision) -> PortResult<bool> {
+        let playbook = self.context.mitigations.playbook.as_ref();
+        Ok(match (&candidate.source, &candidate.action) {
+            (Source::Playbook(_) | Source::Model(_) | Source::Mitigation(..), _) => true,
+            (_, Some(action)) if self.was_tried(action) => false,
+            (Source::Cause(finding), Some(action)) if let Some(turn) = playbook => {
+                let agent = self.engine.catalogue.agent_of(finding.cause.cause);
+                *decision == Decision::Act
+                    && agent == Some(self.incident.agent)
+                    && turn.yields_to(action)
+            }
+            _ if playbook.is_some() => false,
+            (Source::Cause(finding), action) => {
+                action.is_some() || finding.cause.profile.standalone
+            }
+            (Source::NoCause(Abstention::SelfHealing { .. }), _) => {
+                self.awaits_remedy_of_cause()?
+            }
+            (Source::NoCause(_), _) => false,
+        })
+    }
+
+    /// Only a remedy that may run by itself is worth a longer wait than an offer.
+    fn awaits_remedy_of_cause(&self) -> PortResult<bool> {
+        for cause in self.weighed.iter().filter(|cause| self.is_sure(cause)) {
+            let remedy = default_remedy_for(cause.profile, &cause.service, self.context);
+            let objections = remedy.map(|action| self.objections_to_remedy(cause.cause, &action));
+            if cause.profile.excludes_others
+                || objections.transpose()?.is_some_and(|all| all.is_empty())
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
