@@ -52,11 +52,18 @@ impl OverviewReader {
     }
 }
 
-/// Returns the open incidents and episodes, the most severe first.
+/// Returns the open incidents and episodes, outages first and then by severity.
 pub async fn fetch_open_incidents(source: &RecordSource) -> anyhow::Result<Vec<IncidentRecord>> {
     let query = RecordQuery::Incidents { id: None };
     let mut records = source.read(query).await?.incidents;
     records.retain(|record| record.incident.status == IncidentStatus::Open);
-    records.sort_by_key(|record| (record.incident.severity.number(), record.incident.opened_at));
+    records.sort_by_key(|record| {
+        let incident = &record.incident;
+        (
+            incident.outage().is_none(),
+            incident.severity.number(),
+            incident.opened_at,
+        )
+    });
     Ok(records)
 }

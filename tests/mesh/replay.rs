@@ -299,3 +299,69 @@ async fn a_slow_service_pages_although_only_a_counter_has_the_status() {
         assert!(text.contains(part), "{text}");
     }
 }
+
+/// Returns the histograms of ingress-nginx for this traffic, with the Prometheus Operator's labels.
+fn series_of_ingress(traffic: &Value, start_s: i64) -> String {
+    const BOUNDS: [&str; 5] = ["0.005", "0.05", "0.1", "10", "+Inf"];
+    let name = "nginx_ingress_controller_request_duration_seconds";
+    let mut series = BTreeMap::<String, Vec<f64>>::new();
+    let minutes = 60 * traffic["hours"].as_u64().unwrap() as usize;
+    for (service, parts) in traffic["services"].as_object().unwrap() {
+        for part in parts.as_array().unwrap() {
+            let labels = format!(
+                r#"namespace="ingress",pod="nginx-1",controller_namespace="ingress",controller_pod="nginx-1",exported_namespace="shop",exported_service="{service}",method="GET",status="{}""#,
+                part["status"]
+            );
+            let seconds = part["seconds"].as_f64().unwrap();
+            let periods: Vec<[usize; 2]> =
+                serde_json::from_value(part["minutes"].clone()).unwrap_or(vec![[0, minutes]]);
+            let buckets = BOUNDS.map(|bound| {
+                let is_within = seconds <= bound.parse().unwrap();
+                (
+                    format!(r#"{name}_bucket{{{labels},le="{bound}"}}"#),
+                    f64::from(is_within),
+                )
+            });
+            let totals = [("count", 1.0), ("sum", seconds)]
+                .map(|(end, each)| (format!("{name}_{end}{{{labels}}}"), each));
+            for (key, each) in buckets.into_iter().chain(totals) {
+                let growth = series.entry(key).or_insert_with(|| vec![0.0; minutes]);
+                for minute in periods.iter().flat_map(|[from, to]| *from..*to) {
+                    growth[minute] += each * part["a_minute"].as_f64().unwrap();
+                }
+            }
+        }
+    }
+    let mut lines = Vec::new();
+    for (key, growth) in series {
+        let mut total = 0.0;
+        for (at, more) in (start_s..).step_by(60).zip(growth) {
+            total += more;
+            lines.push(format!("{key} {total} {at}\n"));
+        }
+    }
+    lines.concat() + "# EOF\n"
+}
+
+#[tokio::test]
+#[ignore = "needs prometheus"]
+async fn an_ingress_measures_its_backends_and_a_websocket_is_never_late() {
+    let traffic = include_str!("../fixtures/cases/63-websockets-behind-an-ingress/traffic.json");
+    let start_s = (picket_adapters::clock::wall_clock().0 / 60_000 - 480) * 60;
+    let series = series_of_ingress(&serde_json::from_str(traffic).unwrap(), start_s);
+    let folder = tempfile::tempdir().unwrap();
+    let (_server, url) = start_prometheus(folder.path(), &series).await;
+    for more in [&[][..], &["--namespace", "shop"]] {
+        let arguments = ["replay", "--prometheus", &url, "--since", "8h"];
+        let out = picket().args(arguments).args(more).output().unwrap();
+        assert!(out.status.success(), "{out:?}");
+        let text = String::from_utf8(out.stdout).unwrap();
+        for part in ["1 incident, 1 page", "catalog failed"] {
+            assert!(text.contains(part), "{text}");
+        }
+        assert!(
+            !text.contains("chat") && !text.contains("No requests"),
+            "{text}"
+        );
+    }
+}

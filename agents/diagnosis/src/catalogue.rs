@@ -63,6 +63,9 @@ pub struct CauseProfile {
     /// True if the required evidence of this standalone cause rules out all other causes. No model
     /// is asked about it.
     pub excludes_others: bool,
+    /// Returns false if such a cause is only a suspicion in this incident. It then goes first, but
+    /// hides no other remedy if it has none itself.
+    pub is_conclusive: fn(&DiagnosticSignEvaluator<'_>) -> bool,
     /// Symptoms of the faulty service that this cause explains, in addition to
     /// [`crate::weights::EFFECTS_ON_SERVICE`].
     pub explains: &'static [Symptom],
@@ -120,6 +123,7 @@ impl CauseProfile {
             key: &[],
             standalone: true,
             excludes_others: false,
+            is_conclusive: |_| true,
             explains: &[],
             explains_on_callers: &[],
             explains_on_callees: &[],

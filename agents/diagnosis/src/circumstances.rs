@@ -77,14 +77,11 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
     };
     let (known, kind) = (&readings.circumstances, action.kind());
     let needs_new_pods = action.replaces_pods() || kind == RemediationKind::Scale;
-    let blocked = known
-        .blocking_pod
-        .as_ref()
-        .filter(|_| needs_new_pods)
-        .map(|pod| {
-            let what = describe_blocking_pod(&action.service.namespace, pod);
-            format!("After the change, {what}.")
-        });
+    let blocking_pod = known.blocking_pod.as_ref().filter(|_| needs_new_pods);
+    let blocked = blocking_pod.map(|pod| {
+        let what = describe_blocking_pod(&action.service.namespace, pod);
+        format!("After the change, {what}.")
+    });
     let reverted = known
         .owner
         .as_ref()
@@ -99,6 +96,8 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
             .map(ToString::to_string)
             .chain(stopped)
             .collect(),
+        needed_command: blocking_pod
+            .map(|pod| format!("kubectl -n {} delete pod {pod}", action.service.namespace)),
         warnings: blocked.into_iter().chain(reverted).collect(),
         ..details
     }

@@ -46,10 +46,16 @@ pub struct ScoredCause {
     pub key: BTreeSet<(ServiceId, Symptom)>,
     /// Whether all of its required evidence is present.
     pub is_confirmed: bool,
+    /// See [`CauseProfile::is_conclusive`].
+    pub is_conclusive: bool,
 }
 
 impl ScoredCause {
     pub(crate) const fn excludes_others(&self) -> bool {
+        self.is_suspect() && self.is_conclusive
+    }
+
+    pub(crate) const fn is_suspect(&self) -> bool {
         self.profile.excludes_others && self.is_confirmed
     }
 
@@ -273,6 +279,7 @@ fn score_cause_on_service<'a>(
         main_reason: main_reason(profile, answers),
         key,
         is_confirmed,
+        is_conclusive: (profile.is_conclusive)(observer),
     })
 }
 

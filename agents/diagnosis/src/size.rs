@@ -148,7 +148,7 @@ pub fn more_capacity(target: RemedyTarget<'_>) -> Option<Remediation> {
 }
 
 /// Returns a rollback to the newest healthy revision. If none is recorded, the target is the
-/// newest one that Picket has not rolled back before, and the rollback needs approval.
+/// newest other template that Picket has not rolled back before, and the rollback needs approval.
 #[must_use]
 pub fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
     let history = &readings.circumstances.history;
@@ -161,7 +161,7 @@ pub fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
         return None;
     }
     let previous = || {
-        if !history.taken_out.is_empty() {
+        if history.revisions.len() > 1 {
             return history.restorable().next().map(|one| one.number);
         }
         let (now, before) = readings.revision?;

@@ -30,7 +30,7 @@ use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::proposal::Proposal;
-use picket_core::revisions::{proposal_severity, with_rollback_changes};
+use picket_core::revisions::{RollbackRisk, proposal_severity, with_rollback_changes};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -278,7 +278,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut due = Vec::from_iter(self.cases.iter().filter(|(_, case)| case.is_due(now)));
         // The gravest go first, and among equals whatever an earlier step has left.
         due.sort_by_key(|(_, case)| {
-            let severity = case.incident.severity;
+            let severity = case.severity();
             let is_urgent = severity == Severity::One || now.since_ms(case.next_at) >= TURN_WAIT_MS;
             (Reverse((is_urgent, severity)), case.next_at)
         });
@@ -467,6 +467,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             || view.is_some_and(|v| v.incident_around(&action.service).is_some());
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
             || diagnosis.details.needs_approval
+            || !RollbackRisk::find_for_action(&action, readings).is_empty()
             || (only_raises_requests(&action) && is_during_incident())
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
         let known = self.profile.causes.iter().find(|own| own.cause == cause);

@@ -15,6 +15,7 @@ pub(crate) use lookup::is_incident_open;
 mod suspects;
 
 pub(crate) use blocked::has_blocker;
+pub(crate) use paging::is_context;
 pub(crate) use request::describe_request;
 pub(crate) use steps::is_step;
 
@@ -103,6 +104,8 @@ pub struct IncidentCase {
     pub paged: bool,
     pub(super) paging: paging::PageState,
     pub(super) worsened_at: Option<Timestamp>,
+    /// Whether one of its workloads has been down.
+    was_down: bool,
     /// When the incident last opened again, if it had paged before.
     flapped_at: Option<Timestamp>,
     pub(super) has_recovered: bool,
@@ -111,7 +114,6 @@ pub struct IncidentCase {
     pub(super) is_offer: bool,
     /// Whether its open entry is a pull request that a person merges.
     pub(super) has_pull_request: bool,
-
     /// The steps of a containment that have ended.
     pub(super) finished_steps: Vec<Action>,
     has_proposed_step: bool,
@@ -160,6 +162,7 @@ pub struct IncidentCase {
 impl IncidentCase {
     pub(super) fn new(incident: Incident, first_at: Timestamp, now: Timestamp) -> Self {
         Self {
+            was_down: incident.outage().is_some(),
             incident,
             diagnosis: None,
             decision: None,
@@ -556,7 +559,10 @@ impl IncidentCase {
 
     pub(crate) fn record(&self) -> IncidentRecord {
         IncidentRecord {
-            incident: self.incident.clone(),
+            incident: Incident {
+                severity: self.severity(),
+                ..self.incident.clone()
+            },
             diagnosis: self.published_diagnosis(),
             decision: None,
             entry: self.entry.clone(),

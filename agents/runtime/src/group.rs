@@ -246,7 +246,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             result = result.and(self.follow_requests(&entries, now).await);
         }
         for agent in &mut self.agents {
-            agent.refresh_harm(&self.clusters);
+            agent.refresh_harm(&self.clusters, now);
             if let Some(status) = &status {
                 let round = StepInputs {
                     clusters: &self.clusters,

@@ -1,16 +1,20 @@
 //! Uses the changes that the observer suspects: they open incidents, and steer their diagnosis.
 
+use picket_core::action::Digest;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
+use picket_core::change::SAME_RELEASE_MS;
 use picket_core::change::{PathStep, Suspect, WayBack};
 use picket_core::cluster_problem::{Impact, SuspectedFailure, UNREACHED_PODS_SERIES};
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeKind, Incident};
+use picket_core::owner::ManagingTool;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::revert::BAD_CHANGE;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
+use std::collections::BTreeSet;
 
 /// A problem that does no harm yet, such as an autoscaler without its target.
 pub(crate) const MISCONFIGURED: Symptom = Symptom::named("misconfigured");
@@ -19,6 +23,8 @@ pub(crate) const MISCONFIGURED: Symptom = Symptom::named("misconfigured");
 const EDIT_PATIENCE_MS: i64 = 15_000;
 /// A release may settle by itself. The observer opens an incident of its own after a minute.
 const RELEASE_PATIENCE_MS: i64 = 50_000;
+/// Metrics date harm up to a report late, and the first requests take a moment too.
+const SERVED_WELL_MS: i64 = 60_000;
 /// The score of every anomaly that needs no statistics.
 const DIRECT_SCORE: f64 = 10.0;
 
@@ -108,7 +114,25 @@ pub(crate) fn failure_of<'a>(
     let harmed = harm.flat_map(|a| std::iter::once(&a.service).chain(&a.peer));
     let services = std::iter::once(&incident.service).chain(harmed);
     let failures: Vec<_> = services.filter_map(failure).collect();
-    let all = || failures.iter().flat_map(|failure| &failure.suspects);
+    // A caller also has the suspects of its callees in other applications, which have other incidents.
+    let anomalies = incident.anomalies.iter();
+    let parties = anomalies.flat_map(|a| std::iter::once(&a.service).chain(&a.peer));
+    let namespaces: BTreeSet<_> = parties.map(|party| &party.namespace).collect();
+    let own = failure(&incident.service);
+    let counts = |failure: &SuspectedFailure, suspect: &Suspect| {
+        let is_near = own == Some(failure) || namespaces.contains(&suspect.workload.namespace);
+        is_near && !has_served_well(suspect, failure.since, readings(&suspect.workload))
+    };
+    let all = || {
+        let all = failures.iter().flat_map(|failure| {
+            failure
+                .suspects
+                .iter()
+                .map(move |suspect| (*failure, suspect))
+        });
+        all.filter(|(failure, suspect)| counts(failure, suspect))
+            .map(|(_, suspect)| suspect)
+    };
     let has_certain = all().any(|suspect| suspect.is_certain);
     let mut suspects: Vec<Suspect> = Vec::new();
     for suspect in all().filter(|suspect| suspect.is_certain || !has_certain) {
@@ -130,6 +154,22 @@ pub(crate) fn failure_of<'a>(
     })
 }
 
+/// Returns true for a part of a release whose pods were ready long before the failure. It is too weak
+/// to be blamed, and only a mitigation may still take it back.
+fn has_served_well(suspect: &Suspect, since: Timestamp, known: Option<&Readings>) -> bool {
+    let Some(history) = known.map(|known| &known.circumstances.history) else {
+        return false;
+    };
+    let created = history.latest_release().and_then(|release| release.created);
+    let is_part = created.is_some_and(|at| at.since_ms(suspect.change.at).abs() <= SAME_RELEASE_MS);
+    is_part
+        && !suspect.is_certain
+        && !matches!(suspect.way_back, WayBack::Revert(_))
+        && history
+            .first_ready_at
+            .is_some_and(|at| since.since_ms(at) > SERVED_WELL_MS)
+}
+
 /// Gives the failure to the workload of its best suspect, which must be among the readings, and
 /// hides the rollouts that the observer does not suspect.
 pub(crate) fn add_to_context(failure: &SuspectedFailure, context: &mut DiagnosisContext) {
@@ -149,6 +189,30 @@ pub(crate) fn clears_rollout(failure: &SuspectedFailure, service: &ServiceId) ->
         && failure.suspects.iter().any(|suspect| !suspect.is_hinted)
 }
 
+/// Returns keys of which two suspects share one if they are the same change: one write, one Helm
+/// release, or the same new values by the same writer. The writer and the time alone join nothing.
+pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTreeSet<String> {
+    let (change, cluster) = (&suspect.change, &suspect.workload.cluster);
+    let mut keys = vec![format!("{:?} {}", change.object, change.at.0)];
+    if let Some(ManagingTool::Helm { release }) =
+        known.and_then(|known| known.circumstances.owner.as_ref())
+        && change.is_by_helm()
+    {
+        keys.push(format!("{} {release}", change.object.namespace));
+    }
+    if is_release(suspect) {
+        let values: Vec<_> = change
+            .fields
+            .iter()
+            .map(|field| (field.path.0.last(), &field.after))
+            .collect();
+        keys.push(format!("{:?} {values:?}", change.manager));
+    }
+    keys.iter()
+        .map(|key| Digest::of(format!("{cluster} {key}").as_bytes()).0)
+        .collect()
+}
+
 /// Returns why a person must decide about a remedy in every phase.
 pub(crate) fn approval_reason(
     failure: &SuspectedFailure,
@@ -160,14 +224,12 @@ pub(crate) fn approval_reason(
         cause == BAD_CHANGE || (Cause::ALL.contains(&cause) && cause.agent() == AgentKind::Sre);
     match action.remediation {
         _ if is_of_sre && failure.suspects.iter().any(|suspect| suspect.is_hinted) => {
-            Some("a dependency has changed, and Picket knows it only from the workload's settings")
+            Some("the changed workload is only a likely dependency")
         }
         Remediation::RevertChange { .. } if !suspects.next()?.is_certain => {
             Some("the change fits the failure, but nothing proves that it is the cause")
         }
-        Remediation::Rollback { .. } if cause == BAD_CHANGE => {
-            Some("the evidence against the new revision is what it changed, not its requests")
-        }
+        Remediation::Rollback { .. } if cause == BAD_CHANGE => Some("no request proves the cause"),
         Remediation::Rollback { .. } if suspects.any(|s| s.way_back != WayBack::OwnRemedy) => {
             Some("another change fits the failure too")
         }

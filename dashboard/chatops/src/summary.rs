@@ -160,20 +160,23 @@ impl MessageContent {
                 footer,
             };
         }
-        let title = sanitize_line(
-            &format!("{}: {name} {broken}", problem.severity),
-            TITLE_CHARS_MAX,
-        );
-        let facts = vec![
-            (
-                "Next",
-                sanitize_line(&problem.next_step, FIELD_VALUE_CHARS_MAX),
-            ),
-            ("Since", words::format_time_of_day(problem.since)),
-        ];
+        let mut title = format!("{}: {name} {broken}", problem.severity);
+        let mut body = problem.summary.clone();
+        let mut facts = vec![("Next", problem.next_step.clone())];
+        if let Some(lines) = &problem.context.lines {
+            title = lines.heading(problem.severity, &problem.workload);
+            let mut labelled = lines.labelled("");
+            let why = labelled.extract_if(.., |(label, _)| *label == "Why").next();
+            body = why.map_or_else(|| lines.what.clone(), |(_, text)| text);
+            facts.extend(labelled);
+        }
+        facts.push(("Since", words::format_time_of_day(problem.since)));
+        for (_, text) in &mut facts {
+            *text = sanitize_line(text, FIELD_VALUE_CHARS_MAX);
+        }
         Self {
-            title,
-            body: sanitize_line(&problem.summary, BODY_CHARS_MAX),
+            title: sanitize_line(&title, TITLE_CHARS_MAX),
+            body: sanitize_line(&body, BODY_CHARS_MAX),
             facts,
             until: None,
             footer,

@@ -151,6 +151,7 @@ impl View {
             let incident = &one.incident;
             let newest_first = std::cmp::Reverse(incident.opened_at);
             (
+                incident.outage().is_none(),
                 incident.severity.number(),
                 one.needs_person_since.is_none(),
                 newest_first,
@@ -246,6 +247,13 @@ impl View {
         shown.who_else = self.who_else(&entry);
         shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);
+        let is_graver = |record: &IncidentRecord| {
+            record.details().needs_approval && entry.severity > record.incident.severity
+        };
+        if shown.asked_because == entry_view::ASKED_BY_SEVERITY && record.is_some_and(is_graver) {
+            // The card shows the incident's severity, which asks for no approval.
+            "the agent leaves this decision to a person".clone_into(&mut shown.asked_because);
+        }
         let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
         let has_approved = first.is_some_and(|first| is_same_person(first, &self.access.who));
         if shown.can.iter().any(|command| command == "approve") {

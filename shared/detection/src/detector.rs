@@ -8,6 +8,7 @@ pub(crate) mod learned;
 pub(crate) mod limits;
 pub(crate) mod published_weeks;
 mod recovery;
+mod routes;
 mod services;
 mod triggers;
 mod undone;
@@ -41,6 +42,7 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident::ChangeEvent;
 use picket_core::policy::{DETECTION_SENSITIVITY, SettingValues};
 use picket_core::ports::Readings;
+use picket_core::request_metrics::NOT_FOUND_METRIC;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
@@ -65,6 +67,8 @@ pub struct Detector {
     /// When each Secret last changed, by namespace and name.
     secrets: BTreeMap<(String, String), Timestamp>,
     connections: ConnectionWatch,
+    /// The ingress proxies that count their answers without a route.
+    proxies: BTreeMap<ServiceId, routes::Proxy>,
     /// The ports of workloads to which a scraper has connected.
     scraped_ports: BTreeSet<(ServiceId, u16)>,
     closed: Option<Timestamp>,
@@ -96,6 +100,7 @@ impl Detector {
             changes: ChangeLog::default(),
             secrets: BTreeMap::new(),
             connections: ConnectionWatch::default(),
+            proxies: BTreeMap::new(),
             scraped_ports: BTreeSet::new(),
             closed: None,
             active: Vec::new(),
@@ -193,6 +198,9 @@ impl Detector {
         }
         match signal {
             Signal::Flow(flow) => return self.observe_flow(flow),
+            Signal::Metric(point) if point.name == NOT_FOUND_METRIC => {
+                return self.observe_not_found(point);
+            }
             Signal::Metric(point) if point.name == SECRET_CHANGED_METRIC => {
                 return self.observe_secret_change(point);
             }
@@ -208,7 +216,11 @@ impl Detector {
         let state = self.services.state_at(position);
         match signal {
             Signal::Metric(point) => {
-                state.observe_metric(point, &resource, &self.settings, &mut self.changes)
+                state.observe_metric(point, &resource, &self.settings, &mut self.changes);
+                let forwarded = std::mem::take(&mut state.forwarded);
+                if forwarded > 0.0 {
+                    self.observe_forwarded(position, point, forwarded);
+                }
             }
             Signal::Log(log) => {
                 state.observe_log(log, &resource, &self.settings, &mut self.changes)
@@ -261,6 +273,8 @@ impl Detector {
         self.active
             .extend(self.alerts.anomalies(now, &self.services));
         self.active.extend(self.connections.tick(now));
+        let unreached = self.lost_routes(now);
+        self.active.extend(unreached);
         self.active.clone()
     }
 
@@ -377,6 +391,18 @@ impl Detector {
                     self.changes.current_and_previous_revision(service),
                 )
             })
+    }
+
+    /// Returns an anomaly for each workload that has lost its last ready pod, without any grace.
+    pub fn losses_of_pods(&self) -> impl Iterator<Item = Anomaly> {
+        let existing = self.services.values().filter(|state| !state.is_deleted());
+        existing.filter_map(ServiceState::loss_of_pods)
+    }
+
+    /// Returns how long the pods of a service needed to start when they last did.
+    #[must_use]
+    pub fn usual_start_ms(&self, service: &ServiceId) -> Option<i64> {
+        self.services.get(service)?.usual_start_ms()
     }
 
     /// Returns the highest current working set of a service's container, in bytes.

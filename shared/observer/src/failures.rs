@@ -5,6 +5,7 @@ use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::change::WayBack;
+use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::cluster_problem::{ClusterProblem, FailureSigns, Impact, SuspectedFailure};
 use picket_core::facts::ServiceFacts;
 use picket_core::graph::ServiceGraph;
@@ -21,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const FAILURES_MAX: usize = 500;
 /// Keeps the record of a workload or an incident far below the bus's limit.
 const SUSPECTS_MAX: usize = 5;
+/// The same for a caller of many applications that fail.
+const APPLICATIONS_MAX: usize = 3;
 /// An offer outlasts its failure by this long, so that a symptom that comes and goes does not make
 /// an approved revert fail.
 const OFFER_LINGERS_MS: i64 = 2 * 60_000;
@@ -130,37 +133,26 @@ impl SuspectedFailures {
         for (workload, signs) in failing.into_iter().take(FAILURES_MAX) {
             let callees = self.callees.entry(workload.clone()).or_default();
             callees.extend(seen.graph.callees(workload));
-            let calls = FailureSigns {
-                workload: workload.clone(),
-                callees: signs.failing_callees(callees, seen.facts),
-                hosts: seen.edges.failed_hosts(workload),
-                callers: seen.graph.callers(workload),
-                ..FailureSigns::default()
-            };
-            for question in signs.by_onset(&calls) {
-                let mut suspects = reader.suspects(&question).await;
-                suspects.truncate(SUSPECTS_MAX);
-                let Some(best) = suspects.first() else {
+            for signs in signs.by_application() {
+                let calls = FailureSigns {
+                    workload: workload.clone(),
+                    callees: signs.failing_callees(callees, seen.facts),
+                    hosts: seen.edges.failed_hosts(workload),
+                    callers: seen.graph.callers(workload),
+                    ..FailureSigns::default()
+                };
+                let Some(failure) = signs.explain(reader, &calls).await else {
                     continue;
                 };
-                // A hint must not hide the suspects of a later sign.
-                let is_hinted = suspects.iter().all(|one| one.is_hinted);
-                if is_hinted && self.found.contains_key(workload) {
-                    continue;
-                }
                 if !seen.facts.contains_key(workload) {
                     self.stand_ins
-                        .insert(best.workload.clone(), workload.clone());
+                        .insert(failure.suspects[0].workload.clone(), workload.clone());
                 }
-                let problem = signs.problem.filter(|_| question.reason.is_some());
-                let failure = SuspectedFailure {
-                    since: question.since,
-                    problem: problem.cloned(),
-                    suspects,
-                };
-                self.found.insert(workload.clone(), failure);
-                if !is_hinted {
-                    break;
+                if let Some(known) = self.found.get_mut(workload) {
+                    known.suspects.extend(failure.suspects);
+                    known.suspects.truncate(APPLICATIONS_MAX * SUSPECTS_MAX);
+                } else {
+                    self.found.insert(workload.clone(), failure);
                 }
             }
         }
@@ -199,6 +191,50 @@ struct Signs<'a> {
 }
 
 impl Signs<'_> {
+    /// Divides the signs of a caller whose calls to several other namespaces fail, so that the
+    /// suspect of one application does not hide that of another.
+    fn by_application(self) -> Vec<Self> {
+        let mut parts: BTreeMap<&str, Self> = BTreeMap::new();
+        for &anomaly in &self.anomalies {
+            let namespace = anomaly.peer.as_ref().map(|peer| peer.namespace.as_str());
+            if let Some(other) =
+                namespace.filter(|name| !["", &anomaly.service.namespace].contains(name))
+            {
+                parts.entry(other).or_default().anomalies.push(anomaly);
+            }
+        }
+        if parts.len() < 2 || self.problem.is_some() {
+            return vec![self];
+        }
+        parts.into_values().collect()
+    }
+
+    /// The result has at least one suspect.
+    async fn explain<R: ClusterReader>(
+        &self,
+        reader: &R,
+        calls: &FailureSigns,
+    ) -> Option<SuspectedFailure> {
+        let mut by_hints = None;
+        for question in self.by_onset(calls) {
+            let mut suspects = reader.suspects(&question).await;
+            suspects.truncate(SUSPECTS_MAX);
+            let failure = SuspectedFailure {
+                since: question.since,
+                problem: self.problem.filter(|_| question.reason.is_some()).cloned(),
+                suspects,
+            };
+            // A hint must not hide the suspects of a later sign.
+            if failure.suspects.iter().any(|suspect| !suspect.is_hinted) {
+                return Some(failure);
+            }
+            if by_hints.is_none() && !failure.suspects.is_empty() {
+                by_hints = Some(failure);
+            }
+        }
+        by_hints
+    }
+
     /// Returns the callees that the anomalies name. A name that is no workload may be a Service
     /// that has lost its pods, so then every callee counts.
     fn failing_callees(
@@ -218,7 +254,14 @@ impl Signs<'_> {
     /// older than the symptom, so an old symptom would otherwise hide the cause of a new one. Clear
     /// signs come first, and the oldest of them first.
     fn by_onset(&self, calls: &FailureSigns) -> Vec<FailureSigns> {
-        let of_anomaly = |a: &&Anomaly| (!is_clear(a.symptom), a.onset, Some(a.symptom));
+        let of_anomaly = |a: &&Anomaly| {
+            let symptom = if is_about_unreached_pods(a) {
+                Symptom::TrafficLow
+            } else {
+                a.symptom
+            };
+            (!is_clear(a.symptom), a.onset, Some(symptom))
+        };
         let of_problem = |p: &ClusterProblem| (p.impact == Impact::AtRisk, p.since, None);
         let anomalies = self.anomalies.iter().map(of_anomaly);
         let mut signs: Vec<_> = anomalies.chain(self.problem.map(of_problem)).collect();

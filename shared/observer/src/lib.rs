@@ -409,7 +409,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             return;
         };
         // The observer's own anomalies make the suspects known by the time an agent diagnoses.
-        let own = suffering::signs_of_failure(&self.active);
+        let losses: Vec<_> = self.detector.losses_of_pods().collect();
+        let own = suffering::signs_of_failure(&self.active).chain(&losses);
         let seen = Observations {
             problems,
             anomalies: own.chain(self.problems.anomalies_of_agents()).collect(),

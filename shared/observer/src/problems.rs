@@ -24,7 +24,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::{PageContext, ProblemPage};
 use picket_core::ports::{Bus, PortResult};
-use picket_core::severity::assess_severity;
+use picket_core::severity::{Severity, assess_severity};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,6 +57,8 @@ pub(super) struct ProblemIncidents {
     agents: AgentIncidents,
     /// When this observer first saw each current problem.
     seen_at: BTreeMap<ServiceId, Timestamp>,
+    /// The workloads that have had a ready pod since they were last meant to have none.
+    served: BTreeSet<ServiceId>,
     /// The current problems that the agents' incidents need.
     evidence: BTreeMap<ServiceId, ClusterProblem>,
     /// The last suspects of each current problem. They stay after the change was taken back.
@@ -164,6 +166,15 @@ impl ProblemIncidents {
         for workload in &broken {
             self.seen_at.entry((*workload).clone()).or_insert(now);
         }
+        if let Some(facts) = facts {
+            self.served
+                .retain(|workload| facts.get(workload).is_some_and(|known| known.desired > 0));
+            for (workload, _) in facts.iter().filter(|(_, known)| known.ready > 0) {
+                if !self.served.contains(workload) {
+                    self.served.insert(workload.clone());
+                }
+            }
+        }
         let earlier = |workload: &ServiceId| {
             self.open
                 .get(workload)
@@ -197,8 +208,16 @@ impl ProblemIncidents {
                 !was_there_before
                     && (is_handed_over || (is_visible && now.since_ms(problem.since) < grace_ms))
             };
+            // A node is down if a workload is down with it.
+            let has_served = self.served.contains(workload)
+                || (workload.kind() == Some("Node") && !was_there_before);
             let mut record =
                 incident_for_problem(problem, was_there_before, known, facts_of(workload), now);
+            let is_down = has_served && problem.impact == Impact::Down;
+            if is_down && record.incident.severity < Severity::Two {
+                record.incident.severity = Severity::Two;
+                record.worsened_at = known.map(|_| now);
+            }
             record.suspects = suspects.to_vec();
             let led = leads.iter().filter(|(_, lead)| *lead == workload);
             let services = &mut record.incident.services;

@@ -62,6 +62,11 @@ impl RevisionHealthTracker {
             .retain(|service, _| readings.contains_key(service));
         for (service, readings) in readings {
             let history = &mut readings.circumstances.history;
+            history.follow_readiness(
+                published
+                    .readings(service)
+                    .map(|before| &before.circumstances.history),
+            );
             if let Some(before) = published.readings(service) {
                 let before = &before.circumstances.history;
                 history.healthy.clone_from(&before.healthy);

@@ -170,6 +170,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 quiet_needed_ms: None,
+                usual_start_ms: None,
                 is_amid_shared_fault: (self.problems)
                     .is_amid_shared_fault(service, &self.detector.nodes_of(service)),
                 api: self.api_health(watch.revert_for.as_ref(), false),
@@ -308,6 +309,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 quiet_needed_ms: self.published.quiet_needed_ms(service),
+                usual_start_ms: self.detector.usual_start_ms(service),
                 is_amid_shared_fault: false,
                 api: self.api_health(revert_for.as_ref(), true),
             };

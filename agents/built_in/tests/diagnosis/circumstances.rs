@@ -37,7 +37,7 @@ fn proposal_warns_that_a_helm_upgrade_will_revert_it() {
     assert_proposal_and_sentence(
         &bad_release_scene().edit_readings("cart", managed),
         true,
-        "until the next upgrade",
+        "The next Helm upgrade reverts it",
     );
     let restart = memory_leak_scene()
         .edit_readings("cart", managed)
@@ -138,7 +138,7 @@ fn does_not_restore_the_release_that_it_rolled_back() {
 
 #[test]
 fn rollback_says_why_it_needs_approval() {
-    let no_record = "needs approval: there is no record that revision 3 was healthy";
+    let no_record = "needs approval: revision 3 was never seen healthy";
     assert_proposal_and_sentence(&bad_release_scene(), true, no_record);
     let chart = two_bad_releases_scene().edit_readings("cart", |r| {
         r.circumstances.history.is_from_chart = true;
@@ -149,7 +149,7 @@ fn rollback_says_why_it_needs_approval() {
         r.circumstances.owner = Some(ManagingTool::Helm { release });
     });
     assert_proposal_and_sentence(&helm, true, "needs approval");
-    assert_proposal_and_sentence(&helm, true, "`helm rollback shop`");
+    assert_proposal_and_sentence(&helm, true, "`helm rollback`");
 }
 
 #[test]

@@ -56,7 +56,7 @@ impl Inquiry<'_> {
         let leading = sure.first().map(|cause| cause.profile);
         // A lead with a doubt counts only where the weighed evidence offers no remedy.
         let accepts: fn(&Lead) -> bool = match leading {
-            _ if self.weighed.iter().any(ScoredCause::excludes_others) => |_| false,
+            _ if self.weighed.iter().any(ScoredCause::is_suspect) => |_| false,
             Some(cause) if !cause.remedies.is_empty() => |lead| lead.doubt.is_none(),
             _ => |_| true,
         };
@@ -66,7 +66,7 @@ impl Inquiry<'_> {
         if let Some(why) = self_healing_reason(incident, context, leading, &self.engine.settings) {
             return Ok(Candidate::no_cause(Abstention::SelfHealing { why }));
         }
-        let mut against = None;
+        let (mut against, mut suspicion) = (None, None);
         for cause in sure {
             let checked = match check_no_competing_cause(&cause) {
                 Ok(()) => {
@@ -76,7 +76,16 @@ impl Inquiry<'_> {
                 Err(rejection) => Err(rejection),
             };
             match checked {
+                Ok(candidate)
+                    if candidate.action.is_none()
+                        && (cause.is_suspect() || suspicion.is_some()) =>
+                {
+                    suspicion.get_or_insert(candidate);
+                }
                 Ok(mut candidate) => {
+                    let rival =
+                        suspicion.map(|_| "a recent change may be the cause instead".to_owned());
+                    candidate.objections.extend(rival.map(Objection::Doubt));
                     let signs = DiagnosticSignEvaluator::new(&cause.service, incident, context);
                     let doubt = (cause.profile.doubt)(&signs);
                     candidate.objections.extend(doubt.map(Objection::Doubt));
@@ -92,6 +101,9 @@ impl Inquiry<'_> {
                 Err(HypothesisRejection::NoCause | HypothesisRejection::Uncited) => {}
             }
         }
+        if let Some(suspicion) = suspicion {
+            return Ok(suspicion);
+        }
         match self.lead_for_cheap_remedy() {
             Some(lead) => self.follow_lead(lead),
             None => Ok(Candidate::no_cause(
@@ -100,12 +112,13 @@ impl Inquiry<'_> {
         }
     }
 
-    /// If faults overlap, several causes can be true. Those that this agent handles come first, then
-    /// those on the service with the main symptom.
+    /// If faults overlap, several causes can be true. Those that this agent handles come first, then a
+    /// suspect, then those on the service with the main symptom.
     fn sure_causes(&self) -> Vec<ScoredCause> {
         let order = |cause: &ScoredCause| {
             (
                 self.engine.catalogue.agent_of(cause.cause) != Some(self.incident.agent),
+                !cause.is_suspect(),
                 cause.service != self.incident.service,
             )
         };

@@ -230,7 +230,8 @@ impl Inquiry<'_> {
             }
             _ if playbook.is_some() => false,
             (Source::Cause(finding), action) => {
-                action.is_some() || finding.cause.profile.standalone
+                action.is_some()
+                    || (finding.cause.profile.standalone && finding.cause.is_conclusive)
             }
             (Source::NoCause(Abstention::SelfHealing { .. }), _) => {
                 self.awaits_remedy_of_cause()?

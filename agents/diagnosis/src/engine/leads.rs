@@ -51,6 +51,7 @@ fn scored(
         main_reason: lead.evidence.first().cloned(),
         key: BTreeSet::new(),
         is_confirmed: true,
+        is_conclusive: true,
     }
 }
 

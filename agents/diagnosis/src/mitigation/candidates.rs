@@ -2,6 +2,8 @@
 
 use super::facts::{Facts, describe_trouble};
 use super::place::the_one;
+use crate::self_healing::reason_to_wait_for_load_to_fall;
+use crate::signs::CPU_THROTTLED_SHARE_HEAVY;
 use crate::size::{RemedyTarget, more_capacity, rollback_remediation};
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Symptom;
@@ -14,6 +16,9 @@ use picket_core::store_state::StoreTrouble::{FailedOver, Locked, OutOfConnection
 
 /// Open connections hide a Service's new address for up to this long.
 const STALE_ADDRESS_MS: i64 = 5 * 60_000;
+
+/// A mean over a minute stays a little below the limit.
+const SATURATED_CPU_SHARE: f64 = 0.85;
 
 /// What speaks for a candidate. The weaker it is, the more objections apply.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -75,6 +80,7 @@ pub(crate) fn candidates(facts: &Facts<'_>) -> Vec<Candidate> {
     all.extend(old_address(facts));
     all.extend(for_store(facts));
     all.extend(capacity(facts, origin));
+    all.extend(spinning(facts, origin));
     all.extend(silent_dependency(facts));
     all.extend(from_runbook(facts));
     all.extend(
@@ -241,6 +247,25 @@ fn capacity(facts: &Facts<'_>, one: &ServiceId) -> Option<Candidate> {
     (is_recommended || is_strained).then(|| Candidate::new(one, remediation, Ground::Measured, why))
 }
 
+/// Returns a restart if a workload needs all its CPU for no more requests than usual.
+fn spinning(facts: &Facts<'_>, workload: &ServiceId) -> Option<Candidate> {
+    let known = facts.scene.readings(workload)?;
+    let is_saturated = known.cpu_utilization >= Some(SATURATED_CPU_SHARE)
+        || known.cpu_throttled >= Some(CPU_THROTTLED_SHARE_HEAVY);
+    let spins = is_saturated
+        && facts.scene.shows(workload, &[Symptom::CpuHigh])
+        && facts.scene.shows(workload, &[Symptom::LatencyHigh])
+        && facts.place.dependency.is_none()
+        && !facts.scene.is_stateful(workload)
+        && facts.has_usual_load(workload)?
+        && reason_to_wait_for_load_to_fall(facts.wait_inputs(false)).is_none();
+    let why = format!(
+        "{} uses all its CPU under its usual load, so a process may be spinning",
+        workload.workload_name()
+    );
+    spins.then(|| Candidate::restart(workload, Ground::Measured, why))
+}
+
 fn silent_dependency(facts: &Facts<'_>) -> Option<Candidate> {
     let (scene, origin) = (facts.scene, &facts.place.origin);
     let dependency = facts.place.dependency.as_ref()?;
@@ -301,6 +326,10 @@ fn restart(facts: &Facts<'_>, one: &ServiceId, ground: Ground) -> Option<Candida
         ),
         End::Dependency if ground == Ground::Guess && !facts.answers(one) => {
             format!("{name} does not answer {origin} as it did before, and may be stuck")
+        }
+        End::Own if facts.crashes_on_old_files(one) => {
+            "A restarted container keeps the files in its emptyDir, and a new pod does not"
+                .to_owned()
         }
         End::Own if facts.harm.is_work_undone => {
             format!(

@@ -3,7 +3,7 @@
 use super::scene::Scene;
 use crate::redact::redact;
 use crate::retrieve::Retriever;
-use picket_core::error_runbook::ErrorRunbook;
+use picket_core::error_runbook::{End, ErrorRunbook};
 use picket_core::ids::ServiceId;
 use picket_core::log_patterns::LogPattern;
 use picket_core::ports::PortResult;
@@ -15,6 +15,19 @@ const NEW_ERROR_LEAD_MS: i64 = 120_000;
 /// This many patterns of the logs are looked up, and as many from telemetry.
 const LOOKUPS_MAX: usize = 4;
 const REPEATED_MIN: u32 = 3;
+/// As they name themselves in their errors, in lower case. A server's own log says "HTTP" too.
+const HTTP_CLIENTS: [&str; 10] = [
+    "curl",
+    "guzzle",
+    "axios",
+    "fetch failed",
+    "httpconnectionpool",
+    "httpsconnectionpool",
+    "httpx",
+    "httpclient",
+    "okhttp",
+    "faraday",
+];
 const PUBLIC_DOMAINS: [&str; 9] = [
     "com", "net", "org", "io", "ai", "co", "dev", "cloud", "example",
 ];
@@ -42,6 +55,14 @@ impl NewError {
     /// Returns its runbook, if that says more than that a call failed.
     pub fn kind(&self) -> Option<&ErrorRunbook> {
         self.runbook.as_deref().filter(|known| !known.is_vague)
+    }
+
+    /// Returns true if it says only that a call failed, and names an HTTP client.
+    pub fn is_of_http_call(&self) -> bool {
+        let text = self.pattern.text.to_lowercase();
+        let is_call = |known: &ErrorRunbook| known.is_vague && known.end == End::Dependency;
+        self.runbook.as_deref().is_some_and(is_call)
+            && HTTP_CLIENTS.iter().any(|name| text.contains(name))
     }
 
     pub fn weight(&self) -> (bool, bool, bool) {
@@ -72,14 +93,41 @@ impl Errors<'_> {
             last_at: error.last_at,
         });
         let logged = logged.take(LOOKUPS_MAX).cloned();
-        logged.chain(sent.take(LOOKUPS_MAX)).collect()
+        logged
+            .chain(sent.take(LOOKUPS_MAX))
+            .chain(self.last_words(one))
+            .collect()
+    }
+
+    /// Returns the error with which the workload's containers end.
+    fn last_words(self, workload: &ServiceId) -> Option<LogPattern> {
+        let known = self
+            .scene
+            .readings(workload)
+            .filter(|_| self.scene.crashes(workload))?;
+        let pods = known.pods?.current;
+        Some(LogPattern {
+            text: known.api.as_ref()?.last_words()?,
+            is_error: true,
+            count: pods.restarts + 1,
+            first_at: self.since,
+            last_at: pods.crashed_at?,
+        })
     }
 
     pub fn repeat_in(self, one: &ServiceId) -> bool {
         self.patterns(one).iter().any(|p| p.count >= REPEATED_MIN)
     }
 
-    pub fn most_telling(self, one: &ServiceId) -> PortResult<Option<NewError>> {
+    pub fn most_telling(self, workload: &ServiceId) -> PortResult<Option<NewError>> {
+        Ok(self
+            .looked_up(workload)?
+            .into_iter()
+            .rev()
+            .max_by_key(NewError::weight))
+    }
+
+    pub fn looked_up(self, one: &ServiceId) -> PortResult<Vec<NewError>> {
         let mut found = Vec::new();
         for pattern in self.patterns(one) {
             let runbook = self.retriever.map(|all| all.explain_error(&pattern.text));
@@ -93,7 +141,7 @@ impl Errors<'_> {
         // Among served requests, single errors are noise.
         let is_quiet = self.scene.requests(one).is_none();
         found.retain(|error| error.is_repeated() || (is_quiet && error.kind().is_some()));
-        Ok(found.into_iter().rev().max_by_key(NewError::weight))
+        Ok(found)
     }
 
     /// Returns the words of its errors that could be hosts, each with whether it is that of a URL.

@@ -9,6 +9,7 @@ use crate::retrieve::Retriever;
 use crate::self_healing::WaitInputs;
 use crate::signs::HIGH_TRAFFIC_RATIO;
 use picket_core::action::RemediationKind;
+use picket_core::anomaly::Symptom;
 use picket_core::clues::{Contrast, Difference};
 use picket_core::error_runbook::{End, ErrorRunbook, Step};
 use picket_core::ids::ServiceId;
@@ -159,6 +160,15 @@ impl<'a> Facts<'a> {
     pub(super) fn release(&self, one: &ServiceId) -> Option<Release> {
         let (readings, since) = (self.scene.readings(one)?, self.harm.since);
         let history = &readings.circumstances.history;
+        if let Some(at) = readings.failed_release_at(self.scene.context.now)
+            && since.since_ms(at) <= LATE_FAILURE_MS
+            && self.harm.sufferers.contains(one)
+        {
+            return Some(Release {
+                at,
+                came_with_harm: true,
+            });
+        }
         let times: Vec<_> = if history.revisions.is_empty() {
             let all = self.scene.context.changes.iter();
             let own = all.filter(|c| c.kind == ChangeKind::Deployment && c.service == *one);
@@ -173,7 +183,10 @@ impl<'a> Facts<'a> {
             |at: &Timestamp| (-self.blur_ms..=LATE_FAILURE_MS).contains(&since.since_ms(*at));
         let at = times.into_iter().filter(fits).max()?;
         let revision = history.revisions.iter().find(|r| r.created == Some(at));
-        let ready = revision.and_then(|revision| revision.ready_since);
+        let first_ready = history
+            .first_ready_at
+            .filter(|_| revision == history.latest_release());
+        let ready = first_ready.or(revision.and_then(|revision| revision.ready_since));
         let ready = ready.filter(|ready| ready.since_ms(at) <= ROLLOUT_MS_MAX);
         let clues = self.scene.clues(one);
         let contrast = clues.and_then(|clues| clues.contrast());
@@ -210,11 +223,32 @@ impl<'a> Facts<'a> {
         self.scene.context.mitigations.has_tried(kind, one)
     }
 
+    pub(super) fn has_usual_load(&self, workload: &ServiceId) -> Option<bool> {
+        /// A steady load varies by this much from report to report.
+        const USUAL_LOAD_FACTOR_MAX: f64 = 1.3;
+        let known = self.scene.readings(workload)?;
+        Some(known.request_rate? <= USUAL_LOAD_FACTOR_MAX * known.request_rate_usual?)
+    }
+
     /// Returns its load as a multiple of the usual one, if that is much more.
     pub(super) fn demand(&self, one: &ServiceId) -> Option<f64> {
         let known = self.scene.readings(one)?;
         let ratio = known.request_rate? / known.request_rate_usual.filter(|usual| *usual > 0.0)?;
         (ratio >= HIGH_TRAFFIC_RATIO).then_some(ratio)
+    }
+
+    /// Returns true if containers crash in pods that are older than the trouble and have an `emptyDir`.
+    /// A restarted container finds its files again, and a new pod does not.
+    pub(super) fn crashes_on_old_files(&self, workload: &ServiceId) -> bool {
+        let created = self.scene.pods(workload).and_then(|pods| pods.newest_at);
+        self.scene.shows(workload, &[Symptom::CrashLoop])
+            && !self.scene.shows(workload, &[Symptom::OomKilled])
+            && self.scene.is_down(workload)
+            && self
+                .scene
+                .wiring(workload)
+                .is_some_and(|wiring| !wiring.scratch_volumes.is_empty())
+            && created.is_some_and(|at| self.harm.since.since_ms(at) > ROLLOUT_MS_MAX)
     }
 
     /// Returns the pods that do badly while siblings with the same template and nodes are well.

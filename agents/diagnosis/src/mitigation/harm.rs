@@ -23,7 +23,10 @@ impl Harm {
     pub fn find(scene: Scene<'_>) -> Option<Self> {
         let is_undone = |a: &Anomaly| WORK_UNDONE.contains(&a.symptom);
         let all = scene.incident.anomalies.iter().filter(|a| {
-            (a.is_noticeable() || is_undone(a)) && !a.is_harmless_now() && a.alert_level().is_none()
+            (a.is_noticeable() || is_undone(a))
+                && !a.is_harmless_now()
+                && a.alert_level().is_none()
+                && !a.is_slow_backlog()
         });
         // On a busy node, requests are slow long before a fault makes them fail.
         let first = (all.clone()).min_by_key(|a| (a.added_delay_ms().is_some(), a.onset))?;

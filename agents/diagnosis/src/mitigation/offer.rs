@@ -1,12 +1,12 @@
 //! Words for what is known about a fault, what an action costs, and why another is not offered.
 
 use super::facts::{Facts, describe_trouble};
-
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::change::{FieldChange, PathStep};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::error_runbook::End;
 use picket_core::mitigation::Assessment;
-use picket_core::ports::DiagnosisContext;
+use picket_core::ports::{DiagnosisContext, Readings};
 
 /// An incident keeps this many log patterns of each workload, and this many in all.
 const SAVED_PATTERNS_MAX: (usize, usize) = (5, 15);
@@ -62,6 +62,13 @@ fn observations(facts: &Facts<'_>) -> Vec<String> {
         all.push(format!(
             "{origin} calls {host:.80}, which is outside the cluster"
         ));
+    } else if place.has_unknown_callee {
+        all.push(format!(
+            "The calls of {origin} go to no known workload, so probably outside the cluster"
+        ));
+    }
+    if let Some(ratio) = facts.demand(&place.origin) {
+        all.push(format!("{origin} gets {ratio:.1} times its usual traffic"));
     }
     if let Some(dependency) = &place.dependency {
         let name = dependency.workload_name();
@@ -131,12 +138,53 @@ pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<Strin
             format!("This erases the data of {name}, which has no persistent volume")
         }
         (_, Some(wiring)) if !wiring.scratch_volumes.is_empty() => format!(
-            "This erases what the pods of {name} hold in memory and in local files, including {:.120}",
+            "This erases {name}'s memory and local files, including {:.120}",
             wiring.scratch_volumes.join(", ")
         ),
-        _ => format!(
-            "This erases what the pods of {name} hold in memory and outside persistent volumes"
-        ),
+        _ => format!("This erases {name}'s memory and local files"),
     };
-    vec![cost]
+    let mut costs = vec![cost];
+    if let (Remediation::Rollback { to_revision }, Some(known)) =
+        (&action.remediation, context.readings.get(&action.service))
+    {
+        costs.extend(costs_of_rollback(*to_revision, known, context));
+    }
+    costs
+}
+
+fn costs_of_rollback(
+    to_revision: i64,
+    known: &Readings,
+    context: &DiagnosisContext,
+) -> Vec<String> {
+    let history = &known.circumstances.history;
+    let is_stateful = |known: &Readings| {
+        known
+            .wiring
+            .as_ref()
+            .is_some_and(|wiring| wiring.is_stateful)
+    };
+    let mut callees = known
+        .wiring
+        .iter()
+        .flat_map(|wiring| &wiring.hinted_callees);
+    let has_data = is_stateful(known)
+        || callees.any(|callee| context.readings.get(callee).is_some_and(is_stateful));
+    let is_image = |field: &FieldChange| matches!(field.path.0.last(), Some(PathStep::Key(key)) if key == "image");
+    let changes = history.rollback_changes(to_revision).unwrap_or_default();
+    let mut costs = Vec::new();
+    // A program that was never ready may still have begun its migration.
+    if has_data && changes.iter().any(is_image) {
+        costs.push("It undoes no data migration".to_owned());
+    }
+    let later = history
+        .revisions
+        .iter()
+        .take_while(|revision| revision.number != to_revision);
+    let mut templates: Vec<_> = later.map(|revision| revision.template).collect();
+    templates.dedup();
+    if templates.len() > 1 {
+        costs.push(format!("It takes back {} releases", templates.len()));
+    }
+    costs
 }

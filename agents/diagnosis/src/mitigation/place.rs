@@ -27,6 +27,8 @@ pub(super) struct Place {
     pub dependency: Option<ServiceId>,
     /// That other end, if it is outside the cluster.
     pub outside: Option<String>,
+    /// True if its HTTP calls fail, and none of its known callees takes such calls.
+    pub has_unknown_callee: bool,
     pub error: Option<NewError>,
 }
 
@@ -50,13 +52,26 @@ impl Place {
             server = Some(std::mem::replace(&mut origin, caller.clone()));
         }
         add_suffering_callers(&mut relays, &origin, harm, scene);
-        let own = errors.most_telling(&origin)?;
+        let mut own = errors.most_telling(&origin)?;
         let named_outside = errors.outside_host(&origin);
-        let dependency = server
-            .or_else(|| troubled_callee(&origin, harm, errors))
-            .or_else(|| {
-                only_callee(&origin, own.as_ref()?, scene).filter(|_| named_outside.is_none())
-            });
+        let troubled = server.or_else(|| troubled_callee(&origin, harm, errors));
+        let has_only_stores = scene
+            .callees(&origin)
+            .iter()
+            .all(|callee| scene.is_stateful(callee));
+        // Calls that hang use up the workers, which then complain too, but less often.
+        let least = own.as_ref().map(|error| error.pattern.count);
+        let mut all = errors.looked_up(&origin)?.into_iter();
+        let failed_call =
+            all.find(|error| error.is_of_http_call() && Some(error.pattern.count) >= least);
+        let has_unknown_callee = troubled.is_none() && has_only_stores && failed_call.is_some();
+        if has_unknown_callee {
+            own = failed_call;
+        }
+        let dependency = troubled.or_else(|| {
+            only_callee(&origin, own.as_ref()?, scene)
+                .filter(|_| named_outside.is_none() && !has_unknown_callee)
+        });
         let gets_no_answer = match own.as_ref().and_then(|error| error.runbook.as_ref()) {
             Some(runbook) => runbook.is_vague,
             None => scene.requests(&origin).is_some_and(|r| r.show_waiting()),
@@ -77,6 +92,7 @@ impl Place {
         Ok(Self {
             outside: outside.map(|one| one.name.clone()).or(named_outside),
             error: both.max_by_key(NewError::weight),
+            has_unknown_callee,
             origin,
             relays,
             dependency,
@@ -190,7 +206,10 @@ fn troubled_callee(origin: &ServiceId, harm: &Harm, errors: Errors<'_>) -> Optio
     let signs = |callee: &ServiceId| {
         let mut complaints = scene.anomalies(origin);
         let calls = scene.calls(origin, callee);
-        let is_accused = complaints.any(|a| a.peer.as_ref() == Some(callee))
+        // A pod that is short of CPU sees all its calls slow.
+        let is_own_delay =
+            harm.is_only_delay && scene.is_short_of_cpu(origin) && scene.serves_well(callee);
+        let is_accused = (complaints.any(|a| a.peer.as_ref() == Some(callee)) && !is_own_delay)
             || calls.is_some_and(|calls| calls.show_outage());
         let is_unmeasured = calls.is_none_or(|calls| calls.all < 1.0);
         [
@@ -200,7 +219,10 @@ fn troubled_callee(origin: &ServiceId, harm: &Harm, errors: Errors<'_>) -> Optio
             !scene.troubles(callee).is_empty(),
             errors.repeat_in(callee),
             is_unmeasured && harm.is_only_delay && scene.is_short_of_cpu(callee),
-            is_unmeasured && recent_job(callee, harm.since, scene).is_some(),
+            // A crash names its cause, so that a Job ran at the time is not enough.
+            is_unmeasured
+                && !scene.crashes(origin)
+                && recent_job(callee, harm.since, scene).is_some(),
             harm.is_work_undone && harm.sufferers.contains(callee),
         ]
     };

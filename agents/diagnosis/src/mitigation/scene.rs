@@ -57,6 +57,20 @@ impl<'a> Scene<'a> {
 
     pub fn callees(self, one: &ServiceId) -> BTreeSet<ServiceId> {
         let mut callees = direct_callees(one, self.readings(one), &self.context.graph);
+        // A caller of several applications brings only those into the incident that are part of it.
+        let others = callees.iter().map(|callee| &callee.namespace);
+        let others: BTreeSet<_> = others
+            .filter(|name| !name.is_empty() && **name != one.namespace)
+            .collect();
+        if others.len() > 1 && *one != self.incident.service {
+            let is_part = |name: &String| {
+                self.incident
+                    .services
+                    .iter()
+                    .any(|part| part.namespace == *name)
+            };
+            callees.retain(|callee| callee.namespace.is_empty() || is_part(&callee.namespace));
+        }
         callees.extend(self.anomalies(one).filter_map(|a| a.peer.clone()));
         callees.remove(one);
         callees

@@ -379,7 +379,7 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
                     | Abstention::TooEarly { .. }
             }
         );
-        let is_known = analysis.weighed.iter().any(ScoredCause::excludes_others)
+        let is_known = analysis.weighed.iter().any(ScoredCause::is_suspect)
             || analysis.fresh.shared_fault().is_some()
             || analysis.diagnosis.details.playbook.is_some();
         if self.panel.models.is_empty() || settled || is_known {

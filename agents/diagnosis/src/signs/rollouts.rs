@@ -114,6 +114,9 @@ impl<'a> DiagnosticSignEvaluator<'a> {
             self.first_harmful_symptom_onset(),
             own(|a| has_impact(a.symptom)),
             own(Anomaly::is_noticeable),
+            // An incident keeps the onset of an earlier fault, which does not clear a release that fails.
+            self.readings
+                .and_then(|known| known.failed_release_at(self.context.now)),
         ];
         onsets.into_iter().flatten().find_map(|first| {
             let kind = ChangeKind::Deployment;

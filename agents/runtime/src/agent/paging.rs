@@ -2,18 +2,27 @@
 
 use super::Agent;
 use crate::IncidentCase;
+use crate::case::is_context;
 use crate::cluster::ClusterView;
-use picket_core::anomaly::Symptom;
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::coordination::CoordinatorStatus;
-use picket_core::ids::{ClusterName, IncidentId};
-use picket_core::incident::Incident;
+use picket_core::ids::{ClusterName, EntryId, IncidentId, ServiceId};
+use picket_core::severity::has_impact;
+
 use picket_core::pages::{Author, PageUrlSender, ProblemPage};
+
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
 use picket_core::topics;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A page lists this many offers for other workloads.
+const OTHER_OFFERS_MAX: usize = 8;
+/// Metrics show a crash up to this much later.
+const CRASH_LAG_MS: i64 = 60_000;
 
 /// The pages about requested actions and suspended playbooks.
 #[derive(Default)]
@@ -36,16 +45,18 @@ pub(super) struct PageSenders {
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
 {
-    /// Gives the open cases their measured harm as the newest reports show it.
-    pub(crate) fn refresh_harm(&mut self, clusters: &BTreeMap<ClusterName, ClusterView>) {
+    /// Gives the open cases their measured harm and their outages as the newest reports show them.
+    pub(crate) fn refresh_harm(
+        &mut self,
+        clusters: &BTreeMap<ClusterName, ClusterView>,
+        now: Timestamp,
+    ) {
         for case in self.cases.values_mut() {
             if case.is_open()
-                && case.is_measured()
+                && (case.is_measured() || case.incident.outage().is_some())
                 && let Some(view) = clusters.get(&case.incident.service.cluster)
             {
-                let current = view.current(&case.incident);
-                case.note_ended_alerts(&current);
-                case.incident = current;
+                case.update_incident(view.current(&case.incident), now);
             }
         }
     }
@@ -57,16 +68,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         clusters: &BTreeMap<ClusterName, ClusterView>,
         now: Timestamp,
     ) -> PortResult<()> {
-        let mut due = Vec::new();
+        let mut due = self.gather_offers_by_change();
         for (id, case) in &self.cases {
             let needs_person = || self.needs_person(case, clusters, now);
             let is_due = match case.open_page() {
-                None => (case.is_measured() || case.has_outgrown_request()) && needs_person(),
+                None => {
+                    (case.is_measured()
+                        || case.incident.outage().is_some()
+                        || case.has_outgrown_request())
+                        && needs_person()
+                }
                 Some(_) if !case.is_open() => true,
                 Some(_) if !clusters.contains_key(&case.incident.service.cluster) => false,
                 Some(page) if needs_person() => {
                     page.context.is_handled
-                        || case.incident.severity > page.severity
+                        || case.severity() > page.severity
                         || now.since_ms(case.paging.renewed_at) >= self.settings.again_ms
                 }
                 Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
@@ -82,6 +98,56 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         result
     }
 
+    /// Lets each page list the offers for the other workloads that its change has hit. Returns the
+    /// incidents whose list is new.
+    fn gather_offers_by_change(&mut self) -> Vec<IncidentId> {
+        let mut offers: BTreeMap<String, Vec<(ServiceId, EntryId)>> = BTreeMap::new();
+        for case in self
+            .cases
+            .values()
+            .filter(|case| case.is_open() && case.is_offer_open())
+        {
+            for change in &case.suspicion.changes {
+                let offer = case
+                    .entry
+                    .clone()
+                    .map(|entry| (case.incident.service.clone(), entry));
+                offers.entry(change.clone()).or_default().extend(offer);
+            }
+        }
+        let mut changed = Vec::new();
+        for (id, case) in self
+            .cases
+            .iter_mut()
+            .filter(|(_, case)| case.open_page().is_some())
+        {
+            let all = case
+                .suspicion
+                .changes
+                .iter()
+                .filter_map(|change| offers.get(change))
+                .flatten();
+            let others: BTreeSet<_> = all
+                .filter(|(_, entry)| case.entry.as_ref() != Some(entry))
+                .collect();
+            let named = others.iter().take(OTHER_OFFERS_MAX);
+            let mut lines: Vec<_> = named
+                .map(|(workload, entry)| format!("{workload}: picket approve {entry}"))
+                .collect();
+            if others.len() > lines.len() {
+                lines.push(format!(
+                    "{} more offers on the dashboard",
+                    others.len() - lines.len()
+                ));
+            }
+            if lines != case.paging.other_offers {
+                case.paging.other_offers = lines;
+                changed.push(id.clone());
+            }
+        }
+        changed
+    }
+
     fn needs_person(
         &self,
         case: &IncidentCase,
@@ -94,7 +160,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             && !self.profile.patient
             && !case.incident.is_episode()
             // The harm of a cluster that this step has not read may have ended.
-            && view.map_or(!case.is_measured(), |view| !is_old_crash(&case.incident, view))
+            && view.map_or(!case.is_measured(), |view| !is_old_crash(case, view, now))
             && case.needs_operator(now, self.settings.page_after_ms, interval_ms)
     }
 
@@ -125,7 +191,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(false);
         };
         let page = match case.open_page().cloned() {
-            _ if needs_person => case.page(),
+            _ if needs_person => case.page(now),
             Some(mut page) if !case.is_open() => {
                 page.end_with(&case.record());
                 page
@@ -226,20 +292,47 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 }
 
-/// Returns true if the incident is only about pods that crashed before Picket's first scan.
-fn is_old_crash(incident: &Incident, view: &ClusterView) -> bool {
+/// Returns true if the incident is only about crashes from before Picket's first scan, or that the
+/// pods have outlived.
+fn is_old_crash(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool {
     use Symptom as S;
-    let known = view.readings(&incident.service);
-    known.is_some_and(|known| known.was_crashing_before)
-        && incident
-            .anomalies
-            .iter()
-            .filter(|a| !a.is_harmless())
-            .all(|a| {
-                a.alert_level().is_none()
-                    && matches!(
-                        a.symptom,
-                        S::OomKilled | S::Restarts | S::CrashLoop | S::ReplicasUnavailable
-                    )
+    let incident = &case.incident;
+    let faults = incident
+        .anomalies
+        .iter()
+        .filter(|a| !a.is_harmless_now() && !is_context(a));
+    let is_crash = |a: &Anomaly| {
+        a.alert_level().is_none()
+            && !is_about_unreached_pods(a)
+            && matches!(
+                a.symptom,
+                S::OomKilled | S::Restarts | S::CrashLoop | S::ReplicasUnavailable
+            )
+    };
+    let is_outlived = |a: &Anomaly| {
+        view.readings(&a.service)
+            .and_then(|known| known.pods)
+            .is_some_and(|pods| {
+                let is_over = match pods.current.crashed_at {
+                    Some(at) => {
+                        now.since_ms(at) > pods.current.quiet_needed_ms().unwrap_or(CRASH_LAG_MS)
+                    }
+                    // The pods that crashed have been replaced.
+                    None => pods
+                        .newest_at
+                        .is_some_and(|at| a.onset.since_ms(at) <= CRASH_LAG_MS),
+                };
+                is_over && pods.desired > 0 && pods.lacking() == 0
             })
+    };
+    let has_ended = !view.is_observer_silent(now)
+        && !case.has_action_gone_wrong()
+        && faults.clone().all(is_outlived);
+    let known = view.readings(&incident.service);
+    (has_ended || known.is_some_and(|known| known.was_crashing_before))
+        && incident
+            .symptoms()
+            .iter()
+            .any(|symptom| has_impact(*symptom))
+        && faults.clone().all(is_crash)
 }

@@ -2,7 +2,7 @@
 
 use super::Agent;
 use crate::cluster::ClusterView;
-use crate::suspects::failure_of;
+use crate::suspects::{failure_of, keys_of_change};
 use picket_core::coordination::Command;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{
@@ -25,6 +25,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             if case.is_open() && case.incident.service.cluster == *cluster {
                 let failure = failure_of(&case.incident, |service| view.readings(service));
                 if case.record_suspects(failure.map(|f| f.suspects).unwrap_or_default(), now) {
+                    let best = case
+                        .suspicion
+                        .suspects
+                        .first()
+                        .filter(|best| !best.is_hinted);
+                    case.suspicion.changes = best
+                        .map(|best| keys_of_change(best, view.readings(&best.workload)))
+                        .unwrap_or_default();
                     changed.push((id.clone(), case.outdated_revert().cloned()));
                 }
             }

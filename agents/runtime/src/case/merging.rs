@@ -3,17 +3,14 @@
 use super::{CaseStage, IncidentCase};
 use picket_core::incident::Incident;
 use picket_core::ledger::EntryState;
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
 impl IncidentCase {
     /// Takes the incident's new state. What was tried on a victim says nothing about the cause.
     pub(crate) fn follow(&mut self, incident: Incident, now: Timestamp) {
         let has_moved = incident.service != self.incident.service;
-        if incident.severity > self.incident.severity {
-            self.worsened_at = Some(now);
-        }
-        self.note_ended_alerts(&incident);
-        self.incident = incident;
+        self.update_incident(incident, now);
         if has_moved && self.is_about_victim() {
             self.tried.clear();
             self.found = None;
@@ -21,6 +18,27 @@ impl IncidentCase {
                 (self.stage, self.next_at) = (CaseStage::Diagnose, now);
             }
         }
+    }
+
+    pub(crate) fn update_incident(&mut self, incident: Incident, now: Timestamp) {
+        let before = self.severity();
+        self.note_ended_alerts(&incident);
+        self.was_down |= incident.outage().is_some();
+        self.incident = incident;
+        if self.severity() > before {
+            self.worsened_at = Some(now);
+        }
+    }
+
+    /// Returns the severity that people see. Proposals have that of `incident`, because severity 2
+    /// would make each repair of an outage wait for a person.
+    pub(crate) fn severity(&self) -> Severity {
+        let least = if self.was_down {
+            Severity::Two
+        } else {
+            Severity::Four
+        };
+        self.incident.severity.max(least)
     }
 
     fn is_about_victim(&self) -> bool {

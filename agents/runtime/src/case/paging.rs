@@ -2,15 +2,17 @@
 
 use super::{CaseStage, IncidentCase, Wait};
 use crate::suspects::MISCONFIGURED;
+use picket_core::action::Digest;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
-use picket_core::case_decision::CaseDecision;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
 use picket_core::pages::{PageContext, ProblemPage};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_core::words::{IncidentWords, describe_decision, describe_repair};
+use picket_core::words::PageLines;
+use std::collections::BTreeSet;
 
 /// The agent waits for evidence during at most this many reports, and at most `EVIDENCE_WAIT_MAX_MS`.
 /// That is longer than a release or a load peak is given to settle.
@@ -23,7 +25,8 @@ const DIAGNOSIS_WAIT_MS: i64 = 20_000;
 /// A fault that came with measured harm has ended if it was not seen for this long, nor in the last
 /// report.
 const FAULT_ENDS_AFTER_MS: i64 = 20_000;
-const PAGE_FACTS_MAX: usize = 3;
+/// Most remedies wait a minute to be sure. After this time, an outage pages without one.
+const OUTAGE_WAIT_MS: i64 = 70_000;
 /// A page asks for a person at least this long, so that the notifier sees a brief need too.
 const NEED_LASTS_MS: i64 = 10_000;
 
@@ -39,6 +42,8 @@ pub(crate) struct PageState {
     pub action_severity: Option<Severity>,
     /// When the latest entry entered its state.
     pub action_since: Timestamp,
+    /// The open offers of the other incidents that blame the same change.
+    pub other_offers: Vec<String>,
 }
 
 impl IncidentCase {
@@ -94,7 +99,8 @@ impl IncidentCase {
         };
         self.is_open()
             && ((stuck && has_fault && !self.has_only_informational_symptoms())
-                || self.does_harm_page(stuck, now))
+                || self.does_harm_page(stuck, now)
+                || self.does_outage_page(now))
     }
 
     /// Returns true if the harm behind one of the anomalies was measured.
@@ -121,6 +127,20 @@ impl IncidentCase {
             None => false,
         };
         self.flapped_at.is_none_or(is_overdue) && self.incident.anomalies.iter().any(pages)
+    }
+
+    /// An outage waits only for a repair that needs no person.
+    fn does_outage_page(&self, now: Timestamp) -> bool {
+        // An incident keeps its anomalies after they have ended.
+        let lasts =
+            |a: &Anomaly| a.harm.is_some() || now.since_ms(a.last_seen) <= FAULT_ENDS_AFTER_MS;
+        let mut down = self
+            .incident
+            .anomalies
+            .iter()
+            .filter(|a| a.is_down() && lasts(a));
+        let has_decided = self.stage == CaseStage::Diagnose && self.diagnosis.is_some();
+        has_decided && down.any(|a| now.since_ms(a.onset) >= OUTAGE_WAIT_MS)
     }
 
     /// Returns true while a repair is under way, or a diagnosis is about to decide on one.
@@ -161,8 +181,8 @@ impl IncidentCase {
     /// The routes chose its receivers by the lower severity, so the pager may not have it.
     pub(crate) fn has_outgrown_request(&self) -> bool {
         self.entry_state == Some(EntryState::AwaitingApproval)
-            && self.worsened_at > Some(self.paging.action_since)
-            && self.paging.action_severity < Some(self.incident.severity)
+            && (self.was_down || self.worsened_at > Some(self.paging.action_since))
+            && self.paging.action_severity < Some(self.severity())
     }
 
     pub(crate) fn is_offer_open(&self) -> bool {
@@ -180,7 +200,7 @@ impl IncidentCase {
             && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
     }
 
-    pub(super) fn has_action_gone_wrong(&self) -> bool {
+    pub(crate) fn has_action_gone_wrong(&self) -> bool {
         use EntryState as S;
         matches!(
             self.entry_state,
@@ -217,38 +237,45 @@ impl IncidentCase {
     }
 
     /// Returns what is broken and what Picket has done about it, and the next step.
-    fn summary(&self) -> (String, Option<String>) {
+    fn lines(&self, now: Timestamp) -> (PageLines, Option<String>) {
         let mut record = self.record();
-        let repair = record.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
-        let repair = repair.map(|(_, action)| describe_repair(action, Some(&record)));
-        let shown = self.shown_decision();
-        let is_news = repair.is_some() || !matches!(shown, Some(CaseDecision::Abstained(_)));
-        let decision = describe_decision(&record).filter(|_| is_news);
-        record.diagnosis = self.update.clone().or(record.diagnosis);
         // The facts that rest on these go with them.
         record.incident.anomalies.retain(|a| !a.is_harmless_now());
-        let words = IncidentWords::of(&record.with_decision(shown));
-        let mut parts = vec![match self.wait {
-            Some(Wait::Evidence) => {
-                format!(
-                    "{}. Picket waited for it to recover, but it has not.",
-                    words.title
-                )
-            }
-            _ => words.text(),
-        }];
-        parts.extend(
-            self.playbooks
-                .matches
-                .suspension
-                .iter()
-                .map(|text| format!("{text}.")),
-        );
-        let facts = words.facts.iter().take(PAGE_FACTS_MAX);
-        parts.extend(facts.map(|fact| format!("{fact}.")));
-        parts.extend(repair.map(|repair| format!("Repair: {repair}.")));
-        parts.extend(decision.map(|decision| format!("{decision}.")));
-        (parts.join(" "), words.next())
+        let (mut lines, mut next) = PageLines::of(&record);
+        if let Some(update) = &self.update {
+            record.diagnosis = Some(update.clone());
+            let (latest, latest_next) = PageLines::of(&record.with_decision(self.shown_decision()));
+            lines.what = latest.what;
+            lines.why = latest.why;
+            next = latest_next;
+        }
+        if let Some(outage) = self
+            .incident
+            .outage()
+            .filter(|a| a.service == self.incident.service || lines.what.is_empty())
+        {
+            lines.down_min = Some((now.since_ms(outage.onset) / 60_000).max(1));
+        }
+        if let Some(text) = &self.playbooks.matches.suspension {
+            lines.status = format!("{text}. {}", lines.status).trim_end().to_owned();
+        }
+        lines.also.clone_from(&self.paging.other_offers);
+        (lines, next)
+    }
+
+    /// A workload that fails because of another has the same cause as that one's own incident.
+    fn keys_of_cause(&self) -> BTreeSet<String> {
+        let diagnosis = self.update.as_ref().or(self.diagnosis.as_ref());
+        let place = diagnosis
+            .and_then(Diagnosis::place)
+            .unwrap_or(&self.incident.service);
+        let of_place = Digest::of(format!("{} {place}", self.incident.agent).as_bytes()).0;
+        self.suspicion
+            .changes
+            .iter()
+            .cloned()
+            .chain([of_place])
+            .collect()
     }
 
     /// Returns the published page unless it is over.
@@ -262,14 +289,14 @@ impl IncidentCase {
     }
 
     /// Returns the page with the incident's present severity and text.
-    pub(crate) fn page(&self) -> ProblemPage {
-        let (incident, (summary, next)) = (&self.incident, self.summary());
+    pub(crate) fn page(&self, now: Timestamp) -> ProblemPage {
+        let (incident, (lines, next)) = (&self.incident, self.lines(now));
         let action_severity = self.paging.action_severity;
         let page = ProblemPage {
             workload: incident.service.clone(),
             incident: incident.id.clone(),
-            severity: incident.severity,
-            summary,
+            severity: self.severity(),
+            summary: lines.paragraph(),
             next_step: next.unwrap_or_else(|| "open the incident on the dashboard".to_owned()),
             since: incident.onset,
             over_at: None,
@@ -282,6 +309,8 @@ impl IncidentCase {
                 action_severity: action_severity.filter(|_| self.is_announced_by_ledger()),
                 is_offer: self.is_offer_open(),
                 has_suspension: self.playbooks.matches.suspension.is_some(),
+                lines: Some(Box::new(lines)),
+                causes: self.keys_of_cause(),
                 ..PageContext::default()
             },
         };
@@ -299,7 +328,7 @@ fn is_hint(a: &Anomaly) -> bool {
 }
 
 /// Returns true for a deviation that may explain harm, but is none.
-fn is_context(a: &Anomaly) -> bool {
+pub(crate) fn is_context(a: &Anomaly) -> bool {
     use Symptom as S;
     match a.symptom {
         _ if a.alert_level().is_some() => false,

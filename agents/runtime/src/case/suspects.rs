@@ -7,6 +7,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::revert::Revert;
 use picket_core::time::Timestamp;
+use std::collections::BTreeSet;
 
 /// Symptoms outlast their cause by up to two reports of metrics. In that time a diagnosis would
 /// blame something else.
@@ -18,6 +19,8 @@ const RESOLUTION_WAIT_MS: i64 = 10 * 60_000;
 pub(crate) struct Suspicion {
     /// The last suspects, which the incident keeps after the observer has dropped them.
     pub suspects: Vec<Suspect>,
+    /// Identify the change of the first suspect.
+    pub changes: BTreeSet<String>,
     dropped_at: Option<Timestamp>,
     /// Whether a person must be paged without waiting for a diagnosis.
     pub is_page_due: bool,

@@ -400,7 +400,10 @@ fn offer_pages_while_it_awaits_approval() {
         };
         case.apply_ledger_entry(&entry, Timestamp(0), 4);
         assert_eq!(case.needs_operator(Timestamp(0), 30_000, 5_000), pages);
-        assert_eq!(case.page().context.action_severity.is_some(), pages);
+        assert_eq!(
+            case.page(Timestamp(0)).context.action_severity.is_some(),
+            pages
+        );
     }
 }
 

@@ -187,6 +187,7 @@ fn merge_telemetry_and_api_readings(
         autoscaler: known.autoscaler.clone(),
         circumstances: known.circumstances.clone(),
         wiring: known.wiring.clone(),
+        api: known.api.clone(),
         last_writes: known.last_writes.clone(),
         // Telemetry contains the container that reported last, which does not identify the main one
         // among several.

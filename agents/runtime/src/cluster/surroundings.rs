@@ -57,10 +57,10 @@ impl ClusterView {
         // Every recent release is a suspect, so only its pods can tell whether it is guilty.
         let explains = |best: &Suspect| best.is_certain || !(is_release(best) || best.is_hinted);
         let is_broken = |service: &&ServiceId| {
-            let failure = self
-                .readings(service)
-                .and_then(|known| known.failure.as_ref());
-            failure.is_some_and(|failure| failure.suspects.first().is_some_and(explains))
+            self.readings(service).is_some_and(|known| {
+                let mut suspects = known.failure.iter().flat_map(|failure| &failure.suspects);
+                suspects.next().is_some_and(explains) || known.failed_release_at(now).is_some()
+            })
         };
         let lost = self
             .pod_losses

@@ -33,6 +33,7 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     ],
     key: &[&[Own(observe_change)]],
     excludes_others: true,
+    is_conclusive,
     remedies: &[RemediationKind::RevertChange, RemediationKind::Rollback],
     size: way_back,
     left_to_person,
@@ -65,7 +66,8 @@ fn explaining_change<'a>(
     });
     let does_not_arrive = |a: &Anomaly| unreached_callee(a) == Some(signs.service);
     let is_stuck = failure.problem.iter().any(|problem| !problem.has_ended)
-        || signs.incident.anomalies.iter().any(does_not_arrive);
+        || signs.incident.anomalies.iter().any(does_not_arrive)
+        || signs.anomalies_of(signs.service).any(Anomaly::is_down);
     // The limit before the release is known to be enough. A step up from the new one is a guess.
     let is_starved =
         best.is_certain && (signs.anomalies_of(signs.service)).any(|a| a.symptom == S::OomKilled);
@@ -73,6 +75,13 @@ fn explaining_change<'a>(
         || best.repeated_by.is_some()
         || (is_release(best) && (is_starved || (is_stuck && !runs_badly))))
         .then_some((failure, best))
+}
+
+fn is_conclusive(signs: &DiagnosticSignEvaluator<'_>) -> bool {
+    explaining_change(signs).is_some_and(|(_, best)| {
+        let has_way_back = matches!(best.way_back, WayBack::Revert(_) | WayBack::OwnRemedy);
+        best.repeated_by.is_some() || (best.is_certain && has_way_back)
+    })
 }
 
 fn observe_change(signs: &DiagnosticSignEvaluator<'_>) -> Observation {

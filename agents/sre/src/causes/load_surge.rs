@@ -48,6 +48,12 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     // A surge loads every service on its path, and each of them needs more replicas.
     spreads_to_callees: true,
     size: more_capacity,
+    obstacle: |readings, _| {
+        let has_one_copy = readings.replicas_desired == Some(1) && readings.autoscaler.is_none();
+        (has_one_copy && readings.wiring.as_ref()?.has_lasting_volume).then(|| {
+            "its only pod keeps its data in a volume, which a second pod may not share".to_owned()
+        })
+    },
     waits: &[reason_to_wait_for_load_to_fall],
     phrases: &[
         "traffic spike",

@@ -4,6 +4,7 @@ use super::change::add_changes;
 use super::pod::PodContext;
 use super::relations::Relations;
 use super::service::{self, IndirectSymptom};
+use super::startup;
 use super::startup::StartingPods;
 use super::warnings::WarningEvents;
 use super::{Problem, ProblemReason, job, node, pluralise, volume, workload};
@@ -38,6 +39,7 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
             warnings: &warnings,
             starting: &starting,
             namespace: &subject.namespace,
+            usual_start_ms: startup::usual_start_ms(group.pods.iter().copied()),
             has_enough_pods: group
                 .controller
                 .is_some_and(|controller| controller.available.holds == Some(true)),

@@ -8,6 +8,7 @@ mod finalizer;
 mod job;
 mod merge;
 mod node;
+mod placement;
 mod pod;
 mod port;
 mod relations;

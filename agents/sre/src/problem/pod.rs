@@ -131,6 +131,8 @@ pub struct PodContext<'a> {
     pub namespace: &'a str,
     /// True if the pod's workload has enough available pods.
     pub has_enough_pods: bool,
+    /// How long the ready pods of that workload needed to start.
+    pub usual_start_ms: Option<i64>,
     pub now: Timestamp,
 }
 

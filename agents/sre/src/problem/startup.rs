@@ -2,14 +2,15 @@
 
 use super::pod::{PodContext, PodProblem};
 use super::{ProblemReason, pluralise, with_reason};
+use picket_core::pods::start_grace_ms;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
 use picket_inventory::record::{Container, ContainerState, Pod};
 use std::collections::HashMap;
 
 /// Time for one step of a start: the set-up of the pod, an init container, or the application.
-/// Applications commonly need up to 90 s.
-const STEP_GRACE_MS: i64 = 150_000;
+const STEP_GRACE_MS: i64 = start_grace_ms(None);
+
 /// Time for a step if a slow start does no harm because enough other pods are available, or if the
 /// kubelet warns of nothing and may be pulling a large image.
 const PATIENT_STEP_GRACE_MS: i64 = 5 * 60_000;
@@ -81,7 +82,9 @@ pub fn readiness_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<P
     let stalled_ms = context.now.since_ms(progress);
     let extra_ms = context.starting.extra_time_ms(pod);
     let grace_ms = if context.has_enough_pods {
-        PATIENT_STEP_GRACE_MS
+        context.usual_start_ms.map_or(PATIENT_STEP_GRACE_MS, |ms| {
+            start_grace_ms(Some(ms)).clamp(STEP_GRACE_MS, PATIENT_STEP_GRACE_MS)
+        })
     } else {
         STEP_GRACE_MS
     };
@@ -174,4 +177,12 @@ fn setup_problem<'a>(
     let what = format!("not started after {}", pluralise(minutes, "minute"));
     let what = with_reason(what, warning.map_or("", |event| &event.message));
     (stalled_ms >= grace_ms).then(|| PodProblem::new(pod, ProblemReason::FailedSetup, what, since))
+}
+
+/// Returns the longest time that one of the ready pods needed to start.
+pub fn usual_start_ms<'a>(pods: impl Iterator<Item = &'a Pod>) -> Option<i64> {
+    let ready = pods.filter(|pod| pod.is_ready());
+    ready
+        .filter_map(|pod| Some(pod.ready.since?.since_ms(pod.created)))
+        .max()
 }

@@ -81,10 +81,28 @@ pub fn find_workload_problem(
     let others = findings
         .iter()
         .filter(|finding| finding.reason != first.reason);
-    let evidence: Vec<String> = others
+    let mut evidence: Vec<String> = others
         .map(|finding| format!("pod {}: {}", finding.pod.name, finding.what))
         .take(3)
         .collect();
+    if first.facts.restarts.is_some() {
+        let failing = findings
+            .iter()
+            .map(|finding| finding.pod.node.as_str())
+            .collect();
+        // Pods of an earlier template say nothing about their nodes.
+        let alike = group
+            .pods
+            .iter()
+            .filter(|pod| pod.owner == first.pod.owner && pod.revision == first.pod.revision);
+        let well = alike
+            .filter(|pod| pod.is_ready())
+            .map(|pod| pod.node.as_str())
+            .collect();
+        evidence.extend(super::placement::describe_shared_nodes(
+            inventory, &failing, &well,
+        ));
+    }
     let node = (first.reason == ProblemReason::NodeNotReady).then(|| first.pod.node.clone());
     let log = first.log(&workload.namespace);
     let mut problem = Problem {

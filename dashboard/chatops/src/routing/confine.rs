@@ -60,6 +60,8 @@ pub fn confine(
                 }));
             };
             let problem = &mut update.step.page;
+            // The summary says the same, and only it is filtered.
+            problem.context.lines = None;
             if has_team(&problem.workload) {
                 (problem.summary, problem.next_step) = (SHARED.to_owned(), NEXT_STEP.to_owned());
             } else {
@@ -173,6 +175,7 @@ impl<'a> TextFilter<'a> {
     }
 
     fn apply_to_problem(&self, problem: &mut ProblemPage) {
+        problem.context.lines = None;
         problem.summary = self.filter(&problem.summary, self.is_own_story);
         // A command with a gap would not run.
         if self.filter(&problem.next_step, self.is_own_story) != problem.next_step {

@@ -7,7 +7,7 @@
 
 use super::requests::request_queries;
 use picket_core::config::OwnRequestMetric;
-use picket_core::request_metrics::RequestMetric;
+use picket_core::request_metrics::{NOT_FOUND_METRIC, RequestMetric};
 
 /// How the result of a metric's query is interpreted.
 #[derive(Clone, Debug)]
@@ -93,6 +93,16 @@ pub(super) fn all_metric_queries(own: &[OwnRequestMetric]) -> Vec<MetricQuery> {
     let deployment =
         |metric: &str| format!("max by (namespace, exported_namespace, deployment) ({metric}{{}})");
     let mut all = vec![
+        gauge(
+            "traefik_entrypoint_requests_total",
+            NOT_FOUND_METRIC,
+            "{request}",
+            // The series for a status appears only with its first answer.
+            "sum by (namespace, pod) (max without (prometheus_replica) \
+             (traefik_entrypoint_requests_total{code=\"404\"})) \
+             or 0 * count by (namespace, pod) (traefik_entrypoint_requests_total{})"
+                .to_owned(),
+        ),
         gauge(
             "kube_deployment_spec_replicas",
             "k8s.deployment.desired",

@@ -337,7 +337,7 @@ fn present_at(mut series: Vec<Series>, at: Timestamp) -> Vec<Series> {
 /// Lets the server select the namespaces, unless the label may be that of an exporter.
 fn matchers_of(reader: &MetricReader, matchers: &str, namespaces: &[String]) -> String {
     let measure = &reader.measure;
-    let is_own = matches!(measure.kind, MetricQueryKind::Requests(_))
+    let is_own = matches!(&measure.kind, MetricQueryKind::Requests(metric) if !metric.measures_others())
         || measure.source.starts_with("container_");
     match measure.shard_labels {
         Some((label, _)) if is_own && !namespaces.is_empty() => {

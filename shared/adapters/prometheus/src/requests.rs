@@ -10,9 +10,7 @@ use super::routes::Routes;
 use picket_core::action::Digest;
 use picket_core::config::{OwnRequestMetric, RequestMetricUnit};
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::request_metrics::{
-    CountedRequests, RequestMetric, SOURCE_ATTRIBUTE, SeriesPart, request_metrics,
-};
+use picket_core::request_metrics::{RequestMetric, SOURCE_ATTRIBUTE, SeriesPart, request_metrics};
 use picket_core::signal::{MetricValue, Resource, SharedAttributes};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -94,12 +92,13 @@ pub(super) fn sum_of_series(
 /// matches. The port may be a two-word name such as `http-web`.
 ///
 /// An `IngressRoute` uses the same form only for routes with several Services. Other routes end
-/// with a hash.
+/// with a hash. An `HTTPRoute` has it until Traefik 3.6, and ends with `-svc-NAMESPACE-SERVICE-INDEX`
+/// from 3.7. The provider for those who leave ingress-nginx puts the Ingress before the Service.
 fn traefik_query() -> (String, RequestMetric) {
     let family =
         r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
     let calls = format!(
-        "sum by (namespace, pod, code, service, exported_service, le) (max without \
+        "sum by (namespace, pod, code, method, service, exported_service, le) (max without \
          (prometheus_replica) ({family}))"
     );
     let names = [
@@ -108,20 +107,23 @@ fn traefik_query() -> (String, RequestMetric) {
         ("peer_namespace", "namespace"),
         ("peer_namespace", "exported_namespace"),
     ];
+    let of_ingress = [("peer", "service_name"), names[2], names[3]];
     let services = format!(
-        r#"max by (route, peer, peer_namespace) (label_join({}, "route", "-", "peer_namespace", "peer"))"#,
-        copy_labels("kube_service_info{}", &names)
+        r#"max by (route, peer, peer_namespace) (label_join({}, "route", "-", "peer_namespace", "peer") or label_join({}, "route", "-", "peer_namespace", "ingress", "peer"))"#,
+        copy_labels("kube_service_info{}", &names),
+        copy_labels("kube_ingress_path{}", &of_ingress)
     );
     let services = format!("({services} and on (route) (count by (route) ({services}) == 1))");
     let routed = |port: &str| {
         let routed = ["service", "exported_service"].iter().fold(calls.clone(), |query, label| {
-            format!(r#"label_replace({query}, "route", "$1", "{label}", "(.+)-({port}@kubernetes|[0-9]+@kubernetescrd)")"#)
+            let ends = format!("{port}@kubernetes(?:gateway|ingressnginx)?|[0-9]+@kubernetescrd");
+            format!(r#"label_replace({query}, "route", "$1", "{label}", "(?:httproute-.+?-[0-9a-f]+-svc-)?(.+)-(?:{ends})")"#)
         });
         format!("{routed} * on (route) group_left (peer, peer_namespace) {services}")
     };
     let query = format!(
-        "sum by (namespace, pod, peer, peer_namespace, code, le) ({} or on (namespace, pod, \
-         code, service, exported_service, le) {})",
+        "sum by (namespace, pod, peer, peer_namespace, code, method, le) ({} or on (namespace, pod, \
+         code, method, service, exported_service, le) {})",
         routed("[^-]+"),
         routed("[^-]+-[^-]+")
     );
@@ -129,10 +131,7 @@ fn traefik_query() -> (String, RequestMetric) {
         "traefik_service_request_duration_seconds",
         RequestMetricUnit::Seconds,
     );
-    (
-        query,
-        metric.of_proxy(CountedRequests::Sent("peer_namespace", "peer")),
-    )
+    (query, metric.of_ingress(&[["peer_namespace", "peer"]]))
 }
 
 /// Converts the result of the query for `metric`.
@@ -165,11 +164,11 @@ pub(super) fn request_tracks(
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (labels, parts) in distinct {
         let label = |name: &str| labels.get(name).map(String::as_str);
-        let (Some(pod), Some(requests)) = (label(metric.sender.1), metric.read_labels(label))
+        let Some(((namespace, pod), requests)) =
+            metric.pod_of(label).zip(metric.read_labels(label))
         else {
             continue;
         };
-        let namespace = label(metric.sender.0).unwrap_or_default();
         let path = metric
             .raw_route(label)
             .filter(|raw| Some(&**raw) != requests.route.as_deref());

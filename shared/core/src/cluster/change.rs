@@ -9,6 +9,9 @@ use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// A tool writes the objects of one release within this time.
+pub const SAME_RELEASE_MS: i64 = 15_000;
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedObject {
     pub kind: String,

@@ -77,6 +77,19 @@ pub struct ApiFacts {
     pub next: Option<Advice>,
 }
 
+impl ApiFacts {
+    /// Returns the last message of the output that is more than a farewell such as `Exiting`.
+    #[must_use]
+    pub fn last_words(&self) -> Option<String> {
+        let messages = self.output.iter().rev().map(ToString::to_string);
+        let mut telling = messages
+            .clone()
+            .take(2)
+            .filter(|text| text.trim().contains(' '));
+        telling.next().or_else(|| messages.into_iter().next())
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PodFacts {

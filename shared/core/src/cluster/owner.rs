@@ -78,10 +78,7 @@ impl ManagingTool {
             (_, R::RolloutRestart) => return None,
             // The actuator knows whether the change goes through git, and its preview says so.
             (Self::ArgoCd { .. } | Self::Flux { .. }, _) => return None,
-            (Self::Helm { release }, R::Rollback) => format!(
-                "Helm manages it: this restores only the pod template until the next upgrade, \
-                 and `helm rollback {release}` restores the whole release."
-            ),
+            (Self::Helm { .. }, R::Rollback) => "The next Helm upgrade reverts it.".to_owned(),
             (Self::Helm { release }, _) => format!(
                 "Helm manages it (release {release}): the next upgrade reverts a change that is \
                  not in its values."

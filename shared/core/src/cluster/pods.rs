@@ -75,3 +75,20 @@ impl PodGroup {
         }
     }
 }
+
+/// Returns how long a workload may be without a ready pod while one starts, given the time that its
+/// pods usually need.
+#[must_use]
+pub const fn start_grace_ms(usual_start_ms: Option<i64>) -> i64 {
+    /// With the strategy `Recreate`, the old pod may first use up Kubernetes' default time to end.
+    const TERMINATION_MS: i64 = 30_000;
+    /// Applications commonly need up to 90 s.
+    const UNKNOWN_START_MS: i64 = 150_000;
+    /// A pod that has lost and regained its readiness seems to have started slowly.
+    const GRACE_MS_MAX: i64 = 10 * 60_000;
+    match usual_start_ms {
+        None => UNKNOWN_START_MS,
+        Some(ms) if ms < GRACE_MS_MAX / 2 => 2 * ms + TERMINATION_MS,
+        Some(_) => GRACE_MS_MAX,
+    }
+}

@@ -59,6 +59,12 @@ pub struct ReleaseJob {
 pub struct RevisionHistory {
     /// The current revision, followed by earlier ones from newest to oldest.
     pub revisions: Vec<Revision>,
+    /// When all pods of the current template were first ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_ready_at: Option<Timestamp>,
+    /// True if the observer saw the current template arrive, and its pods not ready since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_never_ready: bool,
     /// The templates that the observer has seen healthy, the most recent last.
     pub healthy: Vec<TemplateId>,
     /// The templates that Picket has rolled back, the most recent last.
@@ -98,6 +104,22 @@ impl RevisionHistory {
         for templates in [&mut self.healthy, &mut self.taken_out] {
             templates.drain(..templates.len().saturating_sub(REVISIONS_MAX));
         }
+    }
+
+    /// Carries over from an earlier reading whether the current template has ever been ready.
+    pub fn follow_readiness(&mut self, earlier: Option<&Self>) {
+        let Some(current) = self.revisions.first() else {
+            return;
+        };
+        match earlier.and_then(|earlier| Some((earlier, earlier.revisions.first()?))) {
+            Some((earlier, then)) if then.template == current.template => {
+                self.first_ready_at = earlier.first_ready_at;
+                self.was_never_ready = earlier.was_never_ready;
+            }
+            replaced => self.was_never_ready = replaced.is_some(),
+        }
+        self.first_ready_at = self.first_ready_at.or(current.ready_since);
+        self.was_never_ready &= self.first_ready_at.is_none();
     }
 
     /// Returns the earlier revisions that a rollback may restore, newest first.
@@ -205,7 +227,7 @@ impl fmt::Display for RollbackRisk {
         const REVERT_IN_GIT_ADVICE: &str = "consider reverting the release in git instead";
         match self {
             Self::NotSeenHealthy { revision } => {
-                write!(f, "there is no record that revision {revision} was healthy")
+                write!(f, "revision {revision} was never seen healthy")
             }
             Self::AlreadyRolledBack => f.write_str("the workload was already rolled back"),
             Self::CannotBeUndone => f.write_str(
@@ -216,7 +238,7 @@ impl fmt::Display for RollbackRisk {
                 f,
                 "the Job {name} may have changed data for this release ({REVERT_IN_GIT_ADVICE})"
             ),
-            Self::HelmRelease => f.write_str("the release may have changed other objects too"),
+            Self::HelmRelease => f.write_str("only `helm rollback` restores other objects"),
             Self::Chart => write!(
                 f,
                 "its Helm chart may have changed other objects too ({REVERT_IN_GIT_ADVICE})"

@@ -25,6 +25,9 @@ pub struct Wiring {
     pub has_lasting_volume: bool,
     /// The volumes that are deleted with a pod, such as an `emptyDir`.
     pub scratch_volumes: Vec<String>,
+    /// Its claims whose volumes no provisioner has made.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub static_claims: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

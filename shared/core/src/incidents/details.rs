@@ -44,6 +44,9 @@ pub struct Details {
     pub needs_approval: bool,
     /// Clauses that say why a person must decide.
     pub approval_reasons: Vec<String>,
+    /// What a person must run after the approval, or the action has no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needed_command: Option<String>,
     /// Sentences for the approver.
     pub warnings: Vec<String>,
     /// The requests or calls that show where the failure begins.

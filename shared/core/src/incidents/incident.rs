@@ -70,6 +70,13 @@ impl Incident {
         anomalies.find(|a| a.symptom == SHARED_FAULT && a.service == self.service)
     }
 
+    /// Returns the anomaly of a workload that is down, preferring the incident's own service.
+    #[must_use]
+    pub fn outage(&self) -> Option<&Anomaly> {
+        let down = self.anomalies.iter().filter(|a| a.is_down());
+        down.min_by_key(|a| (a.service != self.service, a.onset))
+    }
+
     /// Returns true if this is about a shared fault that reaches another workload on these nodes.
     #[must_use]
     pub fn exposes(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {

@@ -18,7 +18,9 @@ use crate::ports::{Bus, PortResult};
 use crate::severity::Severity;
 use crate::time::Timestamp;
 use crate::topics;
+use crate::words::PageLines;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The latest on-call page about a workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +76,12 @@ pub struct PageContext {
     pub is_offer: bool,
     /// True if the page about a suspended playbook speaks for the incident at `mesh.page_url`.
     pub has_suspension: bool,
+    /// The summary of an agent's page, line by line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lines: Option<Box<PageLines>>,
+    /// Identify the change and the workload that are blamed. A receiver gets one of the pages that share an entry.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub causes: BTreeSet<String>,
 }
 
 impl ProblemPage {
@@ -114,9 +122,16 @@ impl ProblemPage {
         self.context.is_merged = record.incident.merged_into.is_some();
     }
 
-    /// Returns the message text, in one line.
+    /// Returns the message text.
     #[must_use]
     pub fn text(&self) -> String {
+        if let Some(lines) = &self.context.lines {
+            let heading = lines.heading(self.severity, &self.workload);
+            let labelled = lines.labelled(&self.next_step).into_iter();
+            return labelled.fold(heading, |page, (label, text)| {
+                format!("{page}\n{:5} {text}", format!("{label}:"))
+            });
+        }
         let start = format!("{} {}: {}", self.severity, self.workload, self.summary);
         if self.sent_by_agent {
             format!("{start} Next: {}", self.next_step)

@@ -18,7 +18,8 @@ pub enum Severity {
     Four,
     /// One service that is not tier 1 is degraded.
     Three,
-    /// A tier-1 service is degraded, or at least three services are.
+    /// A tier-1 service is degraded, or at least three services are. An incident also has it while
+    /// any workload is down, but its proposals do not.
     Two,
     /// A tier-1 service is down or burns its error budget at 14x.
     One,

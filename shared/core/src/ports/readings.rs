@@ -135,6 +135,16 @@ impl Readings {
         sent.or_else(|| crate::legacy::api_facts(&self.api_evidence))
     }
 
+    /// Returns the time of a release whose pods have had their time to start, and never did.
+    #[must_use]
+    pub fn failed_release_at(&self, now: Timestamp) -> Option<Timestamp> {
+        let (history, pods) = (&self.circumstances.history, self.pods?);
+        let at = history.latest_release()?.created?;
+        let has_failed = pods.current.crashed_at.is_some()
+            || now.since_ms(at) >= crate::pods::start_grace_ms(pods.startup_ms);
+        (history.was_never_ready && pods.current.ready == 0 && has_failed).then_some(at)
+    }
+
     /// Returns the time from which a wait for lasting harm counts. On a busy node a service can be
     /// slightly slow for hours, and that must not use up the wait for a new fault.
     #[must_use]

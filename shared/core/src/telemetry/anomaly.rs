@@ -199,6 +199,37 @@ impl Anomaly {
             && (self.added_delay_ms()).is_none_or(|ms| ms >= NOTICEABLE_DELAY_MS)
     }
 
+    /// Returns true if the workload has no pod that requests reach, or goes on failing nearly all.
+    #[must_use]
+    pub fn is_down(&self) -> bool {
+        /// A few requests, such as those for static files, survive most outages.
+        const NEARLY_ALL: f64 = 0.95;
+        /// Two reports at the usual interval, and less than an offer waits, so that one page suffices.
+        const LASTING_MS: i64 = 25_000;
+        match (self.symptom, self.ongoing_harm()) {
+            (Symptom::ReplicasUnavailable, _) => {
+                self.detector == DetectorKind::Direct && self.value == 0.0 && self.expected > 0.0
+            }
+            (Symptom::ErrorRateHigh, Some(harm)) => {
+                harm.route.is_none()
+                    && self.value >= NEARLY_ALL
+                    && self.last_seen.since_ms(self.onset) >= LASTING_MS
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns true for a backlog that has grown for hours without urgency. A stall pages long before.
+    #[must_use]
+    pub fn is_slow_backlog(&self) -> bool {
+        self.symptom == crate::harm::BACKLOG_GROWING
+            && self
+                .harm
+                .as_ref()
+                .is_some_and(|harm| harm.urgency < Urgency::Page)
+            && self.last_seen.since_ms(self.onset) >= 60 * 60_000
+    }
+
     /// Returns true if TCP connections to `peer` fail. `series` then says so, with the counts.
     #[must_use]
     pub fn is_about_connections(&self) -> bool {

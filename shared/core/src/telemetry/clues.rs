@@ -279,8 +279,11 @@ impl Clues {
     /// Returns true if the pods from before a release still serve, and do as badly as the new ones.
     #[must_use]
     pub fn old_pods_fail_too(&self, release: Timestamp) -> bool {
-        let (old, new): (Vec<_>, Vec<_>) =
-            (self.pods.iter()).partition(|pod| release.since_ms(pod.first_at) > RELEASE_SKEW_MS);
+        let (old, new): (Vec<_>, Vec<_>) = self
+            .pods
+            .iter()
+            .filter(|pod| !pod.name.is_empty())
+            .partition(|pod| release.since_ms(pod.first_at) > RELEASE_SKEW_MS);
         let (old, new) = (total(old, |p| p.recent), total(new, |p| p.recent));
         old.all.min(new.all) >= REQUESTS_MIN && !self.is_well(old) && !new.is_worse_than(old)
     }

@@ -258,7 +258,7 @@ fn assessment_says_why_a_step_may_help_or_why_none_would() {
     let offer = IncidentWords::of(&assessed(Some(MITIGATION)));
     assert_eq!(
         offer.text(),
-        "orders fails 83 % of requests. A lock is held. A restart frees it. It erases /data. Its \
+        "orders fails 83 % of requests. Best guess: a lock is held. A restart frees it. It erases /data. Its \
          callers are not known."
     );
     assert_eq!(
@@ -271,7 +271,10 @@ fn assessment_says_why_a_step_may_help_or_why_none_would() {
     );
     let mut left = assessed(None);
     let words = IncidentWords::of(&left);
-    assert_eq!(words.explanation, "A lock is held. batch is idle.");
+    assert_eq!(
+        words.explanation,
+        "Best guess: a lock is held. batch is idle."
+    );
     assert_eq!(words.facts[1], "9 sessions wait");
     assert_eq!(words.notes[1..], ["No release.", "No load."]);
     assert_eq!(

@@ -107,9 +107,18 @@ impl<'a> RootCauseFinder<'a> {
     /// Maps each service with anomalies to the service that causes them. A service maps to itself
     /// if no callee explains its anomalies.
     pub fn root_cause_by_service(&self) -> BTreeMap<ServiceId, ServiceId> {
+        let accused = self
+            .by_service
+            .values()
+            .flat_map(|caller| &caller.anomalies);
+        let accused = accused
+            .filter(|a| !a.is_harmless())
+            .filter_map(|a| a.peer.as_ref());
+        let accused = accused.filter(|callee| self.is_blamed_by_callers(callee));
         self.by_service
             .keys()
             .map(|service| ((*service).clone(), self.root_cause_service(service)))
+            .chain(accused.map(|callee| (callee.clone(), callee.clone())))
             .collect()
     }
 
@@ -370,7 +379,7 @@ impl<'a> RootCauseFinder<'a> {
     /// Two such callers are always enough. One is enough if the callee does not report its own
     /// requests, is inside the cluster, and is that caller's only slow or failing callee. Otherwise
     /// the cause may be something that several callees have in common, or the connection out of the
-    /// cluster.
+    /// cluster. A caller that serves several namespaces is asked about each of them apart.
     fn is_blamed_by_callers(&self, callee: &ServiceId) -> bool {
         if self.by_service.contains_key(callee) {
             return false;
@@ -382,15 +391,21 @@ impl<'a> RootCauseFinder<'a> {
             return false;
         };
         let is_only_one = || {
-            accuser
-                .anomalies
-                .iter()
-                .filter_map(|a| a.peer.as_ref())
-                .all(|peer| peer == callee)
+            accuser.anomalies.iter().all(|a| {
+                a.peer
+                    .as_ref()
+                    .is_none_or(|peer| peer == callee || are_apart(&a.service, callee, peer))
+            })
         };
         accusers.next().is_some()
             || (!self.monitored.contains(callee) && !is_outside_cluster(callee) && is_only_one())
     }
+}
+
+/// Returns true if two callees in the cluster seem to have nothing in common but their caller.
+fn are_apart(caller: &ServiceId, callee: &ServiceId, other: &ServiceId) -> bool {
+    let namespaces = [&caller.namespace, &callee.namespace, &other.namespace];
+    !other.namespace.is_empty() && BTreeSet::from(namespaces).len() == namespaces.len()
 }
 
 /// Returns true if an error ratio of `failing` is more than one of `cause` explains.

@@ -86,6 +86,10 @@ impl CallAggregator {
         })
     }
 
+    pub(super) fn forget_source(&mut self, source: CallMetricSource) {
+        self.sources.remove(&source);
+    }
+
     pub(super) fn is_silent_since(&self, at: Timestamp) -> bool {
         self.last_at.is_none()
             && self.closed < Some(at)
@@ -107,7 +111,12 @@ impl CallAggregator {
                 CallMetricSource::Http | CallMetricSource::HttpOld | CallMetricSource::ScrapedHttp
             )
         };
-        if !self.sources.is_empty() && self.sources.keys().all(is_http) {
+        let mut own = self
+            .sources
+            .keys()
+            .filter(|source| **source != CallMetricSource::Ingress)
+            .peekable();
+        if own.peek().is_some() && own.all(is_http) {
             self.open.errors += 1.0;
         }
     }

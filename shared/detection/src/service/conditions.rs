@@ -255,7 +255,7 @@ impl ServiceState {
             expected: desired,
             direction: Direction::Down,
             needed: 1,
-            began: None,
+            began: self.shortage.down_since(),
             read: None,
         })
     }

@@ -112,6 +112,10 @@ pub(crate) struct ServiceState {
     /// Name of the main container, as opposed to its sidecars.
     main: String,
     served: CallAggregator,
+    /// The requests that an ingress has reported since the detector last took this count.
+    pub forwarded: f64,
+    /// When its own metrics or spans last showed a failed request.
+    own_failure_at: Option<Timestamp>,
     /// Outgoing calls, by the name of the callee.
     sent: BTreeMap<String, CallAggregator>,
     traced: TracedCalls,
@@ -177,6 +181,8 @@ impl ServiceState {
             pods_seen_since: None,
             main: String::new(),
             served: CallAggregator::default(),
+            forwarded: 0.0,
+            own_failure_at: None,
             sent: BTreeMap::new(),
             traced: TracedCalls::default(),
             tallies: tallies::Tallies::default(),

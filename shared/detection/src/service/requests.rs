@@ -28,6 +28,14 @@ const COUNTERS_PER_HISTOGRAM: usize = 10;
 /// A service with many callees forgets one that it has not called for this long.
 const CALLEE_EXPIRY_MS: i64 = 3_600_000;
 
+/// The status of a connection that became a WebSocket. It is counted when it closes, so its duration
+/// is no latency.
+const UPGRADED: [&str; 1] = ["101"];
+/// A proxy gives these answers itself if it cannot reach a backend.
+const GATEWAY_ERRORS: [&str; 3] = ["502", "503", "504"];
+/// For this long after a backend has reported failures, those at its ingress may be the same ones.
+const SAME_FAILURES_MS: i64 = 120_000;
+
 /// An outage brings new series, so those of failures have as much room again.
 pub(super) const fn room_for(is_failure: bool, limit: usize) -> usize {
     if is_failure { 2 * limit } else { limit }
@@ -63,6 +71,7 @@ impl ServiceState {
         settings: &DetectionSettings,
     ) {
         let (at, is_served) = (point.at, calls.side == CallSide::Served);
+        let has_spans = self.traced.served.newest_span > Timestamp::default();
         let key = counter_key(point, resource);
         let to = match calls.peer.and_then(measure::Peer::callee_name) {
             None if !is_served => return,
@@ -77,7 +86,12 @@ impl ServiceState {
             self.reached.insert(Limit::Series);
             return;
         };
-        let counted = to.accept_source(calls.source, at);
+        let is_ingress = calls.source == CallMetricSource::Ingress;
+        let mut counted = to.accept_source(calls.source, at);
+        if is_ingress && has_spans {
+            to.forget_source(calls.source);
+            counted = false;
+        }
         if counted && has_buckets(&point.value) {
             to.buckets_at = Some(at);
         }
@@ -88,7 +102,7 @@ impl ServiceState {
             }
             return;
         };
-        if !counted {
+        if !counted && !is_ingress {
             pod.counters.entry(key).and_modify(|one| one.rate = None);
             return;
         }
@@ -119,8 +133,8 @@ impl ServiceState {
         let every_ms = cadence.usual_interval_ms();
         let keeps_buckets = pod.counters.len() < settings.series_max;
         let counter = pod.counters.entry(key).or_insert_with(|| CallCounter {
-            // Requests can pass by a waypoint, so it cannot show that a workload is idle.
-            served: is_served && calls.source != CallMetricSource::Waypoint,
+            // Requests can pass by a shared proxy, so it cannot show that a workload is idle.
+            served: is_served && calls.source != CallMetricSource::Waypoint && !is_ingress,
             keeps_buckets,
             ..CallCounter::default()
         });
@@ -130,6 +144,25 @@ impl ServiceState {
             .flatten();
         let value = reduced.as_ref().unwrap_or(&point.value);
         let (step, growth) = counter.processes.advance(at, value, sibling);
+        let forwarded = step
+            .as_ref()
+            .filter(|_| is_ingress)
+            .map_or(0.0, |step| step.count);
+        if !counted {
+            counter.rate = None;
+            self.forwarded += forwarded;
+            return self.count_unanswered(point, step, calls.to_ms);
+        }
+        let step = step.map(|step| {
+            if !measure::has_status(&point.attributes, &UPGRADED) {
+                return step;
+            }
+            CounterIncrement {
+                count: step.count,
+                dt_ms: step.dt_ms,
+                ..CounterIncrement::default()
+            }
+        });
         // A probe is no work, but its report shows that the service has had no other request.
         let is_work = !is_served || !is_probe(&point.attributes);
         let served = step.as_ref().filter(|_| is_served).map(|step| step.count);
@@ -152,6 +185,7 @@ impl ServiceState {
                     .map_or(step.dt_ms, |every_ms| every_ms.min(step.dt_ms)),
             );
         }
+        self.forwarded += forwarded;
         if let Some(count) = served {
             self.count_work((point, resource), calls.source, count, is_work);
         }
@@ -164,7 +198,9 @@ impl ServiceState {
         }
         let Some(step) = step else {
             // A new pod's first report shows how it began.
-            if let Some(first) = total_of(at, &point.value).filter(|_| is_served && is_work) {
+            if let Some(first) =
+                total_of(at, &point.value).filter(|_| is_served && is_work && !is_ingress)
+            {
                 let total_ms = first.duration * calls.to_ms;
                 let failed = calls.failed || refusal(&point.attributes).is_some();
                 let report = metric_report(at, first.count, total_ms, failed);
@@ -174,6 +210,9 @@ impl ServiceState {
         };
         if calls.source.is_less_accurate_than_spans() && self.traced.since.is_some() {
             return;
+        }
+        if is_served && calls.failed && step.count > 0.0 && !is_ingress {
+            self.own_failure_at = Some(at);
         }
         let callee = calls.peer.and_then(measure::Peer::callee_name);
         let to = match callee {
@@ -198,7 +237,35 @@ impl ServiceState {
         let refused = refused.filter(|_| to.is_refusing);
         let total_ms = step.duration * calls.to_ms;
         let report = metric_report(at, step.count, total_ms, calls.failed || refused.is_some());
-        self.tally(resource, callee, report, refused);
+        // A proxy does not say which pod has answered.
+        let all_pods = is_ingress.then(|| Resource {
+            pod: Some(String::new()),
+            ..Resource::default()
+        });
+        self.tally(
+            all_pods.as_ref().unwrap_or(resource),
+            callee,
+            report,
+            refused,
+        );
+    }
+
+    /// A backend that measures its own requests does not see those that never reach it.
+    fn count_unanswered(
+        &mut self,
+        point: &MetricPoint,
+        step: Option<CounterIncrement>,
+        to_ms: f64,
+    ) {
+        if let Some(step) = step.filter(|step| step.count > 0.0)
+            && measure::has_status(&point.attributes, &GATEWAY_ERRORS)
+            && self
+                .own_failure_at
+                .is_none_or(|at| point.at.since_ms(at) > SAME_FAILURES_MS)
+        {
+            self.served
+                .add_increment(point.at, "", &step, to_ms, Answer::Failed);
+        }
     }
 
     /// Counts calls for comparisons. `error` describes their failure.
@@ -264,8 +331,13 @@ impl ServiceState {
             return;
         };
         self.traced.since.get_or_insert(span.end);
-        if side == CallSide::Served && is_probe(&span.attributes) {
+        if (side == CallSide::Served && is_probe(&span.attributes))
+            || measure::has_status(&span.attributes, &UPGRADED)
+        {
             return;
+        }
+        if failed && side == CallSide::Served {
+            self.own_failure_at = Some(span.end);
         }
         if failed && side == CallSide::Served && has_successful_http_status(span) {
             self.served.add_failure_hidden_from_http();

@@ -85,7 +85,8 @@ impl ServiceState {
             // These counters stand still if spans are lost, or if requests take another way.
             CallMetricSource::SpanMetrics
             | CallMetricSource::ServiceGraph
-            | CallMetricSource::Waypoint => return,
+            | CallMetricSource::Waypoint
+            | CallMetricSource::Ingress => return,
             CallMetricSource::Celery | CallMetricSource::Messages => TASKS,
             _ => REQUESTS,
         };
@@ -304,6 +305,9 @@ impl ServiceState {
             if watch.backlog.shortfall().is_some_and(is_seen) {
                 watch.backlog.accept();
             }
+            if watch.creep.found.as_ref().is_some_and(is_seen) {
+                watch.creep.accept();
+            }
         }
     }
 
@@ -323,6 +327,8 @@ impl ServiceState {
             watch.is_silent_when_idle |= anomaly.series == TASKS;
             if anomaly.symptom == WORK_STOPPED {
                 watch.stop.inherit(found);
+            } else if anomaly.is_slow_backlog() {
+                watch.creep.found = Some(found);
             } else {
                 watch.backlog.inherit(found);
             }

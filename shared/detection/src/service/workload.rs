@@ -38,11 +38,17 @@ impl WorkloadState {
             has_earlier_revision: self.has_earlier_revision,
             is_rolling_out: pods.is_rolling_out,
             startup_ms: pods.startup_ms,
+            hangs: pods.current.hangs_since.is_some(),
         })
     }
 }
 
 impl ServiceState {
+    /// Returns its pods, if the cluster's API has shown them lately.
+    pub fn listed_pods(&self, now: Timestamp) -> Option<WorkloadPods> {
+        self.workload.pods(now)
+    }
+
     pub const fn is_deleted(&self) -> bool {
         self.workload.is_deleted
     }

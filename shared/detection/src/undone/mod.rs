@@ -1,6 +1,7 @@
 //! Finds work that is left undone: steady work that ends, and backlogs that grow.
 
 mod backlog;
+mod creep;
 mod hours;
 mod meter;
 mod queue;

@@ -67,16 +67,24 @@ impl QueueSeries {
         (self.values).retain(|_, (at, _)| now.since_ms(*at).abs() < SERIES_EXPIRY_MS);
     }
 
-    /// Returns the greatest total of a sender, because replicas report the same messages. Returns
-    /// `None` if that sender was silent in this step.
-    pub fn total(&self, step: Step) -> Option<f64> {
+    /// Returns the greatest total of a sender, because replicas report the same messages, or the sum
+    /// if each reports its own. Returns `None` if a sender that counts was silent in this step.
+    pub fn total(&self, step: Step, are_shares: bool) -> Option<f64> {
         let mut totals: BTreeMap<u64, (f64, bool)> = BTreeMap::new();
         for ((sender, _), (at, value)) in &self.values {
             let (total, is_fresh) = totals.entry(*sender).or_default();
             *total += value;
             *is_fresh |= step.at.since_ms(*at) < step.ms;
         }
-        let (total, is_fresh) = (totals.into_values()).reduce(|a, b| if b > a { b } else { a })?;
+        let (total, is_fresh) = totals.into_values().reduce(|a, b| {
+            if are_shares {
+                (a.0 + b.0, a.1 && b.1)
+            } else if b > a {
+                b
+            } else {
+                a
+            }
+        })?;
         is_fresh.then_some(total)
     }
 }

@@ -1,5 +1,7 @@
 use super::backlog::BacklogWatch;
+use super::creep::CreepWatch;
 use super::meter::WorkMeter;
+use super::queue::QueueSeries;
 use super::stop::StopWatch;
 use super::*;
 
@@ -194,4 +196,49 @@ fn silent_spans_count_only_while_other_spans_arrive() {
         }
         assert_eq!(watch.is_harmed(), !are_spans_lost && !is_meant_to_stop);
     }
+}
+
+/// Returns the minutes at which a report begins and ends. The consumers can do 10 messages a second.
+fn creeps(days: i64, arrivals: fn(i64) -> f64) -> Vec<i64> {
+    let (mut watch, mut length, mut changes) = (CreepWatch::default(), 0.0_f64, Vec::new());
+    for minute in 0..days * DAY {
+        length = (length + 60.0 * (arrivals(minute) - 10.0)).max(0.0);
+        let at = START.plus_ms(minute * MINUTE_MS);
+        watch.observe(
+            Step {
+                at,
+                ms: MINUTE_MS,
+                done: 600.0,
+            },
+            length,
+        );
+        let urgency = watch.found.as_ref().map(|found| found.harm.urgency);
+        assert_ne!(urgency, Some(Urgency::Page));
+        if urgency.is_some() != (changes.len() % 2 == 1) {
+            changes.push(minute);
+        }
+    }
+    changes
+}
+
+#[test]
+fn a_backlog_that_grows_for_hours_is_reported_unless_it_does_so_every_day() {
+    let once = |m| 9.0 + when((3 * DAY..3 * DAY + 600).contains(&m), 2.0);
+    assert_eq!(creeps(5, once), [3 * DAY + 180, 3 * DAY + 899]);
+    assert_eq!(creeps(5, |m| 9.0 + when(m % DAY < 600, 2.0)), [0; 0]);
+    assert_eq!(creeps(5, |_| 11.0), [0; 0]);
+}
+
+#[test]
+fn shares_of_a_queue_add_up_and_copies_do_not() {
+    let mut lengths = QueueSeries::default();
+    lengths.set((1, 0), START, 900.0);
+    lengths.set((2, 0), START, 40.0);
+    let step = Step {
+        at: START,
+        ms: MINUTE_MS,
+        done: 0.0,
+    };
+    assert_eq!(lengths.total(step, true), Some(940.0));
+    assert_eq!(lengths.total(step, false), Some(900.0));
 }

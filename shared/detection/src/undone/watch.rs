@@ -1,6 +1,7 @@
 //! Watches one kind of work: the requests of a service, its tasks, or a queue.
 
 use super::backlog::{BacklogWatch, PastRise};
+use super::creep::CreepWatch;
 use super::meter::WorkMeter;
 use super::queue::{QueueSeries, is_parking_queue};
 use super::stop::{StopHabits, StopWatch};
@@ -21,12 +22,14 @@ const ENDED_MS: i64 = 10_000;
 pub(crate) struct WorkHabits {
     stops: StopHabits,
     rises: Vec<PastRise>,
+    /// The greatest length of a queue on each day.
+    peaks: Vec<(i64, f64)>,
 }
 
 impl WorkHabits {
     /// Orders histories by their length.
     pub fn extent(&self) -> usize {
-        self.stops.known_hours() + self.rises.len()
+        self.stops.known_hours() + self.rises.len() + self.peaks.len()
     }
 }
 
@@ -49,6 +52,7 @@ pub(crate) struct WorkWatch {
     pub meter: WorkMeter,
     pub stop: StopWatch,
     pub backlog: BacklogWatch,
+    pub creep: CreepWatch,
     /// The name of the queue, unless this is other work or all queues of a broker.
     pub queue: Option<String>,
     pub lengths: QueueSeries,
@@ -71,7 +75,10 @@ impl WorkWatch {
 
     /// In the order of [`Self::SYMPTOMS`].
     pub fn shortfalls(&self) -> [Option<&Shortfall>; 2] {
-        [self.stop.shortfall(), self.backlog.shortfall()]
+        [
+            self.stop.shortfall(),
+            self.backlog.shortfall().or(self.creep.found.as_ref()),
+        ]
     }
 
     pub fn is_harmed(&self) -> bool {
@@ -86,12 +93,14 @@ impl WorkWatch {
         WorkHabits {
             stops: self.stop.habits.clone(),
             rises: self.backlog.past.clone(),
+            peaks: self.creep.peaks.clone(),
         }
     }
 
     pub fn restore(&mut self, habits: WorkHabits) {
         if habits.extent() > self.habits().extent() {
             (self.stop.habits, self.backlog.past) = (habits.stops, habits.rises);
+            self.creep.peaks = habits.peaks;
         }
     }
 
@@ -148,11 +157,14 @@ impl WorkWatch {
             self.stop.observe(step, !is_counted, around.sigma);
             self.used[0] = Some(step);
         }
-        if let Some(length) = self.lengths.total(step).filter(|_| is_whole) {
+        // Without a label for the queue, each node of RabbitMQ reports the sum of its own queues.
+        let are_shares = self.queue.is_none() && self.lengths.metric.starts_with("rabbitmq_");
+        if let Some(length) = self.lengths.total(step, are_shares).filter(|_| is_whole) {
             if around.is_worked_on && !is_counted && self.backlog.shortfall().is_none() {
                 self.backlog.excuse_rise();
             }
             self.backlog.observe(step, length, is_counted, around.sigma);
+            self.creep.observe(step, length);
             self.used[1] = Some(step);
         }
     }

@@ -12,7 +12,7 @@ const OPEN_MAPS: [&str; 4] = ["labels", "annotations", "data", "binaryData"];
 /// Controllers maintain the other fields of `metadata`.
 const COMPARED_METADATA: [&str; 3] = ["labels", "annotations", "deletionTimestamp"];
 
-pub(super) fn between(old: &Value, new: &Value) -> Vec<FieldChange> {
+pub(crate) fn between(old: &Value, new: &Value) -> Vec<FieldChange> {
     let mut found = Vec::new();
     compare(&[], Some(old), Some(new), &mut found);
     found

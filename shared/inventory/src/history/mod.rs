@@ -11,6 +11,7 @@ mod writer;
 
 use crate::fields::{str_at, string_at, timestamp_at};
 use crate::{ClusterObjects, Kind, KindAccess, NamespacedName, Object, key_of};
+pub(crate) use difference::between as differences;
 use log::ChangeLog;
 use picket_core::change::{
     ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange,

@@ -156,14 +156,22 @@ pub struct VolumeClaim {
     /// The claim's `status.phase`: `Pending`, `Bound` or `Lost`.
     pub phase: String,
     pub storage_class: String,
+    /// True if it is bound to a volume that no provisioner has made, and that none will expand.
+    pub is_static: bool,
 }
 
 impl Record for VolumeClaim {
     fn read(object: &Value) -> Self {
+        let annotations = object["metadata"]["annotations"].as_object();
+        let has =
+            |end: &str| annotations.is_some_and(|all| all.keys().any(|key| key.ends_with(end)));
         Self {
             created: creation_time(object),
             phase: string_at(object, "/status/phase"),
             storage_class: string_at(object, "/spec/storageClassName"),
+            is_static: has("/bind-completed")
+                && !has("/storage-provisioner")
+                && !has("/storage-resizer"),
         }
     }
 }

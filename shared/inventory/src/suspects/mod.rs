@@ -8,6 +8,7 @@ mod admission;
 mod config;
 mod network;
 mod past;
+mod release;
 mod repeat;
 mod rights;
 mod routing;
@@ -16,6 +17,7 @@ mod target;
 mod template;
 mod way_back;
 
+use crate::history::differences;
 use crate::{Inventory, Kind, ProblemReason};
 use past::{Moment, Past};
 use picket_core::anomaly::Symptom;
@@ -243,9 +245,24 @@ impl Candidate<'_> {
                 change.fields.retain(|field| !is_metadata(field));
             }
         }
+        let mut way_back = way_back::find(&case, past.now(), &change, fit.needs_restart);
+        if matches!(way_back, WayBack::Unknown(_)) {
+            way_back = release::helm_rollback(&case).unwrap_or(way_back);
+        }
+        let (old, new) = case.versions();
+        let mut why = fit.why;
+        if change.change_type == ChangeType::Created && case.changes(case.target) && !old.is_null()
+        {
+            change.fields = differences(old, new);
+            change
+                .fields
+                .retain(|field| !is_metadata(field) && !template::is_bookkeeping(field));
+            change.change_type = ChangeType::Edited;
+            why = format!("it was deleted and created again, and {why}");
+        }
         let is_workload = Kind::WORKLOADS.contains(&case.target.kind);
         Suspect {
-            way_back: way_back::find(&case, past.now(), &change, fit.needs_restart),
+            way_back,
             repeated_by: repeat::actor(&case, past, step),
             change,
             workload: if is_workload || target.namespace != failing.namespace {
@@ -254,9 +271,9 @@ impl Candidate<'_> {
                 failing.clone()
             },
             why: if is_workload && case.target.is_callee {
-                format!("{} calls {}, and {}", failing.name, target.name, fit.why)
+                format!("{} calls {}, and {why}", failing.name, target.name)
             } else {
-                fit.why
+                why
             },
             is_certain: fit.support == Support::Certain,
             is_hinted: false,
@@ -280,6 +297,7 @@ pub fn find_suspects(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Su
     let mut found: Vec<_> = (0..past.len())
         .filter_map(|step| judge(&scene, &past, step))
         .collect();
+    release::one_for_each(&mut found);
     found.sort_by_key(|one| Reverse((one.rank(), one.effect_at(), one.case.change.at)));
     if let Some((rank, at)) = found.first().map(|best| (best.rank(), best.effect_at())) {
         found.retain(|one| {

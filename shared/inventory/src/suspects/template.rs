@@ -24,8 +24,12 @@ pub(super) fn rollout(case: &Case<'_>) -> Option<Fit> {
         .fields()
         .filter_map(|field| Some((weigh(case, field)?, field)));
     let mut weighed: Vec<_> = weighed.collect();
+    // Many charts hash their labels too, so a checksum says nothing beside another field.
+    let has_only_checksums = weighed.iter().all(|(_, field)| is_checksum(field));
+    weighed.retain(|(_, field)| has_only_checksums || !is_checksum(field));
     weighed.sort_by_key(|(support, _)| std::cmp::Reverse(*support));
     let how = match target.trouble {
+        _ if has_only_checksums => "read a ConfigMap or Secret that may have changed with it",
         Trouble::None => "run with the new template",
         Trouble::Rejected => "are refused with the new template",
         Trouble::Unscheduled => "find no node with the new template",
@@ -37,6 +41,18 @@ pub(super) fn rollout(case: &Case<'_>) -> Option<Fit> {
         format!("the pods of {} {how}", target.name()),
     );
     Some(fit.of_fields(weighed.into_iter().map(|(_, field)| field)))
+}
+
+/// Charts put the hash of a ConfigMap or Secret into the template, so that its change replaces the pods.
+pub(super) fn is_checksum(field: &FieldChange) -> bool {
+    let path: Vec<_> = keys(field).collect();
+    matches!(path[..], [.., "template", "metadata", "annotations", key]
+        if key.contains("checksum") || key.ends_with("hash"))
+}
+
+/// Returns true for the labels and annotations of a template, which every release rewrites.
+pub(super) fn is_bookkeeping(field: &FieldChange) -> bool {
+    keys(field).any(|key| key == "metadata")
 }
 
 /// Returns how well one field fits the stage at which the pods fail.
@@ -54,6 +70,7 @@ fn weigh(case: &Case<'_>, field: &FieldChange) -> Option<Support> {
             (*name, rest)
         }
         ["metadata", "annotations", key] if key.contains("inject") => ("containers", &[][..]),
+        ["metadata", "annotations", _] if is_checksum(field) => ("checksum", &[][..]),
         ["metadata", "labels", ..] => ("labels", &[][..]),
         _ => return None,
     };

@@ -1,3 +1,5 @@
+mod releases;
+
 use super::*;
 use crate::History;
 use serde_json::json;

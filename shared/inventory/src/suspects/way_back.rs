@@ -43,6 +43,11 @@ pub(super) fn find<'a>(
             return WayBack::Command(kubectl(case, "delete", &[]));
         }
         ChangeType::Edited if is_workload && case.changes(case.target) => {
+            if !change.fields.is_empty() && change.fields.iter().all(super::template::is_checksum) {
+                return unknown(
+                    "an earlier pod template would read the same content; restore that from its source",
+                );
+            }
             return WayBack::OwnRemedy;
         }
         ChangeType::Edited if !change.fields.is_empty() => {}

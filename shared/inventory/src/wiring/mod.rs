@@ -58,8 +58,21 @@ impl Inventory {
             return;
         }
         let mut containers: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut static_claims: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for ((namespace, _), pod) in &self.pods {
             if pod.deletion_deadline.is_none() && !pod.is_finished() {
+                for name in &pod.claims {
+                    if self
+                        .claims
+                        .get(&(namespace.clone(), name.clone()))
+                        .is_some_and(|claim| claim.is_static)
+                    {
+                        static_claims
+                            .entry(self.workload_of(namespace, pod))
+                            .or_default()
+                            .insert(name.clone());
+                    }
+                }
                 let own = containers
                     .entry(self.workload_of(namespace, pod))
                     .or_default();
@@ -87,6 +100,7 @@ impl Inventory {
             readings.wiring = Some(Box::new(Wiring {
                 hinted_callees: callees.map(|one| one.to_service_id(&id.cluster)).collect(),
                 running_since,
+                static_claims: static_claims.remove(&workload).unwrap_or_default(),
                 ..links.wiring.clone()
             }));
         }

@@ -94,7 +94,10 @@ pub fn split_line(line: &str) -> Line<'_> {
     }
     Line {
         header,
-        level: level.map_or_else(|| level_of_words(text), |name| level_named(name.as_str())),
+        // php-fpm passes on all that a program logs, also its errors, as a notice.
+        level: level
+            .filter(|_| !text.starts_with("PHP message:"))
+            .map_or_else(|| level_of_words(text), |name| level_named(name.as_str())),
         text: text.trim_matches([' ', '\t', '*']),
     }
 }

@@ -52,6 +52,8 @@ pub struct HealthSample {
     pub is_blind: bool,
     /// Before the action: how long pods must run to outlast the target's last crash.
     pub quiet_needed_ms: Option<i64>,
+    /// Before the action: how long the target's pods usually need to start.
+    pub usual_start_ms: Option<i64>,
     /// Whether unrelated workloads suffer from a cause that the target is exposed to as well.
     pub is_amid_shared_fault: bool,
     /// Known only for a revert.

@@ -6,13 +6,19 @@ use super::sample::SampleVerdict;
 use super::{
     FINAL_HEALTHY_SAMPLES_MIN, HealthSample, ServiceHealth, WatchedAction, format_metrics,
 };
+use picket_core::action::RemediationKind;
+use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::Outcome;
+use picket_core::pods::start_grace_ms;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// A repair shows within this time after its rollout. A later recovery has another reason.
 const RECOVERY_MS_MAX: i64 = 120_000;
+
+/// A new pod may first have to pull its image.
+const SLOW_START_MARGIN_MS: i64 = 60_000;
 
 /// Whose requests were slow or failing, or whose work was left undone, when a repair began.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -137,15 +143,24 @@ impl WatchedAction {
                 },
             });
         }
+        let is_down = |sample: &HealthSample| {
+            sample.target.active.contains(&Symptom::ReplicasUnavailable)
+                || sample
+                    .pods
+                    .is_some_and(|(_, pods)| pods.desired > 0 && pods.ready() == 0)
+        };
         let last_bad = self
             .after
             .iter()
-            .rfind(|sample| !self.have_all_recovered(sample));
+            .rfind(|sample| is_down(sample) || !self.have_all_recovered(sample));
         let still_bad = self.after.iter().flat_map(|sample| self.suffering(sample));
         let still_bad = still_bad.filter(|(_, then, now)| now.still_suffers(then));
         let waited_ms = still_bad
             .map(|(.., now)| self.waited_ms(rollout, now))
             .max();
+        let last_down = self.after.iter().rfind(|sample| is_down(sample));
+        let waited_ms = waited_ms
+            .max(last_down.map(|sample| sample.target.at.since_ms(self.effective_at(rollout))));
         // A revert has more time, and its own limit.
         if let Some(ms) = waited_ms.filter(|ms| *ms >= RECOVERY_MS_MAX && self.revert.is_none()) {
             let why = format!(
@@ -154,10 +169,29 @@ impl WatchedAction {
             );
             return Some(Outcome::NoEffect { why });
         }
-        let (changed_at, object) = all.other_change.as_ref()?;
-        let well_since = last_bad.map_or(self.effective_at(rollout), |sample| sample.target.at);
-        (*changed_at < well_since).then(|| Outcome::Inconclusive {
-            why: format!("the symptoms are gone, but a change of {object} may have ended them"),
+        let effective_at = self.effective_at(rollout);
+        let well_since = last_bad.map_or(effective_at, |sample| sample.target.at.max(effective_at));
+        if let Some((_, object)) = all.other_change.as_ref().filter(|(at, _)| *at < well_since) {
+            let why =
+                format!("the symptoms are gone, but a change of {object} may have ended them");
+            return Some(Outcome::Inconclusive { why });
+        }
+        self.doubt_slow_start().filter(|_| all.has_broken_pods)
+    }
+
+    /// New pods that stay unready far longer than usual have met the fault too.
+    fn doubt_slow_start(&self) -> Option<Outcome> {
+        let usual_ms = self
+            .before
+            .usual_start_ms
+            .filter(|_| self.kind == RemediationKind::RolloutRestart)?;
+        let needed_ms = self.after.last()?.pods?.1.startup_ms?;
+        (needed_ms > start_grace_ms(Some(usual_ms)) + SLOW_START_MARGIN_MS).then(|| Outcome::Inconclusive {
+            why: format!(
+                "the new pods were ready only after {} s instead of {} s, so something else may have ended the fault",
+                needed_ms / 1000,
+                usual_ms / 1000
+            ),
         })
     }
 }

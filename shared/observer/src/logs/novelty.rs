@@ -83,6 +83,10 @@ impl Tallies {
         for Message { at, level, text } in all.iter().filter(|one| !one.text.is_empty()) {
             let is_error = *level == Level::Error
                 || (*level == Level::Warning && at.since_ms(started) > START_UP_MS);
+            // Every start writes these, and the past may have had no start.
+            if !is_error && at.since_ms(started) <= START_UP_MS {
+                continue;
+            }
             let (masked, outline) = (&mut masked[usize::from(is_error)], outline(text));
             if masked.len() >= MASKED_PER_ANSWER_MAX && !masked.contains_key(&outline) {
                 self.has_dropped[usize::from(is_error)] = true;

@@ -182,7 +182,7 @@ fn warning_of_a_fresh_pod_counts_only_if_it_goes_on() {
     kubelet.write([1], "WARN running as root");
     kubelet.write([2, 40], "WARN no free worker");
     let logs = read(&mut LogSchedule::new(kubelet), 45).unwrap();
-    assert_eq!(errors(&logs), [("no free worker", 2, 40)]);
+    assert_eq!(errors(&logs), [("no free worker", 40, 40)]);
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::experience::repeated_failure;
 use crate::intervals::window_for_reports_ms;
 use crate::self_healing::{has_recovered, symptoms_ended_reason};
 use picket_core::action::RemediationKind as Kind;
+use picket_core::change::WayBack;
 use picket_core::error_runbook::End;
 use picket_core::ids::ServiceId;
 use picket_core::incident::ChangeKind;
@@ -65,6 +66,7 @@ type Rule = (
 const OF_MITIGATIONS: &[Rule] = &[
     (Objection::Veto, cannot_be_done),
     (Objection::Veto, did_not_help),
+    (Objection::Veto, suspect_explains_it),
     (Objection::Wait, is_too_early),
     (Objection::Wait, may_have_ended),
 ];
@@ -108,6 +110,34 @@ fn did_not_help(facts: &Facts<'_>, Candidate { action, .. }: &Candidate) -> Opti
         .then(|| "it was tried and did not help".into())
 }
 
+/// A change that only a person can take back explains the harm better than a guess does.
+fn suspect_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let context = facts.scene.context;
+    let failure = context
+        .readings
+        .values()
+        .find_map(|known| known.failure.as_deref())?;
+    let best = failure.suspects.first().filter(|best| !best.is_hinted)?;
+    let (object, action) = (&best.change.object, &candidate.action);
+    let is_better = match best.way_back {
+        _ if failure.rival().is_some() => context.mitigations.tried.is_empty(),
+        WayBack::Revert(_) | WayBack::OwnRemedy => false,
+        // The template is not what has changed.
+        _ if action.kind() == Kind::Rollback && action.service == best.workload => true,
+        _ => match candidate.ground {
+            Ground::Measured => false,
+            Ground::Runbook => best.is_certain,
+            _ => true,
+        },
+    };
+    is_better.then(|| {
+        format!(
+            "the trouble began with a change of {} {:.80}",
+            object.kind, object.name
+        )
+    })
+}
+
 /// Returns how long harm must last before an offer that no error supports.
 pub(crate) fn patience_for_guess_ms(one: &ServiceId, context: &DiagnosisContext) -> i64 {
     let least_ms = match context.readings.get(one).and_then(|r| r.clues.as_ref()) {
@@ -123,7 +153,13 @@ fn is_too_early(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let is_partial = scene
         .requests(origin)
         .is_some_and(|r| !r.show_outage() && !r.show_waiting());
-    let least_ms = match candidate.ground {
+    // The cluster's API shows such crashes, so no metric can add to that.
+    let ground = if facts.crashes_on_old_files(one) {
+        Ground::Measured
+    } else {
+        candidate.ground
+    };
+    let least_ms = match ground {
         Ground::Guess
             if is_partial
                 && !facts.harm.is_only_delay
@@ -140,12 +176,15 @@ fn is_too_early(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
         Ground::Guess | Ground::Runbook => GUESS_PATIENCE_MS,
         _ => PATIENCE_MS,
     };
-    let reports = if candidate.ground == Ground::Guess {
+    let reports = if ground == Ground::Guess {
         GUESS_PATIENCE_REPORTS
     } else {
         1
     };
-    let hangs_since = scene.pods(one).and_then(|pods| pods.current.hangs_since);
+    let hangs_since = scene
+        .pods(one)
+        .and_then(|pods| pods.current.hangs_since)
+        .filter(|_| ground != Ground::Measured);
     let harm_ms = (scene.context.now).since_ms(hangs_since.unwrap_or(facts.harm.since));
     (harm_ms < least_ms.max(reports * scene.report_ms(origin))).then(|| {
         format!(
@@ -206,7 +245,20 @@ fn awaits_result(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
             .scene
             .readings(one)
             .filter(|_| candidate.action.kind() == Kind::RolloutRestart)?;
-        known.circumstances.history.revisions.first()?.ready_since
+        // A pod that only lost its readiness for a moment has not come back.
+        let started = known
+            .wiring
+            .as_ref()
+            .and_then(|wiring| wiring.running_since);
+        let started = started.max(known.pods.and_then(|pods| pods.newest_at));
+        let is_new = started.is_none_or(|at| facts.harm.since.since_ms(at) <= RESULT_MS);
+        known
+            .circumstances
+            .history
+            .revisions
+            .first()?
+            .ready_since
+            .filter(|_| is_new)
     };
     let tried = &facts.scene.context.mitigations.tried;
     let acted = facts.parties().into_iter().find(|one| {
@@ -224,7 +276,12 @@ fn awaits_result(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
 
 /// Only a change, a comparison or a runbook can speak for an action in spite of this.
 fn lies_outside(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let host = facts.place.outside.as_ref()?;
-    (!matches!(candidate.ground, Ground::Measured | Ground::Runbook))
-        .then(|| format!("the fault is outside the cluster, at {host:.80}"))
+    let why = match &facts.place.outside {
+        Some(host) => format!("the fault is outside the cluster, at {host:.80}"),
+        None if facts.place.has_unknown_callee => {
+            "it waits for a service that Picket cannot see".to_owned()
+        }
+        None => return None,
+    };
+    (!matches!(candidate.ground, Ground::Measured | Ground::Runbook)).then_some(why)
 }

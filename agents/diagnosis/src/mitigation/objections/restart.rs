@@ -63,6 +63,7 @@ fn fresh_pods_fail_too(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
     let (scene, one) = (facts.scene, &candidate.action.service);
     let started = scene.wiring(one).and_then(|wiring| wiring.running_since);
     let why = match scene.pods(one) {
+        _ if facts.crashes_on_old_files(one) => return None,
         _ if scene.crashes(one) => "the kubelet has already restarted it",
         Some(pods) if pods.current.total == 0 => "it has no pods",
         Some(pods) if pods.is_rolling_out => "its pods are being replaced already",
@@ -197,7 +198,7 @@ fn would_do_more_harm(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
         None => facts.answers(one),
     };
     let is_costly = scene.is_stateful(one) || may_stop_all_pods(&candidate.action, scene.context);
-    (candidate.ground == Ground::Guess && still_serves && is_costly)
+    (candidate.ground == Ground::Guess && still_serves && !scene.is_down(one) && is_costly)
         .then(|| "it still answers, and would be down during the restart".to_owned())
 }
 
@@ -228,12 +229,18 @@ fn store_may_have_stopped(facts: &Facts<'_>, candidate: &Candidate) -> Option<St
 
 fn nothing_points_to_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, one) = (facts.scene, &candidate.action.service);
-    if candidate.ground != Ground::Guess || *one != facts.place.origin {
+    if candidate.ground != Ground::Guess
+        || *one != facts.place.origin
+        || facts.crashes_on_old_files(one)
+    {
         return None;
     }
     if facts.harm.is_work_undone {
         let is_consumer = facts.harm.has_backlog && !scene.is_stateful(one);
         return (!is_consumer).then(|| "nothing shows that work waits for it".to_owned());
+    }
+    if facts.harm.is_only_delay && facts.has_usual_load(one) == Some(false) {
+        return Some("it is slow under more load than usual".to_owned());
     }
     let served_well = scene.wiring(one).is_some_and(|w| w.running_since.is_some());
     let fails = scene.shows(one, &[Symptom::ErrorRateHigh]) || facts.place.error.is_some();
@@ -278,11 +285,11 @@ fn callee_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<St
     let mut hinted = scene.callees(one).into_iter();
     match hinted.find(|callee| !seen.contains(callee) && !scene.serves_well(callee)) {
         Some(callee) => Some(format!(
-            "Picket cannot see how its calls to {} go",
+            "its calls to {} are not measured",
             callee.workload_name()
         )),
         None => (scene.clues(one)?.callees_unknown && !is_catalogued(candidate))
-            .then(|| "Picket cannot see its calls, so a dependency may be at fault".to_owned()),
+            .then(|| "an unseen dependency may be at fault".to_owned()),
     }
 }
 
@@ -294,19 +301,15 @@ fn lacks_evidence(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
         End::Dependency if candidate.ground == Ground::Guess => {
             "only its callers show the fault, so it may be in the network instead"
         }
-        _ if candidate.ground == Ground::Probe => {
-            "a readiness probe can also fail for a dependency that Picket does not see"
-        }
-        _ if clues.changed_secret.is_some() => {
-            "Picket does not read Secrets, so it cannot tell whether the new value works"
-        }
+        _ if candidate.ground == Ground::Probe => "the probe may fail for an unseen dependency",
+        _ if clues.changed_secret.is_some() => "the Secret's new value may be wrong",
         _ if facts.odd_pods(one).is_some() => {
             "the pod's node or connections may be at fault instead"
         }
         _ if clues.logs.is_none() && facts.place.error.is_none() => {
             "Picket has not read its logs, which may name a fault that outlasts a restart"
         }
-        _ => "no pod has started since, so Picket cannot tell whether a fresh one would work",
+        _ => "no fresh pod has been tried",
     };
     Some(why.to_owned())
 }

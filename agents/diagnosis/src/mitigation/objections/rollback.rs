@@ -26,12 +26,17 @@ pub(super) const RULES: &[Rule] = &[
     }),
 ];
 
-/// Pods that crash or never get ready have not served well, however late that shows.
+/// Returns true if the pods crash, or have never been ready.
 fn pods_fail(facts: &Facts<'_>, candidate: &Candidate) -> bool {
     let (scene, one) = (facts.scene, &candidate.action.service);
-    let is_stuck = scene.pods(one).is_some_and(|pods| {
-        pods.current.ready < pods.desired && pods.current.hangs_since.is_none()
-    });
+    let history = scene
+        .readings(one)
+        .map(|known| &known.circumstances.history);
+    let was_ready = history.is_some_and(|history| history.first_ready_at.is_some());
+    let is_stuck = !was_ready
+        && scene.pods(one).is_some_and(|pods| {
+            pods.current.ready < pods.desired && pods.current.hangs_since.is_none()
+        });
     scene.crashes(one) || is_stuck
 }
 
@@ -50,10 +55,19 @@ fn served_well(facts: &Facts<'_>, candidate: &Candidate) -> bool {
                 .is_some_and(|e| e.pattern.first_at == facts.harm.since)
             || !is_catalogued(candidate)
     };
-    facts
-        .release(one)
-        .is_some_and(|release| !release.came_with_harm && is_shown(release.at))
-        && !pods_fail(facts, candidate)
+    let history = facts
+        .scene
+        .readings(one)
+        .map(|known| &known.circumstances.history);
+    let was_ready = history.is_some_and(|history| history.first_ready_at.is_some());
+    let late = facts.release(one).filter(|release| !release.came_with_harm);
+    late.is_some_and(|release| {
+        if pods_fail(facts, candidate) {
+            was_ready
+        } else {
+            is_shown(release.at)
+        }
+    })
 }
 
 /// A release that began well is blamed only if nothing else explains the harm.

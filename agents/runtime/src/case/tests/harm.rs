@@ -2,6 +2,7 @@
 
 use super::*;
 use picket_core::harm::{Harm, Urgency};
+use picket_core::severity::Severity;
 
 fn measured(symptom: Symptom, urgency: Urgency, goes_on: bool) -> Anomaly {
     Anomaly {
@@ -99,9 +100,30 @@ fn page_leaves_out_the_harm_that_has_ended() {
     case.incident
         .anomalies
         .push(measured(Symptom::LatencyHigh, Urgency::Page, true));
-    let text = case.page().text();
+    let text = case.page(Timestamp(0)).text();
     assert!(
         text.contains("has slowed") && !text.contains("fail"),
+        "{text}"
+    );
+}
+
+#[test]
+fn an_outage_pages_as_severity_2_while_its_proposals_keep_theirs() {
+    let mut case = sample_case();
+    let mut incident = case.incident.clone();
+    incident.severity = Severity::Three;
+    incident.anomalies = vec![Anomaly {
+        detector: DetectorKind::Direct,
+        value: 0.0,
+        expected: 1.0,
+        ..anomaly(Symptom::ReplicasUnavailable, 130)
+    }];
+    case.update_incident(incident, Timestamp(0));
+    assert_eq!(case.incident.severity, Severity::Three);
+    assert_eq!(case.record().incident.severity, Severity::Two);
+    let text = case.page(Timestamp(130_000)).text();
+    assert!(
+        text.starts_with("Sev-2 Down: east/shop/cart, for 2 min\n"),
         "{text}"
     );
 }

@@ -1,7 +1,7 @@
 //! Problems that pods show.
 
 use super::cluster::{
-    ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
+    NOW, ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
     terminated_state,
 };
 use picket_inventory::{Impact, Kind};
@@ -247,4 +247,33 @@ fn recent_rollout_is_evidence_and_suggests_rollback() {
         "{}",
         problem.next_step
     );
+}
+
+#[test]
+fn crashes_on_some_nodes_name_what_those_share() {
+    let mut cluster = TestCluster::new();
+    cluster.0.history.set_time(NOW);
+    cluster
+        .0
+        .finish_list(Kind::Node, None, &std::collections::BTreeSet::new());
+    for (name, arch) in [("a", "arm64"), ("b", "arm64"), ("c", "amd64")] {
+        let labels = json!({"kubernetes.io/arch": arch, "kubernetes.io/os": "linux"});
+        cluster.put(
+            Kind::Node,
+            &json!({"metadata": {"name": name, "labels": labels}}),
+        );
+    }
+    let shared = |failing: [&str; 2], well| {
+        crate::problem::placement::describe_shared_nodes(
+            &cluster.0,
+            &failing.into(),
+            &[well].into(),
+        )
+    };
+    let text = shared(["a", "b"], "c").unwrap();
+    assert!(
+        text.contains("kubernetes.io/arch=arm64") && !text.contains("linux"),
+        "{text}"
+    );
+    assert_eq!(shared(["a", "b"], "b"), None);
 }

@@ -38,7 +38,7 @@ const OOM_KILL_SAMPLE: i64 = 78;
 /// A metric with its labels, and a function from the sample index to the value.
 type SeriesSpec = (&'static str, fn(i64) -> Option<f64>);
 
-const SHOP_SERIES: [SeriesSpec; 35] = [
+const SHOP_SERIES: [SeriesSpec; 36] = [
     ("kube_deployment_spec_replicas deployment='cart'", |_| {
         Some(2.0)
     }),
@@ -175,10 +175,14 @@ const SHOP_SERIES: [SeriesSpec; 35] = [
     ),
     ("kube_service_info service='search-api'", |_| Some(1.0)),
     ("kube_service_info service='web-front'", |_| Some(1.0)),
+    (
+        "kube_ingress_path ingress='find',service_name='search-api'",
+        |_| Some(1.0),
+    ),
 ];
 
 /// The request histograms of proxies, as (labels, metric name).
-const PROXY_HISTOGRAMS: [(&str, &str); 11] = [
+const PROXY_HISTOGRAMS: [(&str, &str); 15] = [
     (
         "namespace='mesh',pod='waypoint-1',reporter='waypoint',response_code='503',source_workload='web',source_workload_namespace='shop',\
          destination_workload='pay-v2',destination_workload_namespace='money',destination_service_name='pay',destination_service_namespace='money'",
@@ -226,6 +230,25 @@ const PROXY_HISTOGRAMS: [(&str, &str); 11] = [
         "namespace='traefik',pod='traefik-1',service='metrics',exported_service='shop-search-api-0fbedf99fa946e2166ad@kubernetescrd',code='500',\
          method='GET',protocol='http'",
         "traefik_service_request_duration_seconds",
+    ),
+    // An HTTPRoute in Traefik 3.6 and 3.7, and the provider for those who leave ingress-nginx.
+    (
+        "namespace='traefik',pod='traefik-1',service='shop-search-api-http-80@kubernetesgateway',code='200',method='PUT'",
+        "traefik_service_request_duration_seconds",
+    ),
+    (
+        "namespace='traefik',pod='traefik-1',code='200',method='PUT',\
+         service='httproute-shop-find-gw-shop-edge-ep-web-0-af329269dd38031b03e3-svc-shop-search-api-0@kubernetesgateway'",
+        "traefik_service_request_duration_seconds",
+    ),
+    (
+        "namespace='traefik',pod='traefik-1',service='shop-find-search-api-80@kubernetesingressnginx',code='200',method='PUT'",
+        "traefik_service_request_duration_seconds",
+    ),
+    // Beyla measures other pods than its own.
+    (
+        "namespace='beyla',pod='beyla-x1',k8s_namespace_name='blog',k8s_pod_name='web-1',http_response_status_code='500'",
+        "http_server_request_duration_seconds",
     ),
     (
         "namespace='kube-system',pod='coredns-1',zone='.'",
@@ -437,25 +460,30 @@ async fn converts_exporter_series_to_detection_metrics() {
         ("container.memory.working_set shop/cart-1 cart", "300.00"),
         ("container.memory.working_set shop/cart-1 proxy", "50.00"),
         (
-            "http.client.request.duration ingress/nginx-1 502 shop/cart",
-            "[0, 80]",
-        ),
-        (
             "http.client.request.duration shop/web-1 200 money/pay",
             "[0, 80]",
         ),
         (
-            "http.client.request.duration traefik/traefik-1 200 shop/search-api",
+            "http.server.request.duration shop/cart 502 ingress nginx-1 nginx-1/cart",
             "[0, 80]",
         ),
         (
-            "http.client.request.duration traefik/traefik-1 200 shop/web-front",
+            "http.server.request.duration shop/search-api 200 GET traefik traefik-1 traefik-1/search-api",
             "[0, 80]",
         ),
         (
-            "http.client.request.duration traefik/traefik-1 500 shop/web-front",
+            "http.server.request.duration shop/search-api 200 PUT traefik traefik-1 traefik-1/search-api",
+            "[0, 240]",
+        ),
+        (
+            "http.server.request.duration shop/web-front 200 GET traefik traefik-1 traefik-1/web-front",
             "[0, 80]",
         ),
+        (
+            "http.server.request.duration shop/web-front 500 GET traefik traefik-1 traefik-1/web-front",
+            "[0, 80]",
+        ),
+        ("http.server.request.duration blog/web-1 500", "[0, 80]"),
         ("http.server.request.duration emoji/voting-1 200", "[0, 80]"),
         (
             "http.server.request.duration kube-system/coredns-1",

@@ -23,6 +23,13 @@ impl Suspect {
     }
 }
 
+impl ObjectChange {
+    #[must_use]
+    pub fn is_by_helm(&self) -> bool {
+        self.manager.as_deref() == Some("helm")
+    }
+}
+
 impl fmt::Display for ObjectChange {
     /// Writes, for example, `kubectl-edit changed Service api: targetPort 8080 → 8081`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

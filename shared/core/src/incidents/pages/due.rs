@@ -247,6 +247,8 @@ struct Book<'a> {
     by_incident: BTreeMap<(ClusterName, IncidentId), Vec<usize>>,
     of_observers: BTreeMap<&'a ServiceId, &'a ProblemPage>,
     of_agents: BTreeMap<&'a IncidentId, &'a ProblemPage>,
+    /// The workloads of the open pages that blame each cause.
+    by_cause: BTreeMap<&'a str, Vec<&'a ServiceId>>,
 }
 
 impl<'a> Book<'a> {
@@ -258,8 +260,21 @@ impl<'a> Book<'a> {
             by_incident: BTreeMap::new(),
             of_observers: BTreeMap::new(),
             of_agents: BTreeMap::new(),
+            by_cause: BTreeMap::new(),
         };
         for need in needs {
+            for cause in need
+                .page
+                .context
+                .causes
+                .iter()
+                .filter(|_| need.page.over_at.is_none())
+            {
+                book.by_cause
+                    .entry(cause)
+                    .or_default()
+                    .push(&need.page.workload);
+            }
             if need.is_observers {
                 book.of_observers.insert(&need.page.workload, &need.page);
             } else {
@@ -331,13 +346,28 @@ impl<'a> Book<'a> {
         let page = &view.need.page;
         let incident = (page.workload.cluster.clone(), page.incident.clone());
         let of_incident = self.by_incident.get(&incident).into_iter().flatten();
-        let workloads = page.context.workloads.iter().chain([&page.workload]);
+        let causes = self.causes_of(page).iter();
+        let hit_too = causes
+            .filter_map(|cause| self.by_cause.get(cause.as_str()))
+            .flatten();
+        let workloads = page
+            .context
+            .workloads
+            .iter()
+            .chain([&page.workload])
+            .chain(hit_too.copied());
         workloads
             .flat_map(|workload| self.about(workload))
             .chain(of_incident.copied())
             .filter(|&index| self.told[index].state == ToldState::Open)
             .filter(|&index| self.is_same_fault(&self.told[index], view))
             .max_by_key(|&index| (self.told[index].is_of(page), self.told[index].severity))
+    }
+
+    /// The observer's page about an agent's incident has the causes that the agent has found.
+    fn causes_of<'p>(&'p self, page: &'p ProblemPage) -> &'p BTreeSet<String> {
+        let of_agent = self.of_agents.get(&page.incident);
+        &of_agent.copied().unwrap_or(page).context.causes
     }
 
     fn is_same_fault(&self, told: &Told, view: &Open<'_>) -> bool {
@@ -361,7 +391,11 @@ impl<'a> Book<'a> {
             (None, Some(later)) => page.since < later.since || page.since == told.since,
             (None, None) => page.since <= told.since,
         };
-        view.is_routed && !is_apart && (is_same_workload || was_taken_over) && began_in_time
+        let has_same_cause =
+            own.is_some_and(|own| !own.context.causes.is_disjoint(self.causes_of(page)));
+
+        let is_same = is_same_workload || was_taken_over || has_same_cause;
+        view.is_routed && !is_apart && is_same && began_in_time
     }
 
     /// Returns the page that the author of the recorded one now has in its place.

@@ -416,3 +416,18 @@ fn a_new_outage_pages_although_a_lasting_incident_holds_the_alert_open() {
     assert_eq!(kinds(&needs, "none", pager, "", &told), [StepKind::Close]);
     assert_eq!(kinds(&needs, "none", pager, "", &[]), [StepKind::Send]);
 }
+
+#[test]
+fn workloads_that_one_change_has_hit_get_one_page_for_each_receiver() {
+    let mut needs = [need(0, "inc-1", 2, 0, false), need(2, "inc-2", 2, 0, false)];
+    for (causes, team, count) in [
+        (["a", "a"], "", 1),
+        (["a", "a"], "pay", 1),
+        (["a", "b"], "", 2),
+    ] {
+        for (need, cause) in needs.iter_mut().zip(causes) {
+            need.page.context.causes = [cause.to_owned()].into();
+        }
+        assert_eq!(kinds(&needs, "none", Medium::Chat, team, &[]).len(), count);
+    }
+}

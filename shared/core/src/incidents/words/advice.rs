@@ -79,6 +79,44 @@ impl Reading<'_> {
         notes
     }
 
+    /// Returns every reason for an approval as a clause.
+    pub fn doubts(&self) -> Vec<String> {
+        let unchecked = self
+            .details
+            .assessment
+            .iter()
+            .flat_map(|found| found.unchecked.clone());
+        let by_model = matches!(
+            self.verdict,
+            Some(Verdict::Abstained {
+                why: Abstention::Offered { by_model: true, .. }
+            })
+        );
+        let more = [
+            (by_model, "two models suggest this cause"),
+            (self.details.stops_all_pods, "all pods stop at once"),
+        ];
+        let more = more
+            .into_iter()
+            .filter(|(holds, _)| *holds)
+            .map(|(_, why)| why.to_owned());
+        self.details
+            .approval_reasons
+            .iter()
+            .cloned()
+            .chain(more)
+            .chain(unchecked)
+            .collect()
+    }
+
+    /// Returns why the remedy of a named cause does not apply.
+    pub fn obstacle(&self) -> Option<String> {
+        let is_told = self.cause.is_some()
+            && !self.has_repair()
+            && self.details.obstacle != Some(Obstacle::NoRemedy);
+        is_told.then(|| self.why_no_repair().into_iter().next())?
+    }
+
     fn why_no_repair(&self) -> Vec<String> {
         let is_named = matches!(self.verdict, Some(Verdict::Cause { .. }));
         let first = match self.details.obstacle.as_ref().filter(|_| is_named) {
@@ -156,10 +194,12 @@ impl Reading<'_> {
             return (Some(advice.step.clone()), advice.command.clone());
         }
         if let Some(command) = self.way_back() {
-            return (
-                Some("Take the change back".to_owned()),
-                Some(command.to_owned()),
-            );
+            let step = if command.starts_with("helm ") {
+                "Roll the whole release back, which also restores its old Secrets"
+            } else {
+                "Take the change back"
+            };
+            return (Some(step.to_owned()), Some(command.to_owned()));
         }
         let check = self
             .details

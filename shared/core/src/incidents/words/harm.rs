@@ -93,6 +93,7 @@ impl Reading<'_> {
                 said("has pods that fit no node", "had pods that fit no node")
             }
             () if own().any(is_about_unreached_pods) => said("gets no requests", "got no requests"),
+            () if own().any(Anomaly::is_down) => is("down"),
             () if has(S::ReplicasUnavailable) => is("short of ready pods"),
             () if let Some(calls) = self.calls_from(service) => calls,
             () if has(S::Restarts) => said("has restarted", "restarted"),

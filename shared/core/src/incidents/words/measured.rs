@@ -11,7 +11,9 @@ use crate::ids::ServiceId;
 pub(super) fn to_route(anomaly: &Anomaly) -> String {
     let route = anomaly.harm.as_ref().and_then(|harm| harm.route.as_deref());
     route.map_or_else(String::new, |route| {
-        format!(" to {:.80}", super::one_line(route))
+        let is_method = route.bytes().all(|byte| byte.is_ascii_uppercase());
+        let word = if is_method { "with the method" } else { "to" };
+        format!(" {word} {:.80}", super::one_line(route))
     })
 }
 

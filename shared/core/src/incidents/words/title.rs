@@ -59,7 +59,10 @@ impl Reading<'_> {
         (
             title.unwrap_or_else(|| self.first_harm().0),
             vec![
-                assessment.meaning.clone(),
+                assessment
+                    .meaning
+                    .as_ref()
+                    .map(|meaning| format!("Best guess: {meaning}")),
                 why.or(assessment.observations.first()).cloned(),
             ],
         )
@@ -296,8 +299,13 @@ impl Reading<'_> {
             ChangeType::Edited => "changed",
             ChangeType::Deleted => "deleted",
         };
+        let change = if suspect.change.is_by_helm() {
+            "a Helm upgrade".to_owned()
+        } else {
+            format!("{kind} {name} was {verb}")
+        };
         (
-            format!("{harm} {since} {kind} {name} was {verb}"),
+            format!("{harm} {since} {change}"),
             vec![Some(blamed.what.clone()), Some(blamed.why.clone())],
         )
     }

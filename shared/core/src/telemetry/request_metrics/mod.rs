@@ -22,6 +22,17 @@ pub const SOURCE_ATTRIBUTE: &str = "prometheus.metric";
 /// Its value for the requests that a waypoint of Istio has measured for a workload.
 pub const WAYPOINT_SOURCE: &str = "istio_request_duration_milliseconds (waypoint)";
 
+/// Its value for the requests that an ingress proxy has measured for a backend.
+pub const INGRESS_SOURCE: &str = "ingress";
+/// The attributes of such a point's resource that name the namespace and the pod of the proxy.
+pub const PROXY_ATTRIBUTES: [&str; 2] = ["ingress.namespace", "ingress.pod"];
+/// A counter of all answers of an ingress proxy with the status 404, with or without a route.
+pub const NOT_FOUND_METRIC: &str = "ingress.not_found";
+/// Beyla and a Collector export the metrics of other pods, and name those in these labels.
+const MEASURED_POD_LABELS: [[&str; 2]; 2] = [
+    ["k8s_namespace_name", "k8s_pod_name"],
+    ["exported_namespace", "exported_pod"],
+];
 /// The labels that name a route or a part of it, the best first.
 pub const ROUTE_LABELS: [&str; 16] = [
     "http_route",
@@ -61,6 +72,8 @@ pub struct RequestMetric {
     pub counts: CountedRequests,
     /// A proxy sees all requests of its pod, also gRPC calls. Its histograms always have buckets.
     pub is_proxy: bool,
+    /// An ingress proxy measures its backends.
+    pub is_ingress: bool,
     /// Of two equally complete metrics of a pod, the one with the lower rank is used.
     pub rank: usize,
     /// A label and the value that it must have.
@@ -95,6 +108,7 @@ impl RequestMetric {
             unit,
             counts: CountedRequests::Served,
             is_proxy: false,
+            is_ingress: false,
             rank: usize::MAX,
             only: None,
             except: None,
@@ -112,6 +126,40 @@ impl RequestMetric {
             is_proxy: true,
             ..self
         }
+    }
+
+    /// Makes this a metric of an ingress proxy. `backend` has pairs of labels with the namespace and
+    /// the name of the Service.
+    #[must_use]
+    pub fn of_ingress(self, backend: &'static [[&'static str; 2]]) -> Self {
+        Self {
+            is_ingress: true,
+            subjects: backend,
+            ..self.of_proxy(CountedRequests::Served)
+        }
+    }
+
+    /// Returns true if its series may be about workloads in other namespaces than the sender's.
+    #[must_use]
+    pub const fn measures_others(&self) -> bool {
+        !self.subjects.is_empty()
+    }
+
+    /// Returns the namespace and the pod to which a series belongs.
+    pub fn pod_of<'a>(
+        &self,
+        label: impl Fn(&str) -> Option<&'a str>,
+    ) -> Option<(&'a str, &'a str)> {
+        let label = |name: &str| label(name).filter(|text| !text.is_empty());
+        let mut measured = MEASURED_POD_LABELS.into_iter().filter(|_| !self.is_proxy);
+        measured
+            .find_map(|[namespace, pod]| label(namespace).zip(label(pod)))
+            .or_else(|| {
+                Some((
+                    label(self.sender.0).unwrap_or_default(),
+                    label(self.sender.1)?,
+                ))
+            })
     }
 
     /// Returns the ends of the names of the series that are read, each with its part. A bucket has
@@ -137,6 +185,13 @@ impl RequestMetric {
             .chain(status::HTTP_LABELS)
             .chain(status::GRPC_LABELS)
             .chain(self.subjects.iter().flatten().copied())
+            .chain(
+                MEASURED_POD_LABELS
+                    .into_iter()
+                    .flatten()
+                    .filter(|_| !self.is_proxy),
+            )
+            .chain(self.is_ingress.then_some("method"))
             .chain(self.only.map(|(label, _)| label))
             .chain(self.except.map(|(label, _)| label));
         let mut labels: Vec<_> = all
@@ -151,10 +206,13 @@ impl RequestMetric {
         labels
     }
 
-    /// Returns the route as the labels spell it. Those of a proxy name its own rules instead.
+    /// Returns the route as the labels spell it. Those of a proxy name its own rules instead. At an
+    /// ingress, the method keeps writes that fail apart from the many reads that do not.
     pub fn raw_route<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> Option<Cow<'a, str>> {
         if self.is_proxy {
-            return None;
+            return label("method")
+                .filter(|_| self.is_ingress)
+                .map(Cow::Borrowed);
         }
         let (name, text) = ROUTE_LABELS.into_iter().find_map(|name| {
             let text = label(name).filter(|text| !text.is_empty())?;
@@ -237,16 +295,25 @@ impl RequestMetric {
         };
         let mut source = self.name.as_str();
         if let Some([namespace, name]) = requests.subject.as_deref() {
-            // Each pod of a waypoint has its own counters for each name of a workload.
+            // Each pod of a proxy has its own counters for each name of a workload.
             let pod =
                 (resource.pod.as_deref()).or(resource.attributes.value("service.instance.id"));
-            let instance = format!("{}/{name}", pod.unwrap_or_default());
+            let pod = pod.unwrap_or_default();
+            let mut attributes = vec![("service.instance.id", format!("{pod}/{name}"))];
+            source = WAYPOINT_SOURCE;
+            if self.is_ingress {
+                let proxy = [resource.service.namespace.clone(), pod.to_owned()];
+                attributes.extend(PROXY_ATTRIBUTES.into_iter().zip(proxy));
+                source = INGRESS_SOURCE;
+            }
             resource = Resource {
                 service: ServiceId::new(resource.service.cluster, namespace, name),
-                attributes: [("service.instance.id".to_owned(), instance)].into(),
+                attributes: attributes
+                    .into_iter()
+                    .map(|(key, text)| (key.to_owned(), text))
+                    .collect(),
                 ..Resource::default()
             };
-            source = WAYPOINT_SOURCE;
         }
         let status = requests.status.map(|status| status.to_string());
         let pairs = [

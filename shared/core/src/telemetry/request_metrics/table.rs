@@ -118,7 +118,12 @@ fn of_proxies() -> [RequestMetric; 9] {
         RequestMetric {
             sender: ("controller_namespace", "controller_pod"),
             ..RequestMetric::new("nginx_ingress_controller_request_duration_seconds", Seconds)
-                .of_proxy(Sent("namespace", "service"))
+                .of_ingress(&[
+                    // Prometheus adds this prefix if the scraped target has a label of the same name.
+                    ["exported_namespace", "exported_service"],
+                    ["exported_namespace", "service"],
+                    ["namespace", "service"],
+                ])
         },
         // In ambient mode, one waypoint reports for both ends. It names only the Service if no pod
         // could take the request.

@@ -65,11 +65,7 @@ impl RequestSeries {
 
 /// Returns the namespace and the pod that measured the requests.
 fn sender<'a>(sample: &Sample<'a>, metric: &RequestMetric) -> Option<(&'a str, &'a str)> {
-    let (namespace, pod) = metric.sender;
-    Some((
-        sample.label(namespace).unwrap_or_default(),
-        sample.label(pod)?,
-    ))
+    metric.pod_of(|name| sample.label(name))
 }
 
 /// State of one histogram family of one pod.

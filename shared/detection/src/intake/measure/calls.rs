@@ -1,7 +1,7 @@
 //! Recognises duration metrics of requests and messages in all supported conventions.
 
 use super::{Peer, first_attribute, values_of};
-use picket_core::request_metrics::{SOURCE_ATTRIBUTE, WAYPOINT_SOURCE};
+use picket_core::request_metrics::{INGRESS_SOURCE, SOURCE_ATTRIBUTE, WAYPOINT_SOURCE};
 use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
 /// Which side of a call is measured.
@@ -40,6 +40,8 @@ pub enum CallMetricSource {
     SpanMetrics,
     /// The OpenTelemetry Collector's servicegraph connector.
     ServiceGraph,
+    /// An ingress proxy, which sees only the requests from outside.
+    Ingress,
 }
 
 impl CallMetricSource {
@@ -51,7 +53,11 @@ impl CallMetricSource {
             Self::HttpOld => other == Self::Http,
             Self::ScrapedHttp => matches!(other, Self::Http | Self::HttpOld),
             Self::ScrapedRpc => other == Self::Rpc,
-            Self::Proxy | Self::Waypoint | Self::SpanMetrics | Self::ServiceGraph => other < self,
+            Self::Proxy
+            | Self::Waypoint
+            | Self::SpanMetrics
+            | Self::ServiceGraph
+            | Self::Ingress => other < self,
         }
     }
 
@@ -262,6 +268,7 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
         .find(|(name, ..)| *name == point.name)?;
     let source = match (source, point.attributes.value(SOURCE_ATTRIBUTE)) {
         (_, Some(WAYPOINT_SOURCE)) => CallMetricSource::Waypoint,
+        (_, Some(INGRESS_SOURCE)) => CallMetricSource::Ingress,
         (CallMetricSource::Http, Some(_)) => CallMetricSource::ScrapedHttp,
         (CallMetricSource::Rpc, Some(_)) => CallMetricSource::ScrapedRpc,
         _ => source,
@@ -352,6 +359,12 @@ pub(super) fn is_callee_failure(attributes: &SharedAttributes, is_error: bool) -
     (http.is_some() || grpc.is_some() || marks.iter().any(Option::is_some)).then_some(false)
 }
 
+/// Returns true if the HTTP status is one of these.
+pub(crate) fn has_status(attributes: &SharedAttributes, codes: &[&str]) -> bool {
+    let mut pairs = attributes.pairs();
+    pairs.any(|(key, code)| codes.contains(&code) && HTTP_STATUS_ATTRIBUTES.contains(&key))
+}
+
 /// Describes an answer that blames the client, but that a lost route or credential gives too.
 pub(crate) fn refusal(attributes: &SharedAttributes) -> Option<&'static str> {
     attributes.pairs().find_map(|(key, code)| {
@@ -361,6 +374,7 @@ pub(crate) fn refusal(attributes: &SharedAttributes) -> Option<&'static str> {
             "401" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 401 Unauthorized"),
             "403" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 403 Forbidden"),
             "404" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 404 Not Found"),
+            "429" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 429 Too Many Requests"),
             "16" | "UNAUTHENTICATED" => (&GRPC_STATUS_ATTRIBUTES[..], "gRPC Unauthenticated"),
             "7" | "PERMISSION_DENIED" => (&GRPC_STATUS_ATTRIBUTES[..], "gRPC PermissionDenied"),
             _ => return None,
