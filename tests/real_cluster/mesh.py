@@ -90,7 +90,7 @@ class Mesh:
     def write(self, name: str, value: Json) -> None:
         (self.folder / name).write_text(json.dumps(value, indent=2))
 
-    def start_prometheus(self, jobs: Sequence[Json] = ()) -> None:
+    def start_prometheus(self, jobs: Sequence[Json] = (), has_volumes: bool = False) -> None:
         labels = {"node": self.node.name, "metrics_path": "/metrics/cadvisor"}
         cadvisor = {
             "job_name": "kubelet",
@@ -99,6 +99,11 @@ class Mesh:
             "tls_config": {"ca_file": f"{self.node.folder}/ca.crt"},
             "static_configs": [{"targets": [f"{self.node.address}:10250"], "labels": labels}],
         }
+        if has_volumes:
+            target = {"targets": [f"{self.node.address}:10250"], "labels": labels | {"metrics_path": "/metrics"}}
+            keep = {"source_labels": ["__name__"], "regex": "kubelet_volume_stats_.*", "action": "keep"}
+            own = {"job_name": "volumes", "metrics_path": "/metrics", "metric_relabel_configs": [keep]}
+            jobs = [*jobs, cadvisor | own | {"static_configs": [target]}]
         self.write("prometheus.yml", {"global": {"scrape_interval": "30s"}, "scrape_configs": [cadvisor, *jobs]})
         options = ["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]
         self.spawn("prometheus", "prometheus", *options, f"--web.listen-address={PROMETHEUS}")

@@ -4,7 +4,7 @@ import contextlib
 import http.server
 import json
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 
 from trial import Kubernetes
@@ -113,7 +113,9 @@ def targets(pods: Iterable[Json]) -> Iterator[Json]:
                 yield {"targets": [f"{pod['status']['podIP']}:{port['containerPort']}"], "labels": labels}
 
 
-def serve(kubernetes: Kubernetes, scrapes_applications: bool) -> list[Json]:
+def serve(
+    kubernetes: Kubernetes, scrapes_applications: bool, find: Callable[[Iterable[Json]], Iterable[Json]] = targets
+) -> list[Json]:
     """Starts the server of both, and returns the jobs for Prometheus."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -122,7 +124,7 @@ def serve(kubernetes: Kubernetes, scrapes_applications: bool) -> list[Json]:
             if is_metrics:
                 body = state_metrics((kind, item) for kind in STATE_KINDS for item in listed(kubernetes, kind))
             else:
-                found = targets(listed(kubernetes, "pod"))
+                found = find(listed(kubernetes, "pod"))
                 body = json.dumps([one for one in found if scrapes_applications or one["labels"]["endpoint"] != "http"])
             self.send_response(200)
             self.send_header("Content-Type", "text/plain; version=0.0.4" if is_metrics else "application/json")

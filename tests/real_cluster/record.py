@@ -24,12 +24,10 @@ from recorder import Recorder
 from take import REHEARSAL, SCRAPED, Periods, Take, doubts, interrupted, milliseconds
 from tape import Tape
 from trial import Journal, Kubernetes
-from whole_cluster import CaseTake, WholeCluster
+from whole_cluster import CASE_GAP_S, CaseTake, WholeCluster
 
 RECORDINGS = HERE.parent / "fixtures" / "recordings"
 BUSY = "busy-node"
-# The time between two events of a whole cluster.
-CASE_GAP_S = 90
 Plan = list[Fault] | WholeCluster
 
 

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import json
 import os
+import resource
 import runpy
 import shutil
 import signal
@@ -23,6 +24,7 @@ import passwords
 import recorded_faults
 import rightsizing
 import secops
+import shelf.live
 import workloads
 from faults import FAULTS, Fault
 from mesh import START_TIMEOUT_S, Mesh
@@ -145,6 +147,7 @@ class Run:
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME, *gitops.TESTS]
     names += [passwords.NAME] + [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
+    names += [shelf.live.NAME]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
@@ -187,6 +190,8 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
         options.installations.remove("upgrade")
     options.rightsizing = rightsizing.NAME in (options.names or names)
     options.passwords = passwords.NAME in (options.names or names)
+    # It builds 3 GB of programs first, so it runs only by name.
+    options.shelf = shelf.live.NAME in options.names
     options.gitops = [name for name in gitops.TESTS if name in (options.names or names)]
     options.secops = [name for name in secops.TESTS if name in (options.names or names)]
     return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
@@ -221,7 +226,7 @@ def main() -> bool:
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
-        if not (scenarios or has_changes or has_own_mesh):
+        if not (scenarios or has_changes or has_own_mesh or options.shelf):
             return has_passed
         flux_crds = gitops.install(options.gitops)
         was_running = node.is_running()
@@ -230,6 +235,9 @@ def main() -> bool:
         images.load_python(node.socket, workloads.IMAGE, HERE / "service.py", sdk)
         if options.nights:
             night_cluster.load_images(node, options.night_faults, sdk)
+        if options.shelf:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+            shelf.live.load_images(node)
         node.enter_network()
         # A load generator that waits for the CPU would count the wait as latency.
         with contextlib.suppress(PermissionError):
@@ -245,6 +253,8 @@ def main() -> bool:
             has_passed = gitops.Run(options.gitops, node, copy, options.output).run(flux_crds) and has_passed
         for variant in options.nights:
             has_passed = night.Run(variant, node, copy, options).run() and has_passed
+        if options.shelf:
+            has_passed = shelf.live.Run(node, copy, options).run() and has_passed
         if has_changes:
             changed = changes.Run(node, copy, options)
             has_passed = changed.run() and has_passed

@@ -21,6 +21,8 @@ from workloads import Json
 GOOD_LATENCY_S_MAX = 2
 # An innocent release comes this long before its fault.
 EARLIER_S = 100
+# The time between two events of a whole cluster.
+CASE_GAP_S = 90
 CLUSTER_KINDS = (
     "persistentvolumes,clusterroles,clusterrolebindings,ingressclasses,"
     "validatingwebhookconfigurations,mutatingwebhookconfigurations"

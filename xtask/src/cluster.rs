@@ -81,6 +81,9 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
     prepare(check)?;
     packages::ensure(&[packages::NATS, packages::PROMETHEUS, packages::ALERTMANAGER])?;
     packages::ensure(packages::PROGRAMS_IN_PODS)?;
+    if arguments.iter().any(|name| name == "shelf") {
+        packages::ensure(packages::SHELF)?;
+    }
     let binary = program_under_test(&["picket", APPLICATION])?;
     let mut run = script("run.py");
     let needs = |flag: &str| {
