@@ -325,9 +325,8 @@ fn is_old_crash(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool
                 is_over && pods.desired > 0 && pods.lacking() == 0
             })
     };
-    let has_ended = !view.is_observer_silent(now)
-        && !case.has_action_gone_wrong()
-        && faults.clone().all(is_outlived);
+    let has_ended =
+        !view.is_observer_silent(now) && case.entry.is_none() && faults.clone().all(is_outlived);
     let known = view.readings(&incident.service);
     (has_ended || known.is_some_and(|known| known.was_crashing_before))
         && incident

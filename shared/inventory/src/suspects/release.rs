@@ -28,8 +28,12 @@ impl Candidate<'_> {
     fn is_released_with(&self, other: &Self) -> bool {
         let (own, theirs) = (self.case.change, other.case.change);
         let application = application_of(&self.case);
-        let is_mounted =
-            (self.is_unread() || other.is_unread()) && self.case.target.id == other.case.target.id;
+        // The history lacks the annotations of a ConfigMap, and with them the name of its release.
+        let is_nameless = |part: &Self| {
+            part.is_unread() || (part.case.kind == Kind::ConfigMap && own.is_by_helm())
+        };
+        let is_mounted = (is_nameless(self) || is_nameless(other))
+            && self.case.target.id == other.case.target.id;
         own.manager.is_some()
             && own.manager == theirs.manager
             && own.object != theirs.object

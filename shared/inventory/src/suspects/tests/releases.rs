@@ -23,12 +23,11 @@ fn upgraded(image: &str, level: &str) -> Shop {
 
 #[test]
 fn parts_of_a_release_are_no_rivals() {
-    for (level, kind) in [("low", Kind::Deployment), ("high", Kind::ConfigMap)] {
-        only(
-            upgraded("app:2", level).of_problem(ProblemReason::CrashLoop),
-            kind,
-        );
-    }
+    let suspects = upgraded("app:2", "high").of_problem(ProblemReason::CrashLoop);
+    assert_eq!(
+        only(suspects, Kind::Deployment).way_back,
+        WayBack::OwnRemedy
+    );
 }
 
 #[test]
