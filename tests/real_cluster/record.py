@@ -145,12 +145,6 @@ def catalogue(is_sealed: bool) -> dict[str, Plan]:
     return {**{name: [fault] for name, fault in single.items()}, BUSY: busy, **shelf.faults.CLUSTERS}
 
 
-def with_only(plan: Plan, names: list[str] | None) -> Plan:
-    if isinstance(plan, list) or not names:
-        return plan
-    return dataclasses.replace(plan, cases=tuple(one for one in plan.cases if one.name in names or not one.inject))
-
-
 def main() -> bool:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="+", metavar="NAME", help="faults and whole clusters to record at once")
@@ -172,7 +166,10 @@ def main() -> bool:
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     with contextlib.nullcontext() if node.is_running() else node.started():
-        chosen = {name: with_only(known[name], options.only) for name in options.names}
+        plans = {name: known[name] for name in options.names}
+        chosen: dict[str, Plan] = {
+            name: plan if isinstance(plan, list) else plan.with_only(options.only) for name, plan in plans.items()
+        }
         for plan in chosen.values():
             if isinstance(plan, list):
                 load_images(node, [recorded_faults.CONTROL, *plan], install_sdk())

@@ -163,6 +163,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     parser.add_argument(
         "--faults", type=Path, metavar="FILE", help="Python file whose FAULTS replace those of `changes` or `night`"
     )
+    parser.add_argument("--only", nargs="+", metavar="CASE", help=f"run only these events of `{shelf.live.NAME}`")
     parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")
     parser.add_argument("--pause", action="store_true", help="keep a failed installation running until Ctrl-C")
     parser.add_argument("--keep", action="store_true", help="keep `night` running afterwards, to repeat its faults")

@@ -5,7 +5,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Generic, TypeVar
 
 import workloads
@@ -151,6 +151,10 @@ class WholeCluster:
     targets: Callable[[Iterable[Json]], Iterable[Json]]
     # The setting `detection.request_metrics` that the team has made.
     request_metrics: tuple[Json, ...] = ()
+
+    def with_only(self, names: list[str] | None) -> "WholeCluster":
+        """Keeps the bystanders too, and everything if there are no names."""
+        return replace(self, cases=tuple(c for c in self.cases if not names or c.name in names or not c.inject))
 
     def namespaces(self) -> list[str]:
         return sorted({one.namespace for case in self.cases for one in case.application.members()})

@@ -9,7 +9,7 @@ use crate::signs::{
 };
 use picket_core::anomaly::Symptom;
 use picket_core::clues::RequestCounts;
-use picket_core::harm::{Degree, WORK_UNDONE};
+use picket_core::harm::{Degree, Harm, WORK_UNDONE};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::ports::DiagnosisContext;
@@ -361,8 +361,12 @@ pub fn reason_to_wait_for_recovery(inputs: WaitInputs<'_>) -> Option<String> {
     } = inputs;
     // In an outage, a dip is taken for chance and not for a recovery.
     let still_fails = |service: &ServiceId| {
-        recent_requests(service, context)
-            .is_some_and(|r| Degree::of(r.failing_share()) == Degree::Outage)
+        // The share of a broken route among all requests wavers by chance.
+        let own = incident.anomalies.iter().filter(|a| &a.service == service);
+        let of_routes = own.filter_map(|a| a.ongoing_harm().filter(|harm| harm.route.is_some()));
+        let whole = recent_requests(service, context).map(|recent| recent.failing_share());
+        let mut shares = of_routes.map(Harm::share).chain(whole);
+        shares.any(|share| Degree::of(share) == Degree::Outage)
             && has_lasting_severe_harm(service, incident, context)
     };
     incident

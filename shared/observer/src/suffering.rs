@@ -127,13 +127,29 @@ impl<B, C, R> Observer<B, C, R> {
         if !has_target && others.is_empty() && (is_late || is_forecast) {
             return;
         }
-        let healths: Vec<_> = others.iter().map(|of| (of.clone(), health(of))).collect();
+        let is_client = |of: &ServiceId| {
+            callers.contains(of)
+                || self
+                    .hinted_callees(of)
+                    .is_some_and(|all| all.contains(target))
+        };
+        let down = self
+            .active
+            .iter()
+            .filter(|a| a.is_down() && a.harm.is_none() && is_client(&a.service));
+        let down = down.filter(|_| watch.kind == RemediationKind::RolloutRestart);
+        let down_clients: BTreeSet<_> = down.take(CALLERS_MAX).map(|a| a.service.clone()).collect();
+        let healths: Vec<_> = others
+            .union(&down_clients)
+            .map(|of| (of.clone(), health(of)))
+            .collect();
         watch.before.callers.extend(healths);
         watch.before.peers.retain(|of, _| !others.contains(of));
         watch.sufferers = Some(Sufferers {
             has_target,
             others,
             are_callers,
+            down_clients,
             has_broken_pods,
             other_change: None,
         });
@@ -153,6 +169,7 @@ impl<B, C, R> Observer<B, C, R> {
             all.others
                 .iter()
                 .filter(|_| !all.are_callers)
+                .chain(&all.down_clients)
                 .chain([target])
         };
         let anomalies = self

@@ -77,16 +77,20 @@ class Run:
         self.folder: Path = options.output / NAME
         self.folder.mkdir()
         self.journal, self.kubernetes = Journal(self.folder), Kubernetes(node)
-        self.mesh = Mesh(node, binary, self.folder / "mesh", scraped_container="gitea")
+        chosen = set(options.only or ())
+        plans = {name: plan for name, plan in CLUSTERS.items() if not chosen or chosen & {c.name for c in plan.cases}}
+        # Each cluster has this program.
+        self.mesh = Mesh(node, binary, self.folder / "mesh", scraped_container="verdaccio")
         self.periods = Periods(healthy_s=options.warm_up, fault_s=330, after_s=60)
         # Each take with the time of its event after the warm-up.
         self.takes = {
             LiveTake(case, self.kubernetes, Tape(name), self.journal, self.periods): CLUSTER_GAP_S * i + CASE_GAP_S * j
-            for i, (name, plan) in enumerate(CLUSTERS.items())
-            for j, case in enumerate(plan.cases)
+            for i, (name, plan) in enumerate(plans.items())
+            for j, case in enumerate(plan.with_only(options.only).cases)
         }
         self.ledger: list[Json] = []
         self.pages: list[Json] = []
+        self.followed: set[str] = set()
 
     def start(self, threads: ThreadPoolExecutor) -> None:
         self.mesh.configure(of_cluster={"read_logs": True}, detection={"request_metrics": [SYNAPSE_METRIC]})
@@ -102,7 +106,14 @@ class Run:
 
     def look(self) -> None:
         self.ledger = self.mesh.entries()
-        self.journal.see_incidents(self.mesh.incidents(), time.time())
+        records = self.mesh.incidents()
+        self.journal.see_incidents(records, time.time())
+        applied = {entry["id"] for entry in self.ledger if entry["state"] == "observing"} - self.followed
+        for record in (record for record in records if record.get("entry") in applied):
+            self.followed.add(record["entry"])
+            # The page has asked the approver to run this.
+            if command := (record.get("diagnosis") or {}).get("details", {}).get("needed_command"):
+                self.kubernetes.kubectl(*command.split()[1:], "--wait=false")
         while not self.mesh.pages.empty():
             self.pages.append({"seen_at": time.time(), **self.mesh.pages.get()})
             self.journal.append("pages.jsonl", json.dumps(self.pages[-1]))

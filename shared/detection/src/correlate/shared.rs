@@ -231,11 +231,16 @@ impl<'a> Search<'a> {
                 && taker.is_none_or(|taker| !one.services().contains(taker))
         };
         let exposed = self.select(|one| is_exposed(one) && one.own < OwnFault::Release);
+        // A node that is gone is reason enough for the loss of its pods.
+        let is_lost = load.state.trouble.as_deref() == Some("NotReady")
+            && exposed
+                .iter()
+                .any(|failure| self.around.lost_pods.contains_key(&failure.root));
         // One slow victim confirms a full node, but one that fails while the others are well does not.
         let harmed: usize = exposed.iter().map(|one| one.services().len()).sum();
         let is_alone = 2 * harmed < load.monitored && !self.are_unrelated(&exposed, 2);
         let crowd = match Crowd::of(&exposed) {
-            Crowd::Fails if is_alone => return None,
+            Crowd::Fails if is_alone && !is_lost => return None,
             _ if load.state.trouble.is_some() => Crowd::Any,
             slow @ Crowd::Slows { .. } => slow,
             _ => Crowd::Slows {
@@ -244,7 +249,7 @@ impl<'a> Search<'a> {
                     .max(STARVED_DELAY_MS),
             },
         };
-        if !self.are_unrelated(&exposed, victims_min) {
+        if !is_lost && !self.are_unrelated(&exposed, victims_min) {
             return None;
         }
         let began = median(exposed.iter().map(|one| one.onset))?.plus_ms(-SPREAD_MS);

@@ -1,4 +1,4 @@
-//! Notices when answers that were successes become 401, 403 or 404.
+//! Notices when answers that were successes become 401, 403, 404 or 429.
 //!
 //! These codes usually blame the client, and a scanner adds thousands of them without harm. So they
 //! count as failures only if the successes that they replace are missing.

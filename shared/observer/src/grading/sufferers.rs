@@ -28,6 +28,9 @@ pub struct Sufferers {
     pub others: BTreeSet<ServiceId>,
     /// False if they are only near the target.
     pub are_callers: bool,
+    /// The clients of a restarted workload that had no ready pod, and so no requests to judge.
+    /// Their health is in [`HealthSample::callers`] too.
+    pub down_clients: BTreeSet<ServiceId>,
     /// True if the cluster's API showed the fault, so that it can also show the repair.
     pub has_broken_pods: bool,
     /// The first other change that may have ended the fault instead.
@@ -66,8 +69,13 @@ impl WatchedAction {
     }
 
     fn have_all_recovered(&self, now: &HealthSample) -> bool {
-        self.suffering(now)
-            .all(|(_, then, now)| now.has_recovered_from(then))
+        let mut clients = self.sufferers.iter().flat_map(|all| &all.down_clients);
+        let is_down =
+            |health: &ServiceHealth| health.active.contains(&Symptom::ReplicasUnavailable);
+        !clients.any(|client| now.callers.get(client).is_some_and(is_down))
+            && self
+                .suffering(now)
+                .all(|(_, then, now)| now.has_recovered_from(then))
     }
 
     /// A sample is healthy only if all sufferers are, and it counts only if all have reported again.

@@ -224,10 +224,14 @@ fn last_action(facts: &Facts<'_>, one: &ServiceId) -> Option<Timestamp> {
     let own =
         changes.filter(|c| c.service == *one && matches!(c.kind, C::Picket | C::PicketRollback));
     let history = &readings.circumstances.history;
-    // A rollback reuses an old revision, so only its pods date it.
-    let rollout = match history.is_rolled_back() {
-        true => readings.pods.and_then(|pods| pods.newest_at),
-        false => history.revisions.first().and_then(|newest| newest.created),
+    // A rollback reuses an old revision, so only its pods date it. Without one, it has just begun.
+    let rollout = if history.is_rolled_back() {
+        readings.pods.and_then(|pods| {
+            let has_begun = pods.is_rolling_out && pods.current.total == 0;
+            has_begun.then_some(scene.context.now).or(pods.newest_at)
+        })
+    } else {
+        history.revisions.first().and_then(|newest| newest.created)
     };
     own.map(|change| change.at).chain(rollout).max()
 }

@@ -15,6 +15,7 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
+use picket_core::pages::{Author, PageUrlSender};
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _, Notifier, PortResult};
 use picket_core::time::Timestamp;
@@ -68,6 +69,7 @@ pub struct TestMesh {
     bus: InMemoryBus,
     now: Arc<Mutex<Timestamp>>,
     pager: RecordingPager,
+    observers_pages: PageUrlSender,
     _journal: TempDir,
 }
 
@@ -111,6 +113,7 @@ impl TestMesh {
             bus,
             now,
             pager,
+            observers_pages: PageUrlSender::new(CLUSTER.into(), Author::Observer),
             _journal: journal,
         };
         let name = &objects[0]["metadata"]["namespace"];
@@ -151,6 +154,22 @@ impl TestMesh {
         let created = object["metadata"]["creationTimestamp"].as_str();
         store.set_now(created.and_then(Timestamp::parse).unwrap_or(START));
         store.create(object).unwrap();
+    }
+
+    /// Gives an object the status that it has in `object`.
+    pub fn set_status(&self, object: &Value) {
+        let key = ObjectKey::from_object(object).unwrap();
+        let store = &mut self.cluster.lock().unwrap().store;
+        store
+            .update_status(&key, |stored| stored["status"] = object["status"].clone())
+            .unwrap();
+    }
+
+    /// Sends the observer's pages to the agents' pager, as the notifier does.
+    pub async fn send_observers_pages(&mut self) {
+        let sender = &mut self.observers_pages;
+        sender.read(&self.bus).await.unwrap();
+        sender.send(&self.bus, &self.pager, None).await.unwrap();
     }
 
     /// Returns the current state of an object.
@@ -271,7 +290,7 @@ impl TestMesh {
         incidents.remove(0).diagnosis.unwrap()
     }
 
-    /// Returns the pages that the agents sent, one per line.
+    /// Returns the pages that were sent, each on new lines.
     pub fn pages(&self) -> String {
         self.pager.0.lock().unwrap().join("\n")
     }

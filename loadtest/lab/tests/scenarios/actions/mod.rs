@@ -2,6 +2,7 @@
 //! cluster.
 
 mod approvals;
+mod lost_node;
 mod mesh;
 mod reported_cases;
 mod workloads;

@@ -15,7 +15,7 @@ pub fn kubernetes_object(api_version: &str, kind: &str, name: &str, spec: &Value
     json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
 }
 
-fn owned_by(owner: &Value, mut object: Value) -> Value {
+pub fn owned_by(owner: &Value, mut object: Value) -> Value {
     object["metadata"]["ownerReferences"] = json!([{
         "apiVersion": "apps/v1", "kind": owner["kind"], "name": owner["metadata"]["name"],
         "controller": true,
@@ -23,7 +23,7 @@ fn owned_by(owner: &Value, mut object: Value) -> Value {
     object
 }
 
-fn otlp_attributes(pairs: &[(&str, &str)]) -> Value {
+pub fn otlp_attributes(pairs: &[(&str, &str)]) -> Value {
     let attribute = |(key, value): &_| json!({"key": key, "value": {"stringValue": value}});
     pairs.iter().map(attribute).collect()
 }

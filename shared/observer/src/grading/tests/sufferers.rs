@@ -177,3 +177,22 @@ fn request_without_a_fault_is_graded_by_its_harm() {
         assert_eq!(watch.detect_late_harm(600_000).is_some(), fails);
     }
 }
+
+#[test]
+fn a_restart_has_not_helped_while_a_client_stays_down() {
+    let client = |is_down: bool, at_s| {
+        let symptoms = [Symptom::ReplicasUnavailable];
+        health(at_s, 0.1, 0.0, &symptoms[..usize::from(is_down)])
+    };
+    for (until_s, has_helped) in [(30, true), (900, false)] {
+        let found = grade_from(
+            client(true, 0),
+            |at| client(at < until_s, at),
+            |all| {
+                all.down_clients = std::mem::take(&mut all.others);
+                all.has_broken_pods = true;
+            },
+        );
+        assert_eq!(found == "recovered", has_helped, "{found}");
+    }
+}
