@@ -385,3 +385,27 @@ fn evidence_never_denies_pods_that_the_api_shows_missing() {
     let denies = |text: &str| text.contains("does not show: fewer pods");
     assert!(!diagnosis.evidence.iter().any(|one| denies(&one.text)));
 }
+
+#[test]
+fn a_pod_that_has_read_a_change_and_fails_gets_no_restart() {
+    let failure = serde_json::json!({"since": timestamp_at_second(600), "suspects": [{
+        "change": {
+            "object": {"kind": "ConfigMap", "namespace": "shop", "name": "settings", "uid": "1"},
+            "change_type": "edited",
+            "at": timestamp_at_second(500),
+            "fields": [],
+        },
+        "workload": service_id("pricing"),
+        "why": "its pods mount it",
+        "way_back": {"unknown": "Picket does not keep the content"},
+    }]});
+    let pods = [pod("a", 0, WELL, WELL), pod("b", 0, WELL, FAILING)];
+    for (newest_s, expected) in [(0, offer("pricing", RolloutRestart)), (590, None)] {
+        let scene =
+            with_pods(failing(800, &pods), "pricing", 2, None).edit_readings("pricing", |r| {
+                r.failure = serde_json::from_value(failure.clone()).unwrap();
+                r.pods.as_mut().unwrap().newest_at = Some(timestamp_at_second(newest_s));
+            });
+        assert_eq!(scene.remedy(), expected, "{newest_s}");
+    }
+}

@@ -62,6 +62,8 @@ fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
 fn fresh_pods_fail_too(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, one) = (facts.scene, &candidate.action.service);
     let started = scene.wiring(one).and_then(|wiring| wiring.running_since);
+    let failure = scene.readings(one).and_then(|known| known.failure.as_ref());
+    let changed_at = failure.and_then(|failure| Some(failure.suspects.first()?.change.at));
     let why = match scene.pods(one) {
         _ if facts.crashes_on_old_files(one) => return None,
         _ if scene.crashes(one) => "the kubelet has already restarted it",
@@ -69,6 +71,12 @@ fn fresh_pods_fail_too(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
         Some(pods) if pods.is_rolling_out => "its pods are being replaced already",
         Some(pods) if pods.ready() == 0 && pods.current.hangs_since.is_none() => {
             "its pods are still starting"
+        }
+        Some(pods)
+            if facts.odd_pods(one).is_some()
+                && changed_at.is_some_and(|at| pods.newest_at >= Some(at)) =>
+        {
+            "a pod that started after a change fails, and a restart would pass that on to the others"
         }
         _ if started >= Some(facts.harm.since) => "its pods have started since the trouble began",
         _ => return None,
