@@ -1,5 +1,6 @@
 //! Measures the harm to requests: how many fail or are late, beyond what is usual for their route.
 
+mod extra;
 mod habits;
 #[cfg(test)]
 mod tests;
@@ -8,6 +9,7 @@ mod usual;
 
 pub(crate) use track::{Run, Sample, Terms};
 
+use extra::TimelyRate;
 use picket_core::anomaly::Anomaly;
 use picket_core::clues::WAITING_MS;
 use picket_core::harm::{Degree, Harm, PAGE_WAIT_MAX_MS, Urgency, page_after_ms};
@@ -116,6 +118,8 @@ pub(crate) struct HarmMeter {
     pub has_tail: bool,
     #[serde(skip)]
     recent: VecDeque<[Sample; 2]>,
+    #[serde(skip)]
+    timely: TimelyRate,
     /// The time and the interval of the last report with requests.
     #[serde(skip)]
     pub reported: Option<(Timestamp, i64)>,
@@ -159,6 +163,22 @@ impl HarmMeter {
             for route in self.routes.values_mut() {
                 route.usual.requests.durations.clear();
                 route.usual.newer.durations.clear();
+            }
+        }
+    }
+
+    /// Leaves out the durations of a report whose late requests have come on top of the usual ones.
+    pub fn excuse_extra_requests(&mut self, terms: &Terms) {
+        let samples = self
+            .routes
+            .values()
+            .filter_map(|route| route.late_requests(terms));
+        let Sample { all, bad, .. } = samples.fold(Sample::default(), |sum, sample| sum + sample);
+        let ms = self.reported.map_or(0, |(at, _)| terms.now.since_ms(at));
+        if all > 0.0 && ms > 0 && self.timely.are_extra(all, bad, ms as f64) && !terms.is_saturated
+        {
+            for route in self.routes.values_mut() {
+                route.open.durations.clear();
             }
         }
     }

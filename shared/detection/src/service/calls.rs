@@ -86,6 +86,10 @@ impl CallAggregator {
         })
     }
 
+    pub(super) fn is_measured_at_ingress(&self) -> bool {
+        self.sources.keys().eq([&CallMetricSource::Ingress])
+    }
+
     pub(super) fn forget_source(&mut self, source: CallMetricSource) {
         self.sources.remove(&source);
     }

@@ -40,6 +40,9 @@ impl CallAggregator {
         terms.reports_min += usize::from(self.reported_every_ms.is_none());
         terms.has_only_means = !self.harm.has_tail;
         terms.every_ms = terms.every_ms.max(self.reported_every_ms.unwrap_or(0));
+        if self.is_measured_at_ingress() {
+            self.harm.excuse_extra_requests(&terms);
+        }
         self.harm
             .close(self.newest_failures(), assumed_share, &terms);
     }
