@@ -250,7 +250,7 @@ fn find_causes(
     search: &mut Search<'_>,
     earlier: &[(SharedCause, Timestamp)],
 ) -> Vec<(SharedCause, Timestamp)> {
-    let (around, now, lag_ms) = (search.around, search.now, search.lag_ms);
+    let (around, graph, now, lag_ms) = (search.around, search.graph, search.now, search.lag_ms);
     let mut found: Vec<(SharedCause, Timestamp)> = Vec::new();
     let mut add = |cause: Option<SharedCause>, at| {
         let Some(cause) = cause else { return };
@@ -276,7 +276,11 @@ fn find_causes(
                 || cause.victims.contains(&one.root)
                 || one.suffers_only_on(cause.root.workload_name());
             // A hung neighbour is a better explanation than a guess that nothing supports any more.
-            let is_explained = !cause.is_named && around.stalled.contains_key(&one.root);
+            let is_guess = !cause.is_named || cause.what.is_none();
+            let is_explained = (!cause.is_named && around.stalled.contains_key(&one.root))
+                || (is_guess
+                    && one.root != cause.root
+                    && one.calls_one_that_is_down(graph, &cause.root));
             !is_explained
                 && is_exposed
                 && may_follow

@@ -6,6 +6,7 @@ use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::clues::{
     AFTER_SECRET_MS, Clues, Difference, ErrorKind, RequestCounts, SeenError, WAITING_MS,
 };
+use picket_core::graph::ServiceGraph;
 use picket_core::harm::Degree;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
@@ -238,6 +239,16 @@ impl Failure<'_> {
             && (self.apart_since.is_some()
                 || self.fails_by_itself()
                 || (has_pods && self.harm.iter().any(is_out)))
+    }
+
+    /// Returns true if a workload that the root is known to call, other than `besides`, hangs or has
+    /// no pods. That explains it better than what only happened at the same time.
+    pub fn calls_one_that_is_down(&self, graph: &ServiceGraph, besides: &ServiceId) -> bool {
+        let (stalled, lost) = (&self.around.stalled, &self.around.lost_pods);
+        let is_down =
+            |callee: &ServiceId| stalled.contains_key(callee) || lost.contains_key(callee);
+        let mut callees = graph.dependencies(&self.root).into_keys();
+        !self.is_starved && callees.any(|callee| callee != *besides && is_down(&callee))
     }
 
     /// Returns true if requests fail quickly, which no lack of CPU explains while the root has pods.

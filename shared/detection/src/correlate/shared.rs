@@ -102,7 +102,10 @@ impl<'a> Search<'a> {
     /// Returns true if nothing but a shared cause accounts for a failure.
     fn is_unexplained(&self, one: &Failure<'_>) -> bool {
         one.is_starved
-            || (one.own == OwnFault::None && !one.is_confined() && !self.has_unique_error(one))
+            || (one.own == OwnFault::None
+                && !one.is_confined()
+                && !self.has_unique_error(one)
+                && !one.calls_one_that_is_down(self.graph, &one.root))
     }
 
     fn has_unique_error(&self, one: &Failure<'_>) -> bool {
@@ -316,7 +319,10 @@ impl<'a> Search<'a> {
         let has_lost_pods = self.around.lost_pods.contains_key(down);
         near.retain(|one| {
             let is_down_too = self.around.stalled.contains_key(&one.root);
-            !one.is_only_slow() && !is_down_too && (has_lost_pods || one.waits())
+            !one.is_only_slow()
+                && !is_down_too
+                && !one.calls_one_that_is_down(self.graph, down)
+                && (has_lost_pods || one.waits())
         });
         // Two suffice if they are refused at once, and nobody else misses the workload.
         let is_plain =

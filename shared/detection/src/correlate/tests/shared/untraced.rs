@@ -23,6 +23,28 @@ fn failures_of_one_namespace_count_once_against_a_workload_that_is_down() {
 }
 
 #[test]
+fn a_failure_whose_own_dependency_hangs_is_no_victim_of_a_stranger() {
+    for known_from_s in [0, 60] {
+        let mut cluster = Cluster::new(false);
+        cluster.around.lost_pods = [(id(9, "db"), at_second(0))].into();
+        (0..3).for_each(|team| time_out(&mut cluster, id(team, "api"), 0));
+        let (api, store) = (id(0, "api"), id(0, "store"));
+        cluster
+            .fixture
+            .graph
+            .observe_call(&api, &store, Timestamp(0), 1);
+        cluster.around.clues.get_mut(&api).unwrap().callees_unknown = false;
+        cluster.run(0..known_from_s);
+        cluster.around.stalled.insert(store, at_second(0));
+        let roots = cluster.run(known_from_s..120);
+        assert!(
+            roots.iter().any(|root| root.starts_with("east/team0/")),
+            "{roots:?}"
+        );
+    }
+}
+
+#[test]
 fn workload_that_is_down_does_not_explain_what_fails_minutes_later() {
     let mut cluster = Cluster::new(false);
     cluster.around.lost_pods = [(id(9, "db"), at_second(0))].into();
