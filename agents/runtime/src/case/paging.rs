@@ -27,6 +27,8 @@ const DIAGNOSIS_WAIT_MS: i64 = 20_000;
 const FAULT_ENDS_AFTER_MS: i64 = 20_000;
 /// Most remedies wait a minute to be sure. After this time, an outage pages without one.
 const OUTAGE_WAIT_MS: i64 = 70_000;
+/// With fewer failed requests, it waits like other harm. Few users suffer, and it may be a blip.
+const OUTAGE_FAILURES_MIN: f64 = 30.0;
 /// A page asks for a person at least this long, so that the notifier sees a brief need too.
 const NEED_LASTS_MS: i64 = 10_000;
 
@@ -138,7 +140,12 @@ impl IncidentCase {
             .incident
             .anomalies
             .iter()
-            .filter(|a| a.is_down() && lasts(a));
+            .filter(|a| a.is_down() && lasts(a))
+            .filter(|a| {
+                a.harm
+                    .as_ref()
+                    .is_none_or(|harm| harm.bad >= OUTAGE_FAILURES_MIN)
+            });
         let has_decided = self.stage == CaseStage::Diagnose && self.diagnosis.is_some();
         has_decided && down.any(|a| now.since_ms(a.onset) >= OUTAGE_WAIT_MS)
     }
