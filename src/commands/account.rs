@@ -57,14 +57,17 @@ pub enum TokenCommand {
         /// Create a token that reads with your own roles and can change nothing, for at most `90d`.
         #[arg(long)]
         read_only: bool,
+        /// Create a read-only token with which an assistant can also suggest actions. People approve them.
+        #[arg(long, conflicts_with = "read_only")]
+        suggest: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
     /// List the tokens, without their secrets.
     Ls {
-        /// List your read-only tokens; for an admin, those of all users.
-        #[arg(long)]
+        /// List your tokens that read or suggest; for an admin, those of all users.
+        #[arg(long, visible_alias = "suggest")]
         read_only: bool,
         /// Print JSON.
         #[arg(long)]
@@ -74,8 +77,8 @@ pub enum TokenCommand {
     Revoke {
         /// Name of the token.
         name: String,
-        /// Revoke a read-only token. An admin names another user's as `USER/NAME`.
-        #[arg(long)]
+        /// Revoke a token that reads or suggests. An admin names another user's as `USER/NAME`.
+        #[arg(long, visible_alias = "suggest")]
         read_only: bool,
         /// Print JSON.
         #[arg(long)]
@@ -178,23 +181,31 @@ async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Resul
             name,
             expires,
             read_only,
+            suggest,
             json,
         } => {
             anyhow::ensure!(
-                !read_only || Login::active().is_some(),
+                !(*read_only || *suggest) || Login::active().is_some(),
                 "a read-only token belongs to a user: run `picket login URL`, and leave out --config"
             );
             let new = NewServiceToken {
                 name: name.clone(),
                 lifetime_ms: expires.ms(),
             };
-            let request = request(wiring, Method::POST, path(*read_only))?.json(&new);
+            let path = if *suggest {
+                api::SUGGESTING_TOKENS
+            } else {
+                path(*read_only)
+            };
+            let request = request(wiring, Method::POST, path)?.json(&new);
             let Secret { secret, expires_at } = read_json::<Secret>(request).await?;
             if *json {
                 let report = json!({ "name": name, "token": secret, "expires_at": expires_at });
                 return print_json(&report);
             }
-            let rights = if *read_only {
+            let rights = if *suggest {
+                "can read what you can, and suggest actions where you are an operator".to_owned()
+            } else if *read_only {
                 "can read what you can".to_owned()
             } else {
                 format!("has the roles of service:{name}")
@@ -211,7 +222,14 @@ async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Resul
             if *json {
                 return print_json(&tokens);
             }
-            let row = |one: ServiceToken| [one.name, one.expires_at.to_rfc3339(), one.created_by];
+            let row = |token: ServiceToken| {
+                let mark = if token.may_suggest { " (suggests)" } else { "" };
+                [
+                    token.name + mark,
+                    token.expires_at.to_rfc3339(),
+                    token.created_by,
+                ]
+            };
             let rows: Vec<_> = tokens.into_iter().map(row).collect();
             let header = ["TOKEN", "EXPIRES", "CREATED BY"];
             let kind = if *read_only { "read-only" } else { "service" };

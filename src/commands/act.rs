@@ -98,7 +98,11 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                 .with_context(|| format!("no ledger entry `{id}`"))?;
             let stop_epoch = client.status().await?.stop.epoch;
             if !json {
-                if let Some(model) = &entry.proposal.model {
+                if let Some(suggestion) = &entry.suggestion {
+                    let (by, reason) = (suggestion.by.to_string(), &suggestion.reason);
+                    let line = format!("Suggested by {by}. The model says (unchecked): {reason}");
+                    println!("{}", super::role::on_one_line(&line));
+                } else if let Some(model) = &entry.proposal.model {
                     let model = super::role::on_one_line(model);
                     println!("A language model ({model}) named this cause.");
                 }

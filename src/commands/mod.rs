@@ -102,7 +102,7 @@ pub(crate) async fn submit_with_client(
             let is_unconfirmed = violations.iter().any(|v| v.rule == LimitRule::Unconfirmed);
             Err(match link.filter(|_| is_unconfirmed) {
                 Some(link) => {
-                    anyhow::anyhow!("a second approval counts once you confirm it at {link}")
+                    anyhow::anyhow!("this approval counts once you confirm it at {link}")
                 }
                 None => refusal_error(&violations),
             })

@@ -36,6 +36,8 @@ struct WrittenPolicy {
     revert_without_approval: bool,
     #[serde(default)]
     allow_requests: bool,
+    #[serde(default)]
+    allow_suggestions: bool,
     caps: Vec<WrittenCap>,
     #[serde(default)]
     freezes: Vec<WrittenFreeze>,
@@ -159,6 +161,7 @@ fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> P
         two_person_severities: written.two_person_severities,
         revert_without_approval: written.revert_without_approval,
         allow_requests: written.allow_requests,
+        allow_suggestions: written.allow_suggestions,
         caps: written.caps.into_iter().map(WrittenCap::into_cap).collect(),
         rules: written.rules,
         file: written.file,

@@ -240,7 +240,8 @@ impl Responses {
             ));
         }
         for one in &steps.requests {
-            let by = one.requested_by.as_deref().unwrap_or_default();
+            let by = one.requested_by.as_ref().or(one.proposal.model.as_ref());
+            let by = by.map_or("", String::as_str);
             let (action, state) = (one.work.action().sentence(), describe_state(one.state));
             lines.push(format!("request: {} by {by}, {action}: {state}", one.id));
             if let Some(grade) = &one.outcome {

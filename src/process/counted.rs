@@ -137,6 +137,7 @@ fn command_metric_labels(command: &Command) -> (&'static str, &'static str) {
         Command::Preview { .. } => ("preview", ""),
         Command::Note { .. } => ("note", ""),
         Command::Register => ("register", ""),
+        Command::DeclareAbilities { .. } => ("declare_abilities", ""),
         Command::PostFacts { .. } => ("post_facts", ""),
         Command::PostChanges { .. } => ("post_changes", ""),
         Command::Claim { .. } => ("claim", ""),

@@ -7,6 +7,7 @@ mod history;
 mod investigations;
 mod lag;
 mod prices;
+mod suggestions;
 pub mod tool_sources;
 pub mod unattributed;
 mod vectors;
@@ -48,7 +49,9 @@ use picket_nats::JetStreamBus;
 use picket_rules::AgentSideRuleCheck;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use suggestions::{Suggester, Switch};
 use tokio::sync::Notify;
+use tool_sources::BusSources;
 use unattributed::UnattributedPublisher;
 
 /// Real time between two checks for new rules and settings.
@@ -118,35 +121,56 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let team_runbooks =
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
-    let agent = |(&kind, panel)| {
+    let (mut agents, mut suggester) = (Vec::new(), None);
+    for (&kind, panel) in kinds.iter().zip(panels) {
         let evidence = picket_assembly::built_in_engine(&wiring.config, retriever.clone());
-        (
-            agent_profile(kind),
-            with_models(wiring, &bus, evidence, panel, replay),
-        )
-    };
-    let agents = kinds.iter().zip(panels).map(agent).collect();
-    run_together(wiring, bus, agents, replay).await
+        let coordinator = wiring.coordinator_client(&Principal::Agent(kind))?;
+        let sources =
+            BusSources::new(bus.clone(), wiring.clock_fn()).with_coordinator(coordinator.clone());
+        let switch = Switch::default();
+        let engine = with_models(wiring, (&sources, &switch), evidence, panel, replay);
+        let inquiries = engine.inquiries();
+        if kind == AgentKind::Sre && inquiries.model_count() > 0 {
+            let bus = bus.clone();
+            suggester = Some(Suggester {
+                inquiries,
+                switch,
+                sources,
+                bus,
+                coordinator,
+            });
+        }
+        agents.push((agent_profile(kind), engine));
+    }
+    run_together(wiring, bus, agents, suggester, replay).await
 }
 
 /// Runs an agent that is not built in. It knows only its own causes and runbooks.
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
     let evidence = profile.engine(picket_assembly::engine_settings(&wiring.config))?;
     let bus = wiring.signing_as(&Principal::Agent(profile.kind), wiring.start_bus().await?);
-    let engine = with_models(wiring, &bus, evidence, model_panel(wiring, &bus)?, false);
-    run_together(wiring, bus, vec![(profile, engine)], false).await
+    let sources = BusSources::new(bus.clone(), wiring.clock_fn());
+    let panel = model_panel(wiring, &bus)?;
+    let engine = with_models(
+        wiring,
+        (&sources, &Switch::default()),
+        evidence,
+        panel,
+        false,
+    );
+    run_together(wiring, bus, vec![(profile, engine)], None, false).await
 }
 
 fn with_models(
     wiring: &Wiring,
-    bus: &JetStreamBus,
+    (sources, switch): (&BusSources, &Switch),
     evidence: EvidenceEngine,
     panel: ModelPanel<HttpModel>,
     replay: bool,
 ) -> InvestigatingEngine<ModelAssistedEngine<HttpModel>> {
     // The tools read live data, which says nothing about recorded telemetry.
     let models = if replay { &[] } else { &panel.models[..] };
-    let investigators = investigations::investigators(wiring, bus, models);
+    let investigators = investigations::investigators(wiring, sources, models, switch);
     let advised = ModelAssistedEngine::new(evidence.clone(), panel)
         .with_cache(crate::setup::models::build_answer_cache(&wiring.config));
     InvestigatingEngine::new(advised, evidence, investigators)
@@ -156,6 +180,7 @@ async fn run_together(
     wiring: &Wiring,
     bus: JetStreamBus,
     agents: Vec<(AgentProfile, impl DiagnosticEngine)>,
+    suggester: Option<Suggester>,
     replay: bool,
 ) -> anyhow::Result<()> {
     let kinds: Vec<_> = agents.iter().map(|(profile, _)| profile.kind).collect();
@@ -216,12 +241,19 @@ async fn run_together(
     let mut policy_versions = None::<(u64, Option<u64>)>;
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
+    let switch = suggester
+        .as_ref()
+        .map(|own| own.switch.clone())
+        .unwrap_or_default();
+    let (own_clusters, for_suggester) = tokio::sync::watch::channel(Vec::new());
+    let suggesting = suggester.map(|own| tokio::spawn(own.run(for_suggester)));
     let step = async || {
         // The first step waits for the settings, or it would report what they exclude.
         let must_read = read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL);
         if must_read {
             let status = coordinator.status().await?;
             playbooks.clone_from(&status.playbooks);
+            switch.set(status.suggestions.are_allowed);
             let versions = Some((status.policy_version, status.restrictions_version));
             let is_current =
                 |known: &PolicyView| known.knows_selectors && versions == policy_versions;
@@ -247,6 +279,9 @@ async fn run_together(
             (format!("{nonce:04x}"), u64::from(nonce))
         });
         let has_changed = own.map(|own| term.set_clusters(own)).is_some();
+        if must_read || has_changed {
+            own_clusters.send_replace(term.clusters.clone());
+        }
         if let Some(view) = policy.as_ref().filter(|_| must_read || has_changed) {
             agents.apply_policy(&view.policy);
             agents.set_policy_view(view);
@@ -318,6 +353,7 @@ async fn run_together(
         () = crate::roles::notifier::cap_pages::forward(coordinator.clone(), pager), if !replay => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
+    suggesting.inspect(tokio::task::JoinHandle::abort);
     let resigned = futures::future::join(lease.resign(&coordinator), candidate.resign());
     _ = tokio::time::timeout(RESIGN_TIMEOUT, resigned).await;
     Ok(())

@@ -50,6 +50,8 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         proxy_authenticates: settings.dashboard_proxy_authenticates,
         gate: wiring.config.gate_rule(),
         sandbox: crate::setup::sandbox::is_sandbox(wiring)?,
+        is_simulated: !settings.clusters.is_empty()
+            && settings.clusters.iter().all(|cluster| cluster.simulated),
         receivers: receivers(wiring),
         runbooks: picket_built_in_agents::built_in_documents(),
         ..DashboardConfig::default()
@@ -193,8 +195,16 @@ impl Mesh for Connections {
         &self,
         token: Option<Secret>,
         request: ActionRequest,
+        is_suggested: bool,
     ) -> Call<'_, RequestCheck> {
-        Box::pin(async move { self.client_of_user(token)?.check_request(&request).await })
+        Box::pin(async move {
+            let client = self.client_of_user(token)?;
+            if is_suggested {
+                client.check_suggestion(&request).await
+            } else {
+                client.check_request(&request).await
+            }
+        })
     }
 
     fn sign_acceptance<'a>(

@@ -97,6 +97,12 @@ impl ConfiguredModel<'_> {
         self.server().key_variable(self.provider)
     }
 
+    /// Returns true if the model runs at its provider's own API.
+    #[must_use]
+    pub fn is_hosted(&self) -> bool {
+        self.server().needs_key(self.provider)
+    }
+
     /// Returns `None` if the provider needs a key that is not set.
     pub fn client(
         &self,
@@ -124,6 +130,7 @@ impl ConfiguredModel<'_> {
             ca_pem,
             own: server.needs_key(provider),
             token_limit_parameter: server.token_limit_parameter.clone(),
+            workspace_id: server.workspace_id.clone(),
             effort: effort_of(self.name, self.settings),
             price: price_of(self.name, self.settings).unwrap_or(ASSUMED_PRICE),
             budget,

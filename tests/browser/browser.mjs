@@ -66,7 +66,7 @@ export async function confirm(page) {
 
 /**
  * Runs `check(page, context)` as the whole program. It fails if the check throws, or if the page reports an error other
- * than the 401 that leads to the sign-in page. If Chromium itself crashes while `mayRepeat()` is true, it starts once more.
+ * than one that leads to a page of the sign-in process. If Chromium itself crashes while `mayRepeat()` is true, it starts once more.
  */
 export async function run(check, mayRepeat = () => false) {
   try {
@@ -74,7 +74,9 @@ export async function run(check, mayRepeat = () => false) {
       const errors = [];
       page.on("pageerror", (error) => errors.push(`script error: ${error.message}`));
       page.on("console", (message) => {
-        if (message.type() === "error" && !message.text().includes("401")) errors.push(`${message.text()} (${message.location().url})`);
+        const error = `${message.text()} (${message.location().url})`;
+        const leadsToSignIn = message.text().includes("401") || /403.*\/approve\)$/.test(error);
+        if (message.type() === "error" && !leadsToSignIn) errors.push(error);
       });
       try {
         await check(page, context);

@@ -367,44 +367,44 @@ fn doctor_reports_failures_with_advice() {
 async fn doctor_calls_each_model() {
     let (servers, address) = crate::scripted::ScriptedServers::start().await;
     servers.lock_state().is_claude_retired = true;
-    let folder = tempfile::tempdir().unwrap();
-    let (file, nowhere) = (folder.path().join("picket.yaml"), free_port());
-    let server = serde_json::json!({ "base_url": format!("http://{address}/v1") });
-    let config = serde_json::json!({
-        "diagnostics": {
-            "llm_provider": "anthropic",
-            "model": "claude-3-5-sonnet",
-            "validation": { "second_opinion_model": "gpt-4o" },
-            "models": { "anthropic": server, "openai": server },
-        },
-        "mesh": {
-            "pki_dir": folder.path().join("pki"),
-            "nats_url": format!("nats://127.0.0.1:{nowhere}"),
-            "coordinators": { "1": format!("127.0.0.1:{nowhere}") },
-        },
-    });
-    std::fs::write(&file, config.to_string()).unwrap();
-    let out = picket()
-        .arg("--config")
-        .arg(&file)
-        .args(["doctor", "--json"])
-        .output()
-        .unwrap();
-    let report: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
-    for (name, status, found) in [
-        (
-            "model claude-3-5-sonnet",
-            "failed",
-            "it serves claude-sonnet-4-5",
-        ),
-        ("model gpt-4o", "ok", "answered in"),
-    ] {
-        let mut checks = report["checks"].as_array().unwrap().iter();
-        let check = checks.find(|check| check["name"] == name).expect(name);
-        assert!(
-            check["status"] == status && check["found"].as_str().unwrap().contains(found),
-            "{check:#}"
-        );
+    let retired = ("claude-3-5-sonnet", "failed", "it serves claude-sonnet-4-5");
+    let good = ("gpt-4o", "ok", "answered in");
+    let small = ("small", "warning", "read only about 4146 of 6000 tokens");
+    for (provider, models) in [("anthropic", [retired, good]), ("openai", [small, good])] {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, nowhere) = (folder.path().join("picket.yaml"), free_port());
+        let server = serde_json::json!({ "base_url": format!("http://{address}/v1") });
+        let config = serde_json::json!({
+            "diagnostics": {
+                "llm_provider": provider,
+                "model": models[0].0,
+                "validation": { "second_opinion_model": models[1].0 },
+                "models": { "anthropic": server, "openai": server },
+            },
+            "mesh": {
+                "pki_dir": folder.path().join("pki"),
+                "nats_url": format!("nats://127.0.0.1:{nowhere}"),
+                "coordinators": { "1": format!("127.0.0.1:{nowhere}") },
+            },
+        });
+        std::fs::write(&file, config.to_string()).unwrap();
+        let out = picket()
+            .arg("--config")
+            .arg(&file)
+            .args(["doctor", "--json"])
+            .output()
+            .unwrap();
+        let report: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap();
+        for (model, status, found) in models {
+            let mut checks = report["checks"].as_array().unwrap().iter();
+            let check = checks
+                .find(|check| check["name"] == format!("model {model}"))
+                .expect(model);
+            assert!(
+                check["status"] == status && check["found"].as_str().unwrap().contains(found),
+                "{check:#}"
+            );
+        }
     }
 }
 

@@ -11,12 +11,12 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_sign_in::{FIRST_ADMIN_LINK_FILE, api};
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 /// Returns a command on the machine of `user`, which has no configuration and no certificate.
-fn command(run: &SignedInRun, user: &str, line: &str) -> Command {
+pub fn command(run: &SignedInRun, user: &str, line: &str) -> Command {
     let mut command = picket();
     command
         .env_remove("PICKET_CONFIG")
@@ -28,7 +28,7 @@ fn command(run: &SignedInRun, user: &str, line: &str) -> Command {
     command
 }
 
-fn print(run: &SignedInRun, user: &str, line: &str) -> String {
+pub fn print(run: &SignedInRun, user: &str, line: &str) -> String {
     run_successfully(&mut command(run, user, line))
 }
 
@@ -42,7 +42,7 @@ async fn set_password(run: &SignedInRun, link: &str) -> String {
     code.to_owned()
 }
 
-fn log_in(run: &SignedInRun, user: &str) {
+pub fn log_in(run: &SignedInRun, user: &str) {
     run.write("password", PASSWORD);
     let password = std::fs::File::open(run.path("password")).unwrap();
     let line = format!("login {} --user {user}", run.url);
@@ -132,11 +132,8 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
     print(run, "lee", "incident adjudicate inc-shop --correct");
 }
 
-/// Lets the official Python client read through `picket mcp`, and returns the token that it used.
-async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
-    assert_fails(&mut command(run, "lee", "mcp"), "can change things");
-    let token = print(run, "lee", "token create assistant --read-only");
-    let variables = [("PICKET_URL", &*run.url), ("PICKET_TOKEN", token.trim())];
+/// Calls tools of `picket mcp` with the official Python client.
+pub fn call_tools(run: &SignedInRun, token: &str, calls: &[(&str, Value)]) -> Value {
     let mut client = Command::new(PYTHON_SDK.install().unwrap().join("bin/python"));
     client
         .arg(concat!(
@@ -144,12 +141,25 @@ async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
             "/tests/python/mcp_client.py"
         ))
         .arg(picket().get_program())
-        .args(["inc-shop", "inc-bank"])
-        .envs(variables);
-    let answers: Value = serde_json::from_str(&run_successfully(&mut client)).unwrap();
-    let tools = picket_investigation::TOOLS.iter().map(|tool| tool.name);
+        .envs([("PICKET_URL", &*run.url), ("PICKET_TOKEN", token)]);
+    for (name, arguments) in calls {
+        client.arg(name).arg(arguments.to_string());
+    }
+    serde_json::from_str(&run_successfully(&mut client)).unwrap()
+}
+
+/// Lets the official Python client read through `picket mcp`, and returns the token that it used.
+async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
+    assert_fails(&mut command(run, "lee", "mcp"), "can change things");
+    let token = print(run, "lee", "token create assistant --read-only");
+    let variables = [("PICKET_URL", &*run.url), ("PICKET_TOKEN", token.trim())];
+    let calls = ["inc-shop", "inc-bank"].map(|id| ("incident", json!({ "id": id })));
+    let answers = call_tools(run, token.trim(), &calls);
+    let tools = picket_investigation::Reach::Present
+        .tools()
+        .map(|tool| tool.name);
     assert_eq!(answers["tools"], Value::from_iter(tools));
-    let (own, foreign) = (&answers["inc-shop"], &answers["inc-bank"]);
+    let (own, foreign) = (&answers["results"][0], &answers["results"][1]);
     assert_eq!(own["is_error"], false, "{own}");
     assert!(own["text"].as_str().unwrap().contains("shop/"), "{own}");
     assert_eq!(foreign["is_error"], true, "{foreign}");

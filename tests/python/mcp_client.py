@@ -1,4 +1,7 @@
-"""Starts the MCP server in the arguments, and prints what it lists and answers as JSON."""
+"""Starts `picket mcp`, and prints its tools and the results of some calls as JSON.
+
+The arguments are the program, and then the name and the JSON arguments of each call.
+"""
 
 import asyncio
 import json
@@ -11,13 +14,13 @@ from mcp import Client, StdioServerParameters
 async def main() -> None:
     server = StdioServerParameters(command=sys.argv[1], args=["mcp"], env=dict(os.environ))
     async with Client(server) as client:
-        tools = (await client.list_tools()).tools
-        answers: dict[str, object] = {"tools": [tool.name for tool in tools]}
-        for incident in sys.argv[2:]:
-            result = await client.call_tool("incident", {"id": incident})
+        tools = [tool.name for tool in (await client.list_tools()).tools]
+        results = []
+        for name, arguments in zip(sys.argv[2::2], sys.argv[3::2], strict=True):
+            result = await client.call_tool(name, json.loads(arguments))
             text = "".join(part.text for part in result.content if part.type == "text")
-            answers[incident] = {"text": text, "is_error": result.is_error}
-    print(json.dumps(answers))
+            results.append({"text": text, "is_error": result.is_error})
+    print(json.dumps({"tools": tools, "results": results}))
 
 
-asyncio.run(asyncio.wait_for(main(), timeout=60))
+asyncio.run(asyncio.wait_for(main(), timeout=90))

@@ -16,6 +16,7 @@ import manual
 import outside
 import soak
 import steering
+import suggestions
 import teams
 import verdict
 import workloads
@@ -300,6 +301,7 @@ TESTS: dict[str, Callable[[Fleet], None]] = {
     "upgrade": clusters.upgrade,
     "teams": teams.teams,
     "steering": steering.steering,
+    "suggestions": suggestions.suggestions,
     "flows": flows.flows,
     "soak": soak.soak,
 }

@@ -203,7 +203,7 @@ def main() -> bool:
     if options.needs_image:
         return bool(options.installations) and "PICKET_RELEASE" not in os.environ
     if options.needs_browser:
-        return "steering" in options.installations
+        return bool({"steering", "suggestions"} & set(options.installations))
     node = Node(options.number)
     node.check()
     if options.check:

@@ -93,6 +93,8 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
     if needs("--needs-browser")? {
         packages::ensure(&[packages::CHROMIUM, packages::NODE, packages::NPM])?;
         crate::cached_packages::BROWSER.install()?;
+        // It has the MCP client.
+        crate::cached_packages::PYTHON_SDK.install()?;
     }
     if needs("--needs-image")? && std::env::var_os(IMAGE_VARIABLE).is_none() {
         run.env(IMAGE_VARIABLE, image::write(&binary, IMAGE_TAG)?);

@@ -30,6 +30,7 @@ pub mod engine;
 mod error_kinds;
 mod experience;
 pub mod fence;
+pub mod inquiries;
 mod intervals;
 pub mod investigating;
 mod late_interaction;

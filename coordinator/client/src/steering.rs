@@ -26,9 +26,21 @@ impl CoordinatorClient {
     /// # Errors
     /// The same as [`Self::notes`]. The reasons against the request are part of the answer.
     pub async fn check_request(&self, request: &ActionRequest) -> PortResult<RequestCheck> {
+        self.check(request, false).await
+    }
+
+    /// The same for a suggestion. A node of an earlier release checks it as a request.
+    ///
+    /// # Errors
+    /// The same as [`Self::check_request`].
+    pub async fn check_suggestion(&self, request: &ActionRequest) -> PortResult<RequestCheck> {
+        self.check(request, true).await
+    }
+
+    async fn check(&self, request: &ActionRequest, is_suggested: bool) -> PortResult<RequestCheck> {
         let json = serde_json::to_string(request)
             .map_err(|error| PortError::refused("the request", error.to_string()))?;
-        let query = [("request", json)];
+        let query = [("request", json), ("suggested", is_suggested.to_string())];
         self.call(&ApiCall::Read {
             path: "/v1/request-check",
             query: &query,

@@ -102,7 +102,12 @@ fn user_of_token(
         }
     };
     let user = match TokenClaims::verify_read_only(token, &key, wall_clock()) {
-        Err(TokenError::Signature) => verify_user(token, confirmation, &key, wall_clock()),
+        Err(TokenError::Signature) => {
+            match TokenClaims::verify_suggesting(token, &key, wall_clock()) {
+                Err(TokenError::Signature) => verify_user(token, confirmation, &key, wall_clock()),
+                model => model,
+            }
+        }
         Ok(claims) if !only_reads => {
             let why = format!("this token of {} is read-only", claims.user());
             return Err(Problem::forbidden(CALL_NAME, why));

@@ -82,6 +82,12 @@ impl RuleCache {
                 stop_epoch: *stop_epoch,
                 ruled: Some(Box::new(self.evaluate_request(machine, request))),
             }),
+            Command::Suggest { suggestion, .. } => replace_with(Command::Suggest {
+                suggestion: suggestion.clone(),
+                ruled: Some(Box::new(
+                    self.evaluate_request(machine, &suggestion.request),
+                )),
+            }),
             _ => Ok(encoded),
         }
     }

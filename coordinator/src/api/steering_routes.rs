@@ -10,6 +10,7 @@ use axum::routing::get;
 use picket_core::access::CallerKind;
 use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::steering::Notes;
+use picket_core::suggested::SuggestionRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::sync::Arc;
@@ -61,6 +62,9 @@ struct CheckQuery {
     /// The `request` of the command `request_action`, as JSON.
     #[serde(default)]
     request: String,
+    /// True to check it as the `request` of the command `suggest`.
+    #[serde(default)]
+    suggested: bool,
 }
 
 async fn check_request(
@@ -77,8 +81,13 @@ async fn check_request(
     let request: ActionRequest = serde_json::from_str(&query.request)
         .map_err(|error| Problem::bad_request(WHAT, format!("`request`: {error}")))?;
     let ruled = node.rules.evaluate_request(&node.machine, &request);
-    let check = node
-        .machine
-        .read(|state| state.check_request(&principal, &request, Some(&ruled)));
+    let check = node.machine.read(|state| {
+        if query.suggested {
+            let suggestion = SuggestionRequest::unreviewed(request.clone());
+            state.check_suggestion(&principal, &suggestion, Some(&ruled))
+        } else {
+            state.check_request(&principal, &request, Some(&ruled))
+        }
+    });
     Ok(Json(check))
 }

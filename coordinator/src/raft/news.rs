@@ -87,6 +87,7 @@ const fn is_about_one_incident(command: &Command) -> bool {
             | Command::Deny { .. }
             | Command::Steer { .. }
             | Command::RequestAction { .. }
+            | Command::Suggest { .. }
             | Command::Adjudicate { .. }
     )
 }

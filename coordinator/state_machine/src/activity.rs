@@ -85,6 +85,16 @@ pub(crate) fn describe(
             request.action.service.to_string(),
             request.summary(),
         ),
+        Command::Suggest { suggestion, .. } => {
+            let request = &suggestion.request;
+            let (action, why) = (&request.action, &request.why);
+            (
+                "suggest",
+                action.service.to_string(),
+                format!("{}; the model says: {why}", action.kind()),
+            )
+        }
+        Command::ResumeSuggester { owner } => ("resume_suggester", owner.clone(), none()),
         Command::ControlPlaybook {
             playbook,
             service,

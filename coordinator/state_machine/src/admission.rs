@@ -8,6 +8,7 @@ use crate::state::State;
 use crate::{
     agent_limits, approval_wait, budget, confinement, containment, cooldown, facts, first_cluster,
     guard, history_limits, mitigation, obstacles, phase, playbook, requested, restore_gate,
+    suggested,
 };
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -56,7 +57,7 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .open
         .iter()
         .filter_map(|id| state.entries.get(id))
-        .filter(|e| e.view.proposal.incident == proposal.incident);
+        .filter(|e| e.view.proposal.incident == proposal.incident && !e.view.is_only_suggested());
     before
         .map(|e| e.view.severity)
         .fold(entry.view.severity.more_severe(own), Severity::more_severe)
@@ -199,7 +200,9 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     );
     let kind = action.kind();
     let manifest = state.manifest(proposal.agent);
-    if entry.is_requested() {
+    if entry.view.suggestion.is_some() {
+        broken.extend(suggested::violation(state, entry));
+    } else if entry.is_requested() {
         broken.extend(requested::violation(state, action));
     } else if !(entry.is_playbook()
         || manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)))

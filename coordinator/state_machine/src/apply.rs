@@ -9,7 +9,7 @@ use crate::{
     approval, authority, automation, bounds, claim, confinement, containment, epochs, expiry,
     facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, policy, propose,
     queue, registry, report, requested, restore, restrictions, roles, sharing, standing, steering,
-    stop, undo, validation, withdraw,
+    stop, suggested, suggesters, undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -135,6 +135,7 @@ const fn needs_fencing_token(command: &Command) -> bool {
             | Command::ProposeMitigation { .. }
             | Command::ProposeRuled { .. }
             | Command::RequestAction { .. }
+            | Command::Suggest { .. }
             | Command::Register
             | Command::ShareClusters { .. }
             | Command::AcquireLease { .. }
@@ -169,6 +170,13 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
         Command::Preview { entry, update } => crate::preview::record(state, entry, update),
         Command::ShareClusters { request } => sharing::share(state, who, request),
         Command::Register => epochs::register(state, who),
+        Command::DeclareAbilities { epoch, abilities } => {
+            epochs::declare_abilities(state, who, *epoch, abilities)
+        }
+        Command::Suggest { suggestion, ruled } => {
+            suggested::suggest(state, who, suggestion, ruled.as_deref())
+        }
+        Command::ResumeSuggester { owner } => suggesters::resume(state, owner),
         Command::PostFacts { facts } => facts::store_full_cluster_facts(state, facts),
         Command::PostChanges { facts, since, gone } => {
             facts::apply_cluster_facts_update(state, facts, *since, gone)
@@ -193,9 +201,11 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             observer_epoch,
             outcome,
         } => {
+            let before = state.entry(entry).and_then(|known| known.outcome.clone());
             let reply = grade::record_grade(state, entry, *observer_epoch, outcome);
             if reply == Reply::Done {
                 standing::follow_grade(state, entry, outcome);
+                suggesters::count_grade(state, entry, before.as_ref(), outcome);
             }
             reply
         }

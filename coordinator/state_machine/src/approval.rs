@@ -7,8 +7,8 @@ use crate::propose::decision_reply;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{
-    admission, approval_wait, authority, denials, ledger, obstacles, permitted, phase, queue,
-    second_admin,
+    admission, approval_wait, authority, denials, ledger, obstacles, permitted, phase, preview,
+    queue, second_admin, suggested_amounts, suggesters,
 };
 use picket_core::access::is_same_person;
 use picket_core::action::Digest;
@@ -96,6 +96,12 @@ pub(crate) fn approve(
             );
         }
     };
+    let is_suggested = state.entry(id).is_some_and(|e| e.suggestion.is_some());
+    if is_suggested && second_admin::check_confirmed(state, who, id.as_str(), &digest).is_err() {
+        let why = state.wording().suggestion_unconfirmed(id);
+        return Reply::refused(LimitRule::Unconfirmed, why);
+    }
+    let is_repeated = state.entry(id).is_some_and(|e| e.approved_by.is_some());
     let by = who.to_string();
     // If the severity has risen since a single approval, that approval counts as the first of two.
     // A request is always the first.
@@ -130,6 +136,9 @@ pub(crate) fn approve(
         e.view.first_approved_by = first;
         e.view.approved_by = Some(by);
     });
+    if !is_repeated {
+        suggesters::count_approval(state, id);
+    }
     if let Some(entry) = state.entries.get(id).filter(|e| e.is_requested()) {
         // No agent has evidence to read again.
         let (digest, now) = (entry.view.digest.clone(), state.now());
@@ -200,6 +209,7 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
         return ledger::refusal(state, why);
     }
     denials::record_denial(state, id, who);
+    suggesters::count_denial(state, id);
     Reply::Done
 }
 
@@ -261,7 +271,12 @@ pub(crate) fn decide_after_evidence_refresh(
             state.wording().approval_invalid(),
         ));
     }
-    let done = if obstacles::will_pass(state, &entry, &broken) {
+    let will_pass = obstacles::will_pass(state, &entry, &broken);
+    let done = if (will_pass || broken.is_empty()) && preview::await_pull_request(state, &mut entry)
+    {
+        suggested_amounts::record(state, id);
+        ledger::transition_with(state, id, LedgerEvent::Queue, |e| *e = entry)
+    } else if will_pass {
         obstacles::record_first_reasons(state, &mut entry, broken);
         ledger::transition_with(state, id, LedgerEvent::Queue, |e| *e = entry)
     } else if !broken.is_empty() {

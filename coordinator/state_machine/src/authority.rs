@@ -3,8 +3,8 @@
 //! role of a user.
 
 use crate::planted::{Fault, is_planted};
-use crate::roles;
 use crate::state::State;
+use crate::{roles, suggested};
 use picket_core::access::AccessChange;
 use picket_core::coordination::Command;
 use picket_core::fleet::FleetChange;
@@ -25,6 +25,12 @@ pub(crate) fn authorize(
     let wording = state.wording();
     let refuse = |needed: Message| Err(not_allowed_violation(wording.not_authorized(who, needed)));
     match command {
+        Command::Suggest { .. } if suggested::may_suggest(state, who) => Ok(()),
+        Command::Suggest { .. } => refuse(wording.token_for_suggestions()),
+        Command::ForgetAnswers { .. } => Ok(()),
+        _ if suggested::is_model(who) => {
+            Err(not_allowed_violation(wording.models_only_suggest(who)))
+        }
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
         | Command::ProposeMitigation { proposal }
@@ -60,7 +66,7 @@ pub(crate) fn authorize(
             Principal::Agent(_) => Ok(()),
             _ => refuse(wording.its_agent()),
         },
-        Command::Register => match who {
+        Command::Register | Command::DeclareAbilities { .. } => match who {
             Principal::Observer(_) | Principal::Actuator(_) => Ok(()),
             _ => refuse(wording.observer_or_actuator()),
         },
@@ -100,6 +106,7 @@ pub(crate) fn authorize(
         | Command::Steer { .. }
         | Command::ControlPlaybook { .. }
         | Command::RequestAction { .. }
+        | Command::ResumeSuggester { .. }
         | Command::WaiveJournal { .. }
         | Command::RetireCluster { .. }
         | Command::ResetBreaker { .. }
@@ -146,7 +153,6 @@ pub(crate) fn authorize(
             Principal::Human(_) if note.by == who.to_string() => Ok(()),
             _ => refuse(Principal::Dashboard.into()),
         },
-        Command::ForgetAnswers { .. } => Ok(()),
         Command::Tick | Command::RaiseRules { .. } => match who {
             Principal::Node(_) => Ok(()),
             _ => refuse(wording.any_node()),

@@ -7,7 +7,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::{
     admission, authority, budget, containment, facts, fences, guard, history_limits, ledger,
-    mitigation, phase, second_offer, standing,
+    mitigation, phase, second_offer, standing, suggested_amounts,
 };
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
@@ -89,6 +89,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
             guard::count_unapproved_protected_claim(state, &claim.entry);
             mitigation::count_unapproved_claim(state, &claim.entry);
             second_offer::follow_claim(state, &claim.entry);
+            suggested_amounts::record(state, &claim.entry);
             budget::record_reservation(state, &claim.entry);
             let (entry, digest, actuator_epoch) = (
                 claim.entry.clone(),

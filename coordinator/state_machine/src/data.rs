@@ -11,3 +11,4 @@ pub(crate) mod phases;
 pub(crate) mod policy;
 pub(crate) mod restore;
 pub(crate) mod steering;
+pub(crate) mod suggestions;

@@ -9,6 +9,7 @@ use crate::data::steering::Halt;
 use crate::level::RuleLevel;
 use crate::second_offer;
 use crate::state::State;
+use crate::suggested_amounts::DAY_MS;
 use picket_core::access::{Permission, Target};
 use picket_core::action::Action;
 use picket_core::ids::{EntryId, IncidentId, Principal};
@@ -18,6 +19,9 @@ use picket_core::steering::IncidentRef;
 /// A denial is forgotten after this long without another denial or proposal of the same action.
 pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
+/// A denied suggestion is recorded under this incident, so that it binds no agent's own offer.
+const SUGGESTIONS: &str = "(suggestions)";
+
 /// Records that an operator has denied an entry.
 pub(crate) fn record_denial(state: &mut State, id: &EntryId, who: &Principal) {
     if state.rule_level() < RuleLevel::SECOND {
@@ -26,10 +30,11 @@ pub(crate) fn record_denial(state: &mut State, id: &EntryId, who: &Principal) {
     let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else {
         return;
     };
-    let (incident, action) = (
-        entry.view.proposal.incident.clone(),
-        entry.view.work.action().clone(),
-    );
+    let incident = match entry.view.suggestion {
+        Some(_) => SUGGESTIONS.into(),
+        None => entry.view.proposal.incident.clone(),
+    };
+    let action = entry.view.work.action().clone();
     state.denials.remove_matching(&incident, &action);
     let (kind, by, at) = (action.kind(), who.to_string(), state.now());
     state.denials.push_and_evict_oldest(Denial {
@@ -61,6 +66,38 @@ pub(crate) fn check_denial_and_extend_retention(
         ..denial
     });
     Some(Violation::new(LimitRule::DeniedBefore, None, why))
+}
+
+/// Returns a violation if a person has denied this kind of action on the workload within a day,
+/// whoever proposed it and for whichever incident.
+pub(crate) fn violation_for_models(state: &State, action: &Action) -> Option<Violation> {
+    recent_denial(state, action, |_| true)
+}
+
+/// The same, if what the person denied was a suggestion.
+pub(crate) fn violation_of_denied_suggestion(state: &State, action: &Action) -> Option<Violation> {
+    recent_denial(state, action, |denial| {
+        denial.incident.as_str() == SUGGESTIONS
+    })
+}
+
+fn recent_denial(
+    state: &State,
+    action: &Action,
+    counts: impl Fn(&Denial) -> bool,
+) -> Option<Violation> {
+    let (service, kind) = (&action.service, action.kind());
+    let mut all = state.denials.0.iter();
+    let is_denied = all.any(|denial| {
+        denial.service == *service
+            && denial.kind == kind
+            && state.now().since_ms(denial.at) < DAY_MS
+            && counts(denial)
+    });
+    is_denied.then(|| {
+        let why = state.wording().suggestion_denied_before(kind, service);
+        Violation::new(LimitRule::DeniedBefore, None, why)
+    })
 }
 
 /// Lifts the incident's denials in the namespaces of the person's role. The actions then need approval.

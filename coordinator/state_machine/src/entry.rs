@@ -53,15 +53,16 @@ impl Entry {
         matches!(self.view.work, Work::Undo { .. })
     }
 
+    /// Returns true if a person requested the action, or a model suggested it.
     pub(crate) const fn is_requested(&self) -> bool {
-        self.view.requested_by.is_some()
+        self.view.requested_by.is_some() || self.view.suggestion.is_some()
     }
 
     pub(crate) const fn is_playbook(&self) -> bool {
         self.view.playbook.is_some()
     }
 
-    /// Returns true if people chose the action, so that it says nothing about the agent.
+    /// Returns true if people or their models chose the action, so that it says nothing about the agent.
     pub(crate) const fn is_chosen_by_people(&self) -> bool {
         self.is_requested() || self.is_playbook()
     }
@@ -159,6 +160,7 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        suggestion: None,
         playbook: None,
         standing_approval_by: None,
         obstacle: None,

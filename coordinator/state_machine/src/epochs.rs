@@ -3,9 +3,11 @@
 
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{bounds, facts, fences};
+use crate::{bounds, facts, fences, suggested};
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
+use picket_core::suggested::ABILITY;
+use std::collections::BTreeSet;
 
 /// Registers an observer or actuator and returns its new epoch. The high bits hold `restore_epoch`,
 /// so epochs keep increasing across restores [M13].
@@ -29,7 +31,32 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
             }
         }
     }
+    // The new instance may belong to an earlier release.
+    suggested::cancel_outdated(state);
     Reply::Epoch { epoch }
+}
+
+/// Records what the current observer or actuator can do. Unknown abilities are those of a later
+/// release.
+pub(crate) fn declare_abilities(
+    state: &mut State,
+    who: &Principal,
+    epoch: u64,
+    abilities: &BTreeSet<String>,
+) -> Reply {
+    let why = state.wording().stale_abilities(epoch);
+    let book = who.cluster().and_then(|of| state.clusters.get_mut(of));
+    let Some(book) = book.filter(|book| match who {
+Principal::Observer(_) => book.observer_epoch == epoch,
+_ => book.actuator_epoch == epoch,
+} && epoch != 0) else {
+return Reply::refused(LimitRule::NotAllowed, why);
+};
+    let current = [book.observer_epoch, book.actuator_epoch];
+    book.able_to_suggest.retain(|able| current.contains(able));
+    book.able_to_suggest
+        .extend(abilities.contains(ABILITY).then_some(epoch));
+    Reply::Done
 }
 
 /// Records that the cluster's targets refuse tokens from before this stop epoch. The STOP status

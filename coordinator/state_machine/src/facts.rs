@@ -5,7 +5,7 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{approval_wait, budget, claim, guard, playbook, validation};
+use crate::{approval_wait, budget, claim, guard, playbook, suggested, validation};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
@@ -13,6 +13,8 @@ use picket_core::playbook::PLAYBOOKS_MAX;
 use picket_core::revert::OFFERS_MAX;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
+
+const CONTAINERS_MAX: usize = 16;
 
 /// Returns the record of a cluster, and creates it if necessary. `None` if there are too many
 /// clusters.
@@ -55,6 +57,12 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         known
             .revision
             .take_if(|_| level < RuleLevel::LASTING_APPROVALS);
+        known.is_harmed &= level >= RuleLevel::SUGGESTIONS;
+        let limits = std::mem::take(&mut known.memory_limits).into_iter();
+        if known.is_harmed {
+            let named = limits.filter(|(name, _)| name.len() <= validation::ID_BYTES_MAX);
+            known.memory_limits = named.take(CONTAINERS_MAX).collect();
+        }
         let attested = std::mem::take(&mut known.triggers).into_iter();
         if level >= RuleLevel::PLAYBOOKS {
             known.triggers = attested
@@ -183,6 +191,7 @@ fn store_facts_if_newer(
     budget::return_shares_of_complete_rollouts(state, &facts.cluster);
     approval_wait::cancel_if_changed(state, targets);
     playbook::cancel_outdated(state);
+    suggested::cancel_outdated(state);
     Reply::Done
 }
 

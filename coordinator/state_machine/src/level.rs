@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::{confinement, registry, roles};
+use crate::{confinement, registry, roles, suggested};
 use picket_core::access::AccessChange;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::Command;
@@ -91,14 +91,20 @@ impl RuleLevel {
     /// An approved action waits up to five minutes for fresh evidence and facts. A change of its
     /// target ends the wait.
     pub const LASTING_APPROVALS: Self = Self(23);
+    /// Language models suggest actions, which people approve. Observers and actuators declare what
+    /// they can do.
+    pub const SUGGESTIONS: Self = Self(24);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::LASTING_APPROVALS;
+    pub const NEWEST: Self = Self::SUGGESTIONS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if suggested::is_model(sender) || suggested::is_named_by(command) => {
+                Self::SUGGESTIONS
+            }
             _ if names_playbook(command) => Self::PLAYBOOKS,
             _ if names_steering(command) => Self::STEERING,
             _ if names_selectors(command) => Self::SELECTORS,

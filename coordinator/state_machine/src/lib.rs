@@ -73,6 +73,9 @@ mod standing;
 mod state;
 mod steering;
 mod stop;
+mod suggested;
+mod suggested_amounts;
+mod suggesters;
 mod taken;
 #[cfg(test)]
 mod tests;

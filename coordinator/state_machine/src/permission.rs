@@ -48,6 +48,11 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
             Need::new(P::Undo, [Target::service(service)])
         }
         Command::RequestAction { request, .. } => need_of_request(request),
+        Command::Suggest { suggestion, .. } => Need {
+            permission: P::Suggest,
+            ..need_of_request(&suggestion.request)
+        },
+        Command::ResumeSuggester { .. } => for_agent(P::Promote, AgentKind::Sre),
         Command::ControlPlaybook { service, step, .. } => {
             let (permission, targets) = step.need(service);
             Need::new(permission, targets)
@@ -115,6 +120,7 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
         | Command::Refresh { .. }
         | Command::Withdraw { .. }
         | Command::Register
+        | Command::DeclareAbilities { .. }
         | Command::PostFacts { .. }
         | Command::PostChanges { .. }
         | Command::Claim { .. }

@@ -108,11 +108,13 @@ pub enum Fault {
     StandingForOtherTrigger,
     /// A standing approval still counts after it has expired or ended.
     StandingAfterItsEnd,
+    /// A suggestion counts as its sender's approval, as a request does.
+    SuggestionApproves,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 40] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -152,6 +154,7 @@ impl Fault {
         Self::StandingForOtherValue,
         Self::StandingForOtherTrigger,
         Self::StandingAfterItsEnd,
+        Self::SuggestionApproves,
     ];
 }
 

@@ -9,6 +9,7 @@ use crate::reply::Reply;
 use crate::second_offer;
 use crate::settings::Settings;
 use crate::state::State;
+use crate::suggested;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::limits::{LimitRule, Message};
 use picket_core::phase::Phase;
@@ -33,6 +34,7 @@ impl State {
             two_person_severities,
             revert_without_approval,
             allow_requests,
+            allow_suggestions,
             caps,
             freezes,
             rules,
@@ -47,6 +49,7 @@ impl State {
             two_person_severities,
             revert_without_approval,
             allow_requests,
+            allow_suggestions,
             caps,
             freezes,
             rules,
@@ -109,6 +112,7 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
         two_person_severities: policy.two_person_severities.clone(),
         revert_without_approval: policy.revert_without_approval,
         allow_requests: policy.allow_requests,
+        allow_suggestions: policy.allow_suggestions,
         caps: policy.caps.clone(),
         freezes: policy.freezes.clone(),
         rules: policy.rules.clone(),
@@ -140,8 +144,9 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
     cancel_unclaimed(state, |state, e| {
         phase::effective_phase(state, e) == Phase::Observe
             || other_rules(e.agent())
-            || (e.is_requested() && !policy.allow_requests)
+            || (e.view.requested_by.is_some() && !policy.allow_requests)
     });
+    suggested::cancel_outdated(state);
     Reply::Done
 }
 

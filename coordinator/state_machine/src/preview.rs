@@ -1,5 +1,5 @@
-//! Holds an action on a workload that git may deploy until the actuator has described its change.
-//! Below rule level 15, no stored facts ask for that.
+//! Holds a suggestion, or an action on a workload that git may deploy, until the actuator has
+//! described its change. Below rule level 15, no stored facts ask for that.
 
 use crate::entry::Entry;
 use crate::reply::Reply;
@@ -9,7 +9,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
-use picket_core::preview::{Preview, PreviewUpdate};
+use picket_core::preview::PreviewUpdate;
 
 /// How long a pull request stays open. Advice on costs may wait over a weekend.
 const REQUEST_TTL_MS: i64 = 7 * 86_400_000;
@@ -36,21 +36,35 @@ pub(crate) fn withdraw_request(state: &mut State, id: &EntryId, reason: Violatio
 /// Marks the entry as waiting, if it must. A containment is urgent, and no sync reverts it.
 pub(crate) fn hold_if_needed(state: &State, entry: &mut Entry) -> bool {
     let action = entry.view.work.action();
-    let is_needed = !action.kind().is_containment()
-        && facts::of_service(state, &action.service).is_some_and(|known| known.needs_preview);
+    let is_in_git =
+        facts::of_service(state, &action.service).is_some_and(|known| known.needs_preview);
+    let is_needed =
+        entry.view.suggestion.is_some() || (is_in_git && !action.kind().is_containment());
     if is_needed {
-        entry.view.preview = Some(Box::new(Preview {
-            is_pending: true,
-            ..Preview::default()
-        }));
-        let reason = Violation::new(
-            LimitRule::StaleFacts,
-            None,
-            state.wording().awaits_preview(),
-        );
-        obstacles::set_reasons(entry, vec![reason]);
+        hold(state, entry);
     }
     is_needed
+}
+
+/// Hands an approved suggestion back to the actuator, if a person must merge it. Only now may the
+/// actuator push.
+pub(crate) fn await_pull_request(state: &State, entry: &mut Entry) -> bool {
+    let preview = entry.view.preview.as_ref();
+    let is_due = preview.is_some_and(|shown| shown.opens_request);
+    if is_due {
+        hold(state, entry);
+    }
+    is_due
+}
+
+fn hold(state: &State, entry: &mut Entry) {
+    entry.view.preview.get_or_insert_default().is_pending = true;
+    let reason = Violation::new(
+        LimitRule::StaleFacts,
+        None,
+        state.wording().awaits_preview(),
+    );
+    obstacles::set_reasons(entry, vec![reason]);
 }
 
 pub(crate) fn approval_reason(entry: &Entry) -> Option<Violation> {
@@ -80,8 +94,24 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
             .is_some_and(|one| one.merged_by.is_none());
     let ttl_ms = match update {
         PreviewUpdate::Ready { preview } if is_pending && !preview.is_pending => {
-            entry.view.preview = Some(preview.clone());
-            if preview.needs_approval || preview.request.is_some() || !preview.diff.is_empty() {
+            let earlier = entry.view.preview.replace(preview.clone());
+            if entry.view.suggestion.is_some() {
+                if earlier.is_some_and(|shown| shown.opens_request) {
+                    // The approval was for a pull request, which keeps the names of its approvers.
+                    entry.approval = None;
+                    entry
+                        .view
+                        .approved_by
+                        .take_if(|_| preview.request.is_none());
+                    entry
+                        .view
+                        .first_approved_by
+                        .take_if(|_| preview.request.is_none());
+                }
+            } else if preview.needs_approval
+                || preview.request.is_some()
+                || !preview.diff.is_empty()
+            {
                 // A person who asked for the action has seen neither these lines nor this warning.
                 (entry.approval, entry.view.approved_by) = (None, None);
             }

@@ -137,6 +137,12 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         &proposal.incident,
         &proposal.action,
     ));
+    if proposal.model.is_some() {
+        broken.extend(denials::violation_of_denied_suggestion(
+            state,
+            &proposal.action,
+        ));
+    }
     let phase = if proposal.replay {
         Phase::Observe
     } else {
@@ -202,6 +208,7 @@ fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
     let other = open
         .filter(|e| e.view.state != EntryState::Inconclusive && e.agent() == entry.agent())
+        .filter(|e| !e.view.is_only_suggested())
         .find(|e| e.view.work.action().service == *service)?;
     let (id, at) = (other.id(), other.view.state);
     Some(Violation::new(

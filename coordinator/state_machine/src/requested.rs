@@ -111,7 +111,12 @@ fn draft(state: &State, who: &Principal, proposal: Proposal) -> Entry {
 }
 
 /// An earlier denial does not count, because a request is how a person asks again.
-fn examine(state: &State, who: &Principal, entry: &Entry, ruled: Option<&Ruled>) -> RequestCheck {
+pub(crate) fn examine(
+    state: &State,
+    who: &Principal,
+    entry: &Entry,
+    ruled: Option<&Ruled>,
+) -> RequestCheck {
     let (waits_for, mut refusals): (Vec<_>, Vec<_>) = admission::limit_violations(state, entry)
         .into_iter()
         .partition(|one| obstacles::will_pass(state, entry, std::slice::from_ref(one)));
@@ -155,12 +160,14 @@ fn phase_violation(state: &State, entry: &Entry) -> Option<Violation> {
     Some(Violation::new(LimitRule::NotAllowed, None, why))
 }
 
-/// An offer that awaits approval does not count, because the person may know a better repair.
+/// An offer or a suggestion that awaits approval does not count, because the person may know a
+/// better repair.
 fn busy_violation(state: &State, entry: &Entry) -> Option<Violation> {
     let service = &entry.view.work.action().service;
     let mut open = state.open.iter().filter_map(|id| state.entries.get(id));
     let other = open.find(|e| {
         let is_under_way = match e.view.state {
+            _ if e.view.is_only_suggested() => false,
             EntryState::AwaitingApproval => e.is_requested() || e.view.merged_request().is_some(),
             other => other != EntryState::Inconclusive,
         };

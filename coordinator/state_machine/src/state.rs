@@ -11,6 +11,7 @@ use crate::data::phases::AgentPhases;
 use crate::data::policy::PolicyRecord;
 use crate::data::restore::PendingRestore;
 use crate::data::steering::SteeringRecords;
+use crate::data::suggestions::SuggestionRecords;
 use crate::dedupe::ReplyCache;
 use crate::entry::Entry;
 use crate::level::{self, RuleLevel};
@@ -90,6 +91,8 @@ pub struct State {
     pub(crate) steering: SteeringRecords,
     #[serde(default, skip_serializing_if = "Playbooks::is_empty")]
     pub(crate) playbooks: Playbooks,
+    #[serde(default, skip_serializing_if = "SuggestionRecords::is_empty")]
+    pub(crate) suggestions: SuggestionRecords,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -139,6 +142,7 @@ impl State {
             holds: BTreeMap::new(),
             replicas: BTreeMap::new(),
             steering: SteeringRecords::default(),
+            suggestions: SuggestionRecords::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),

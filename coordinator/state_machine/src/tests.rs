@@ -50,6 +50,8 @@ mod shares;
 mod site;
 mod steering;
 mod stopping;
+mod suggestion_samples;
+mod suggestions;
 mod taken;
 mod teams;
 mod undoing;

@@ -5,7 +5,7 @@ use crate::level::{
     names_own_gate_or_restoring, names_playbook, names_revert, names_selectors, names_set_requests,
     names_steering,
 };
-use crate::{bounds, claim};
+use crate::{bounds, claim, suggested};
 use picket_core::access::{AccessChange, check_name};
 use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::Command;
@@ -25,6 +25,7 @@ use picket_core::requests::{CHANGES_MAX, are_well_formed};
 use picket_core::restore::JournaledAct;
 use picket_core::revert::REVERT_BYTES_MAX;
 use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, REASON_CHARS_MAX, SteeringStep};
+use picket_core::suggested::MODEL_REASON_CHARS_MAX;
 use picket_core::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -108,6 +109,19 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.playbooks_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
+        _ if level < RuleLevel::SUGGESTIONS && suggested::is_named_by(command) => {
+            let why = Wording::Current.suggestions_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::Suggest { suggestion, .. } => {
+            check_characters(
+                "the reason",
+                &suggestion.request.why,
+                MODEL_REASON_CHARS_MAX,
+            )?;
+            check_proposal(&suggestion.to_proposal(Timestamp(0)), level)
+        }
+        Command::ResumeSuggester { owner } => check_length("the owner", owner, TEXT_BYTES_MAX),
         Command::ControlPlaybook {
             playbook,
             service,

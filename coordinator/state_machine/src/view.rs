@@ -11,6 +11,7 @@ use picket_core::ids::{AgentKind, ClusterName, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::phase::{Phase, evaluate_promotion_gate};
 use picket_core::scope::Scope;
+use picket_core::suggested::Suggestions;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of external clients' leases that a status response lists. Every component reads
@@ -95,6 +96,10 @@ impl State {
             holds: self.holds.clone(),
             steering: self.steering.view.clone(),
             playbooks: self.playbooks.clone(),
+            suggestions: Suggestions {
+                are_allowed: self.settings.allow_suggestions,
+                ..self.suggestions.view.clone()
+            },
             approval_refusals: BTreeMap::new(),
         }
     }

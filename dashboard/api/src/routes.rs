@@ -115,6 +115,12 @@ pub const RESUME_PLAYBOOK: Route = post("/api/resume-playbook", Role::Operator);
 pub const REQUEST_SWITCH: Route = get("/api/request-switch");
 /// Takes a [`crate::steering::SwitchRequest`]. Only an admin may allow requests.
 pub const ALLOW_REQUESTS: Route = post("/api/allow-requests", Role::Operator);
+/// Returns [`crate::steering::Suggesters`].
+pub const SUGGESTERS: Route = get("/api/suggesters");
+/// Takes a [`crate::steering::SwitchRequest`]. Only an admin may allow suggestions.
+pub const ALLOW_SUGGESTIONS: Route = post("/api/allow-suggestions", Role::Operator);
+/// Lets the models of a suspended owner, such as `user:kim`, suggest again.
+pub const RESUME_SUGGESTER: Route = post("/api/suggesters/{id}/resume", Role::Admin);
 /// Downloads the confirmed post-mortem, or else a draft.
 pub const POST_MORTEM: Route = get("/api/incidents/{id}/post-mortem.md");
 /// Takes a [`crate::incidents::PostMortemRequest`].
@@ -239,6 +245,9 @@ pub const ROUTES: &[Route] = &[
     RESUME_PLAYBOOK,
     REQUEST_SWITCH,
     ALLOW_REQUESTS,
+    SUGGESTERS,
+    ALLOW_SUGGESTIONS,
+    RESUME_SUGGESTER,
     POST_MORTEM,
     CONFIRM_POST_MORTEM,
     TOOLS,

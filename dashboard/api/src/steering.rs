@@ -92,7 +92,7 @@ pub struct RequestTarget {
     pub obstacle: String,
 }
 
-/// The policy's `allow_requests`.
+/// The policy's `allow_requests` or `allow_suggestions`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RequestSwitch {
@@ -144,4 +144,35 @@ pub struct ActionReview {
     pub objections: Vec<String>,
     /// What the action costs, and what it waits for.
     pub consequences: Vec<String>,
+}
+
+/// The models that have suggested actions.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Suggesters {
+    pub switch: RequestSwitch,
+    /// The one that suggested last comes first.
+    pub records: Vec<SuggesterRow>,
+    pub suspended: Vec<SuspendedOwner>,
+    pub can_resume: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SuggesterRow {
+    pub owner: String,
+    /// The name of the token, or of the investigation's model.
+    pub name: String,
+    pub suggested: u32,
+    pub approved: u32,
+    pub denied: u32,
+    pub helped: u32,
+    pub harmed: u32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SuspendedOwner {
+    pub owner: String,
+    pub sentence: String,
 }

@@ -485,8 +485,10 @@ pub struct Entry {
     /// The safety limits that the coordinator checked for this action.
     pub rules: Vec<Rule>,
     pub approved_by: Option<String>,
-    /// Set if a person asked for the action. `cause` and `confidence` then mean nothing.
+    /// Set if a person or a model asked for the action. `cause` and `confidence` then mean nothing.
     pub requested_by: Option<String>,
+    /// Set if that was a model: its own words, which nobody has checked.
+    pub model_reason: Option<String>,
     /// The playbook that calls for the action. `cause` and `confidence` then mean nothing either.
     pub playbook: Option<String>,
     /// The admin under whose standing approval it ran unattended.

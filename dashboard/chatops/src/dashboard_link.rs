@@ -1,5 +1,6 @@
 //! Links to the dashboard.
 
+use crate::bridge::conclusions;
 use crate::bridge::notice::NoticeKind;
 use crate::bridge::pending::MessageSubject;
 use picket_core::ids::{EntryId, IncidentId};
@@ -69,6 +70,11 @@ impl DashboardLinks {
             MessageSubject::Notice(notice) if notice.kind == NoticeKind::Playbook => {
                 self.link_to("agents/sre", "playbooks")
             }
+            MessageSubject::Notice(notice) if notice.kind == NoticeKind::Conclusion => self
+                .link_to(
+                    "incident",
+                    notice.id.as_str().strip_prefix(conclusions::ID_PREFIX)?,
+                ),
             MessageSubject::Notice(_) => self.0.clone().map(String::from),
         }
     }

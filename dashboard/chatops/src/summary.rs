@@ -251,6 +251,10 @@ fn format_footer(entry: &LedgerEntry) -> String {
         .unwrap_or_default();
     let author = match &entry.requested_by {
         Some(person) => format!("requested by {}", name(person)),
+        None if entry.proposal.is_suggested() => format!(
+            "suggested by {}",
+            name(entry.proposal.model.as_deref().unwrap_or_default())
+        ),
         None if entry.proposal.is_requested() => "requested by a person".to_owned(),
         None => format!("proposed by {}", entry.proposal.agent),
     };
@@ -300,7 +304,10 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
             ("Playbook", sanitize_line(&playbook.name, NAME_CHARS_MAX)),
         );
     }
-    if let Some(model) = &proposal.model {
+    if let Some(suggestion) = &entry.suggestion {
+        let reason = sanitize_line(&suggestion.reason, FIELD_VALUE_CHARS_MAX);
+        facts.push(("The model says (unchecked)", format!("“{reason}”")));
+    } else if let Some(model) = &proposal.model {
         let named = format!("the language model {model}");
         facts.insert(
             1,
@@ -561,7 +568,17 @@ fn format_percent(ratio: f64) -> String {
 /// Explains why the entry needs approval. Reasons are checked in the order given in docs/internals/protocol.md.
 /// The agent's autonomy phase is the fallback reason, because the entry does not record it.
 fn approval_reason(entry: &LedgerEntry) -> String {
-    if let Some(oscillation) = entry
+    if entry.suggestion.is_some() {
+        let note = entry
+            .preview
+            .iter()
+            .filter(|shown| shown.opens_request)
+            .map(|shown| shown.note.as_str());
+        let all: Vec<_> = note
+            .chain(entry.violations.iter().map(|v| v.reason.as_str()))
+            .collect();
+        sanitize_line(&all.join("; "), FIELD_VALUE_CHARS_MAX)
+    } else if let Some(oscillation) = entry
         .violations
         .iter()
         .find(|v| v.rule == LimitRule::Oscillation)

@@ -36,6 +36,8 @@ pub struct Caller {
     /// The user's token for the coordinator; `None` without sign-in.
     pub token: Option<Secret>,
     is_read_only: bool,
+    /// True for the token of a model, and in the simulated demo.
+    pub may_suggest: bool,
     /// Set once the request has become a command, which the coordinator records itself.
     pub has_submitted: Arc<AtomicBool>,
 }
@@ -160,8 +162,8 @@ async fn serve_if_allowed(
 impl Caller {
     /// Checks the session, if sign-in is on, and looks up the roles.
     pub async fn identify(server: Arc<ServerState>, headers: &HeaderMap) -> Result<Self, Failure> {
-        let (principal, token, is_read_only) = match &server.sign_in {
-            None => (server.person.clone(), None, false),
+        let (principal, token, is_read_only, may_suggest) = match &server.sign_in {
+            None => (server.person.clone(), None, false, server.is_simulated),
             Some(sign_in) => {
                 let session = sign_in
                     .session(headers)
@@ -183,6 +185,7 @@ impl Caller {
                     user.into(),
                     Some(Secret::new(session.token)),
                     session.is_read_only,
+                    session.may_suggest,
                 )
             }
         };
@@ -203,6 +206,7 @@ impl Caller {
             principal,
             token,
             is_read_only,
+            may_suggest,
             has_submitted: Arc::default(),
         })
     }

@@ -49,8 +49,10 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         cost_pods: entry.cost_pods,
         confidence: entry.proposal.confidence,
         cause: match &entry.proposal.model {
-            Some(model) => format!("{cause}, named by the model {model}"),
-            None => cause,
+            Some(model) if !entry.proposal.is_suggested() => {
+                format!("{cause}, named by the model {model}")
+            }
+            _ => cause,
         },
         sentence: entry.proposal.sentence.clone(),
         asked_because: approval_reason(entry, phase),
@@ -58,12 +60,16 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         approved_by: format_approvers(entry),
         // An undo has only its parent's proposal.
         requested_by: entry.proposal.is_requested().then(|| {
-            entry
+            let by = entry
                 .requested_by
-                .as_deref()
-                .unwrap_or("a person")
-                .to_owned()
+                .as_ref()
+                .or(entry.proposal.model.as_ref());
+            by.map_or("a person", String::as_str).to_owned()
         }),
+        model_reason: entry
+            .suggestion
+            .as_ref()
+            .map(|suggestion| suggestion.reason.clone()),
         playbook: entry.playbook.as_ref().map(|one| one.name.clone()),
         standing_approval_by: entry.standing_approval_by.clone(),
         playbook_draft: None,

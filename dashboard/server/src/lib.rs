@@ -93,6 +93,8 @@ pub struct DashboardConfig {
     pub old_after_ms: u64,
     /// Shows a banner that marks the clusters as a sandbox.
     pub sandbox: bool,
+    /// True if all clusters are simulated. Only then may a model suggest without sign-in.
+    pub is_simulated: bool,
     pub receivers: Receivers,
     /// The built-in runbooks, which questions search.
     pub runbooks: Vec<Document>,
@@ -112,6 +114,7 @@ impl Default for DashboardConfig {
             fresh_within_ms: 60_000,
             old_after_ms: 10_000,
             sandbox: false,
+            is_simulated: false,
             receivers: Receivers::default(),
             runbooks: Vec::new(),
         }
@@ -168,6 +171,7 @@ struct ServerState {
     warning: Option<String>,
     settings: ViewSettings,
     sandbox: bool,
+    is_simulated: bool,
     receivers: Receivers,
     clock: Clock,
     polled: watch::Sender<Arc<PolledState>>,
@@ -281,6 +285,7 @@ impl Dashboard {
                 fresh_within_ms: config.fresh_within_ms,
             },
             sandbox: config.sandbox,
+            is_simulated: config.is_simulated,
             receivers: config.receivers,
             polled: watch::Sender::new(Arc::new(PolledState::before_first_answer())),
             inventory: watch::Sender::new(Arc::default()),

@@ -30,11 +30,12 @@ pub trait Mesh: Send + Sync {
     /// Sends a command as the user whose token this is. Without a token, it acts as the configured
     /// person, and MUST refuse if sign-in is on.
     fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer>;
-    /// Returns what would become of the same user's request now.
+    /// Returns what would become of the same user's request or suggestion now.
     fn check_request(
         &self,
         token: Option<Secret>,
         request: ActionRequest,
+        is_suggested: bool,
     ) -> Call<'_, RequestCheck>;
     /// Has the coordinator check the role of the same user, and returns the value for the bus.
     fn sign_acceptance<'a>(

@@ -4,7 +4,7 @@ use crate::guard::{self, AllowedHosts};
 use crate::pages::{
     access, agents, ask, audit, clusters, entries, findings, incidents, mutes, overview, playbooks,
     policy, post_mortem, request_options, requests, restrictions, savings, security,
-    service_policy, steering,
+    service_policy, steering, suggesters,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -75,6 +75,9 @@ fn api_routes() -> Router {
         .serve(api::RESUME_PLAYBOOK, playbooks::resume)
         .serve(api::REQUEST_SWITCH, request_options::show_switch)
         .serve(api::ALLOW_REQUESTS, request_options::set_switch)
+        .serve(api::SUGGESTERS, suggesters::show)
+        .serve(api::ALLOW_SUGGESTIONS, suggesters::set_switch)
+        .serve(api::RESUME_SUGGESTER, suggesters::resume)
         .serve(api::POST_MORTEM, post_mortem::export)
         .serve(api::CONFIRM_POST_MORTEM, post_mortem::confirm)
         .serve(api::TOOLS, ask::list_tools)

@@ -316,6 +316,9 @@ impl View {
             None if entry.proposal.cause == MITIGATION && needs_two(2) => {
                 "A mitigation needs two people's approval.".to_owned()
             }
+            None if entry.proposal.is_suggested() && needs_two(2) => {
+                "A suggestion needs two people's approval.".to_owned()
+            }
             None if entry.proposal.is_requested() && needs_two(2) => {
                 "A requested action needs two people's approval.".to_owned()
             }
@@ -349,9 +352,13 @@ impl View {
                 && one.parent.is_none()
                 && belongs_to(one, record)
         });
-        let entry = requested
-            .chain(entry)
-            .max_by_key(|one| (!one.state.is_terminal(), made_at(one)));
+        let entry = requested.chain(entry).max_by_key(|one| {
+            (
+                !one.state.is_terminal(),
+                !one.is_only_suggested(),
+                made_at(one),
+            )
+        });
         let shown_entry = entry.map(|entry| self.entry_of_incident(entry, Some(record)));
         let outcome = entry.and_then(|entry| entry.outcome.as_ref());
         let mut shown = match restrict_incident(record, &self.access) {

@@ -2,6 +2,8 @@
 
 mod read_only;
 
+pub(crate) use read_only::Rights;
+
 use crate::api::{self, NewServiceToken, NewUser, Secret};
 use crate::failure::Failure;
 use crate::secret::{self, PasswordHash};
@@ -253,6 +255,7 @@ impl Accounts {
 
     pub(crate) fn tokens(&self) -> Vec<api::ServiceToken> {
         let describe = |(name, stored): (&String, &StoredToken)| api::ServiceToken {
+            may_suggest: false,
             name: name.clone(),
             expires_at: stored.token.expires_at,
             created_by: stored.created_by.clone(),

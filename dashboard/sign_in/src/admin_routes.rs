@@ -1,6 +1,6 @@
 //! The JSON routes: the caller's session, and the management of local users and tokens.
 
-use crate::accounts::{Accounts, FIRST_ADMIN, Identity, Source};
+use crate::accounts::{Accounts, FIRST_ADMIN, Identity, Rights, Source};
 use crate::api::{NewServiceToken, NewUser, Secret, ServiceToken, Session, User};
 use crate::failure::Failure;
 use crate::routes::Shared;
@@ -17,11 +17,12 @@ pub(crate) async fn session(
     State(service): Shared,
     Extension(visit): Extension<Visit>,
 ) -> Result<Json<Session>, Failure> {
-    let (session, is_read_only) = service.credential_of(&visit).await?;
+    let (session, rights) = service.credential_of(&visit).await?;
     let identity = session.identity;
     Ok(Json(Session {
-        token: service.picket_token(&identity, is_read_only)?,
-        is_read_only,
+        token: service.picket_token(&identity, &rights)?,
+        is_read_only: rights != Rights::All,
+        may_suggest: matches!(rights, Rights::Suggest(_)),
         is_service: identity.source == Source::Service,
         name: identity.name,
         groups: identity.groups,
@@ -239,13 +240,42 @@ pub(crate) async fn create_read_only_token(
     Json(new): Json<NewServiceToken>,
 ) -> Result<Json<Secret>, Failure> {
     let owner = person_of(&service, &visit).await?;
+    create_own_token(&service, &owner, &new, false).await
+}
+
+pub(crate) async fn create_suggesting_token(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+    Json(new): Json<NewServiceToken>,
+) -> Result<Json<Secret>, Failure> {
+    let owner = person_of(&service, &visit).await?;
+    let access = service
+        .read_roles()
+        .await?
+        .bindings
+        .access_of(&owner.principal());
+    if !access.may_somewhere(Permission::Suggest) {
+        return Err(Failure::forbidden(
+            "A token that can suggest needs the role operator. Ask an admin for it.",
+        ));
+    }
+    create_own_token(&service, &owner, &new, true).await
+}
+
+async fn create_own_token(
+    service: &SignInService,
+    owner: &Identity,
+    new: &NewServiceToken,
+    may_suggest: bool,
+) -> Result<Json<Secret>, Failure> {
     let token = service
         .accounts
-        .change(|all| all.create_read_only_token(&new, &owner, service.now()))?;
+        .change(|all| all.create_read_only_token(new, owner, may_suggest, service.now()))?;
     let by = owner.principal().to_string();
+    let rights = if may_suggest { "suggests" } else { "read-only" };
     record(
-        &service,
-        UserNote::new(&by, "create_token", &new.name, Target::mesh(), "read-only"),
+        service,
+        UserNote::new(&by, "create_token", &new.name, Target::mesh(), rights),
     )
     .await;
     Ok(Json(token))

@@ -29,6 +29,9 @@ pub const TOKENS: &str = "/auth/api/tokens";
 /// Like [`TOKENS`], for the read-only tokens that users create for themselves. Their names are
 /// `USER/NAME`. An admin sees and revokes those of all users.
 pub const READ_ONLY_TOKENS: &str = "/auth/api/read-only-tokens";
+/// POST takes a [`NewServiceToken`] from an operator, and creates a read-only token that can also
+/// suggest actions. [`READ_ONLY_TOKENS`] lists and revokes it.
+pub const SUGGESTING_TOKENS: &str = "/auth/api/suggesting-tokens";
 
 /// The name in the certificate of the sign-in process, whatever its address.
 pub const HOST_NAME: &str = "sign-in.picket";
@@ -50,6 +53,9 @@ pub struct Session {
     /// True for a read-only token, with which every change must be refused.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_read_only: bool,
+    /// True for a read-only token that can also suggest actions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_suggest: bool,
     pub groups: Vec<String>,
     /// When the session or service token ends, in real time.
     pub expires_at: Timestamp,
@@ -84,6 +90,8 @@ pub struct ServiceToken {
     pub name: String,
     pub expires_at: Timestamp,
     pub created_by: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_suggest: bool,
 }
 
 /// Creates a service token. The answer is a [`Secret`] with the token.

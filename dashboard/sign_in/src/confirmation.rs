@@ -1,7 +1,7 @@
-//! Second approvals. This process shows what the coordinator holds, and submits the approval itself
+//! Second approvals, and approvals of suggestions. This process shows what the coordinator holds, and submits the approval itself
 //! once the user has proved who they are.
 
-use crate::accounts::Identity;
+use crate::accounts::{Identity, Rights};
 use crate::failure::Failure;
 use crate::purpose::Approval;
 use crate::service::{SignInService, TOKEN_LIFETIME_MS, submit};
@@ -28,7 +28,7 @@ impl SignInService {
         confirmation: Option<Secret>,
     ) -> Result<CoordinatorClient, Failure> {
         Ok(self.coordinator.on_behalf_of(OnBehalfOf::Token {
-            token: Secret::new(self.picket_token(user, false)?),
+            token: Secret::new(self.picket_token(user, &Rights::All)?),
             confirmation,
         }))
     }
@@ -77,8 +77,17 @@ impl SignInService {
                     ("Reason", entry.proposal.sentence.clone()),
                     ("Approved by", first.unwrap_or("nobody yet").to_owned()),
                 ];
-                let model = entry.proposal.model.clone();
-                facts.extend(model.map(|model| ("Cause named by the model", model)));
+                if let Some(suggestion) = &entry.suggestion {
+                    let shown = entry
+                        .preview
+                        .iter()
+                        .flat_map(|preview| preview.note.lines().chain(preview.diff.lines()));
+                    facts.extend(shown.map(|line| ("Changes", line.to_owned())));
+                    facts.push(("Suggested by", suggestion.by.to_string()));
+                    facts.push(("The model says (unchecked)", suggestion.reason.clone()));
+                } else if let Some(model) = &entry.proposal.model {
+                    facts.push(("Cause named by the model", model.clone()));
+                }
                 facts
             })
         };

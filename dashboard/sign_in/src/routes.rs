@@ -58,6 +58,10 @@ pub fn router(service: Arc<SignInService>) -> Router {
                 .post(admin_routes::create_read_only_token)
                 .delete(admin_routes::revoke_read_only_token),
         )
+        .route(
+            api::SUGGESTING_TOKENS,
+            axum::routing::post(admin_routes::create_suggesting_token),
+        )
         .layer(DefaultBodyLimit::max(api::BODY_BYTES_MAX))
         .layer(from_fn_with_state(service.clone(), guard))
         .with_state(service)

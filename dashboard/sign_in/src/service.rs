@@ -1,6 +1,7 @@
 //! The state of the sign-in process: it checks passwords, opens sessions and signs Picket tokens.
 
 use crate::account_file::{AccountFile, write_private_file};
+use crate::accounts::Rights;
 use crate::accounts::{FIRST_ADMIN, Identity, NAME_BYTES_MAX, OpenSession, Source};
 use crate::api::{self, NewUser};
 use crate::failure::Failure;
@@ -243,25 +244,25 @@ impl SignInService {
     /// Returns the session or service token of a request. It refuses a read-only token.
     pub(crate) async fn session_of(&self, visit: &Visit) -> Result<OpenSession, Failure> {
         match self.credential_of(visit).await? {
-            (session, false) => Ok(session),
+            (session, Rights::All) => Ok(session),
             _ => Err(Failure::forbidden("This token is read-only.")),
         }
     }
 
-    /// Returns whom the session or token of a request names, and true if it is read-only.
+    /// Returns whom the session or token of a request names, and what it may do.
     pub(crate) async fn credential_of(
         &self,
         visit: &Visit,
-    ) -> Result<(OpenSession, bool), Failure> {
+    ) -> Result<(OpenSession, Rights), Failure> {
         let credential = visit
             .credential()
             .ok_or_else(|| Failure::signed_out("You are not signed in."))?;
         let (hash, now) = (secret::hash(credential), self.now());
         let found = self.accounts.read(|all| match all.session(&hash, now) {
-            Some(session) => Some((session, false)),
-            None => Some((all.read_only_session(&hash, now)?, true)),
+            Some(session) => Some((session, Rights::All)),
+            None => all.read_only_session(&hash, now),
         });
-        let (session, is_read_only) = found.ok_or_else(|| {
+        let (session, rights) = found.ok_or_else(|| {
             Failure::signed_out("The session has ended, or the token is not valid. Sign in again.")
         })?;
         let identity = &session.identity;
@@ -276,7 +277,7 @@ impl SignInService {
                 return Err(Failure::signed_out(identity.why_no_access()));
             }
         }
-        Ok((session, is_read_only))
+        Ok((session, rights))
     }
 
     /// Opens a session for a user with a role. `hash` is that of the session's secret.
@@ -287,7 +288,7 @@ impl SignInService {
         if !identity.has_role(&roles) {
             return Err(Failure::forbidden(identity.why_no_access()));
         }
-        self.picket_token(&identity, false)?;
+        self.picket_token(&identity, &Rights::All)?;
         let (now, user) = (self.now(), identity.principal());
         let session = OpenSession {
             identity,
@@ -303,7 +304,7 @@ impl SignInService {
     pub(crate) fn picket_token(
         &self,
         identity: &Identity,
-        is_read_only: bool,
+        rights: &Rights,
     ) -> Result<String, Failure> {
         let mut groups: BTreeSet<String> = identity.groups.iter().cloned().collect();
         if groups.len() > TOKEN_GROUPS_MAX {
@@ -314,16 +315,20 @@ impl SignInService {
             };
             groups.retain(is_bound);
         }
+        let name = match rights {
+            Rights::Suggest(token) => format!("{}/{token}", identity.name),
+            _ => identity.name.clone(),
+        };
         let claims = TokenClaims {
-            name: identity.name.clone(),
+            name,
             person: identity.source != Source::Service,
             groups,
             expires_at: self.now().plus_ms(TOKEN_LIFETIME_MS),
         };
-        let sign = if is_read_only {
-            TokenClaims::sign_read_only
-        } else {
-            TokenClaims::sign
+        let sign = match rights {
+            Rights::All => TokenClaims::sign,
+            Rights::Read => TokenClaims::sign_read_only,
+            Rights::Suggest(_) => TokenClaims::sign_suggesting,
         };
         sign(&claims, &self.settings.token_key)
             .map_err(|why| Failure::forbidden(format!("No token can be made: {why}.")))

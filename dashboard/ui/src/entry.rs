@@ -59,6 +59,15 @@ static VERBS: [Verb; 3] = [
     },
 ];
 
+const MODEL_SAYS: &str = "The model says (unchecked)";
+
+pub const fn requester_label(entry: &Entry) -> &'static str {
+    match entry.model_reason {
+        Some(_) => "Suggested by",
+        None => "Requested by",
+    }
+}
+
 pub fn reversibility(entry: &Entry) -> &'static str {
     match entry.reversibility.as_str() {
         "exact" => "Can be undone",
@@ -84,7 +93,7 @@ fn ask(verb: &Verb, entry: &Entry) {
         let origin = match (&entry.requested_by, &entry.playbook) {
             (Some(by), _) => {
                 question.explanation = "If all limits are met, Picket runs this action once.";
-                ("Requested by", by.clone())
+                (requester_label(entry), by.clone())
             }
             (None, Some(name)) => ("Playbook", name.clone()),
             (None, None) => ("Confidence", percent(entry.confidence)),
@@ -92,6 +101,7 @@ fn ask(verb: &Verb, entry: &Entry) {
         question.facts.extend([
             ("Reason", entry.sentence.clone()),
             origin,
+            (MODEL_SAYS, entry.model_reason.clone().unwrap_or_default()),
             (
                 "Disruption",
                 format!("At most {pods} unavailable at a time"),
@@ -222,7 +232,7 @@ pub fn standing(entry: &Entry) -> Vec<AnyView> {
         .requested_by
         .as_ref()
         .filter(|_| entry.parent.is_none());
-    let requester = requester.map(|by| format!("Requested by {by}"));
+    let requester = requester.map(|by| format!("{} {by}", requester_label(entry)));
     let playbook = entry
         .playbook
         .as_ref()
@@ -299,7 +309,17 @@ pub fn notes(incident: &Incident) -> AnyView {
 /// An incident's notes are about its agent's repair.
 fn notes_on(entry: &Entry, incident: Option<&Incident>) -> AnyView {
     match entry.requested_by {
-        Some(_) => paragraph("small", &entry.sentence),
+        Some(_) => {
+            let reason = entry
+                .model_reason
+                .as_ref()
+                .map(|text| format!("{MODEL_SAYS}: “{text}”"));
+            let own = paragraph("small", &entry.sentence);
+            block(
+                "tight",
+                vec![own, paragraph("small quiet", &reason.unwrap_or_default())],
+            )
+        }
         None => incident.map_or_else(nothing, notes),
     }
 }
@@ -353,6 +373,7 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
             prose("cause", &incident.words.explanation),
             notes_on(entry, Some(incident)),
         ],
+        None if entry.model_reason.is_some() => vec![notes_on(entry, None)],
         None => vec![prose("cause", &entry.sentence)],
     };
     let decision = vec![

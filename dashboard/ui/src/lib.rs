@@ -24,6 +24,7 @@ mod router;
 mod shell;
 mod stop;
 mod strip;
+mod suggesters;
 mod table;
 mod time;
 mod widgets;

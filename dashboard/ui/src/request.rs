@@ -55,7 +55,7 @@ pub fn buttons(options: &RequestOptions, incident: &str, chosen: RwSignal<String
         })
     });
     let hint = match target.obstacle.as_str() {
-        _ if !options.switch.is_on => switch(options.switch.clone()),
+        _ if !options.switch.is_on => switch(&REQUESTS, &options.switch),
         "" => paragraph(
             "small quiet",
             "You see the change and Picket's objections first.",
@@ -155,22 +155,33 @@ fn confirmation(answer: &str) -> Result<Question, String> {
     Ok(question.field(Field::Text("Reason")))
 }
 
-/// Says whether the policy allows requests, with the button that changes it.
-pub fn switch(state: RequestSwitch) -> AnyView {
+/// The words and the route of a switch in the policy.
+pub struct Switch {
+    pub route: &'static routes::Route,
+    pub title: &'static str,
+    pub subject: &'static str,
+    /// What follows from allowing it, and from forbidding it.
+    pub effects: [&'static str; 2],
+}
+
+pub const REQUESTS: Switch = Switch {
+    route: &routes::ALLOW_REQUESTS,
+    title: "actions on request",
+    subject: "requests",
+    effects: [
+        "In every cluster, operators can then restart, roll back and scale the workloads of their \
+         role through Picket. The SRE agent's phase and limits apply.",
+        "Picket also cancels the requested actions that have not begun.",
+    ],
+};
+
+/// Says whether the policy allows it, with the button that changes it.
+pub fn switch(of: &'static Switch, state: &RequestSwitch) -> AnyView {
     let (allow, version) = (!state.is_on, state.version);
-    let (verb, explanation) = match allow {
-        true => (
-            "Allow",
-            "In every cluster, operators can then restart, roll back and scale the workloads of \
-             their role through Picket. The SRE agent's phase and limits apply.",
-        ),
-        false => (
-            "Forbid",
-            "Picket also cancels the requested actions that have not begun.",
-        ),
-    };
+    let verb = if allow { "Allow" } else { "Forbid" };
+    let explanation = of.effects[usize::from(!allow)];
     let ask = move || {
-        let (title, id) = (format!("{verb} actions on request?"), request_id());
+        let (title, id) = (format!("{verb} {}?", of.title), request_id());
         let question = Question::new(&title, verb, explanation, move |answers| {
             let body = SwitchRequest {
                 request_id: id.clone(),
@@ -178,13 +189,13 @@ pub fn switch(state: RequestSwitch) -> AnyView {
                 version,
                 why: answers.concat(),
             };
-            Request::post(routes::ALLOW_REQUESTS.path, &body)
+            Request::post(of.route.path, &body)
         });
         question.field(Field::Text("Reason")).ask();
     };
     let mut parts = vec![prose("quiet", &state.sentence)];
     if state.can_change {
-        parts.push(button("end", &format!("{verb} requests…"), ask));
+        parts.push(button("end", &format!("{verb} {}…", of.subject), ask));
     }
     block("line", parts)
 }

@@ -153,6 +153,7 @@ fn applied_entry(
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        suggestion: None,
         playbook: None,
         standing_approval_by: None,
         obstacle: None,

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-/// A read-only tool. All arguments are strings, which even a small model gets right.
+/// A tool. All arguments are strings, which even a small model gets right.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Tool {
     pub name: &'static str,
@@ -21,6 +21,103 @@ const SINCE: Parameter = (
 );
 const UNTIL: Parameter = ("until", "An age or an RFC 3339 time");
 
+const ACTION: Parameter = (
+    "action",
+    "restart, rollback, revert, add_replicas, raise_memory_limit or raise_cpu_request",
+);
+const VALUE: Parameter = (
+    "value",
+    "The revision, the change's number, the replicas in all, or a quantity such as 1Gi or 500m. \
+     Without it, Picket chooses; only a revert needs it",
+);
+
+/// Which tools a model has. Each step adds some, and a small model does better with few.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    /// What Picket has recorded.
+    Records,
+    /// Also the present state of workloads.
+    Present,
+    /// Also the actions that are possible.
+    Options,
+    /// Also suggesting one.
+    Suggestions,
+}
+
+impl Reach {
+    pub fn tools(self) -> impl Iterator<Item = &'static Tool> {
+        let further = FURTHER_TOOLS
+            .iter()
+            .filter(move |(least, _)| *least <= self);
+        TOOLS.iter().chain(further.map(|(_, tool)| tool))
+    }
+}
+
+const FURTHER_TOOLS: [(Reach, Tool); 6] = [
+    (
+        Reach::Present,
+        Tool {
+            name: "workload",
+            description: "A workload now: its pods, their problem and last output, resources, dependencies and Jobs.",
+            required: &[SERVICE],
+            optional: &[],
+        },
+    ),
+    (
+        Reach::Present,
+        Tool {
+            name: "release",
+            description: "A workload's revisions, how they differ, and the changes that may have broken it.",
+            required: &[SERVICE],
+            optional: &[],
+        },
+    ),
+    (
+        Reach::Present,
+        Tool {
+            name: "logs",
+            description: "Reads the last ten minutes of a workload's logs now, as redacted patterns. `log_patterns` has only logs that are sent as telemetry.",
+            required: &[SERVICE],
+            optional: &[],
+        },
+    ),
+    (
+        Reach::Options,
+        Tool {
+            name: "actions",
+            description: "The actions that can be suggested for a workload now, with Picket's objections.",
+            required: &[SERVICE],
+            optional: &[],
+        },
+    ),
+    (
+        Reach::Suggestions,
+        Tool {
+            name: "suggest",
+            description: "Asks people to approve one action. Denials and harm suspend you, so suggest only what your evidence supports.",
+            required: &[
+                SERVICE,
+                ACTION,
+                (
+                    "reason",
+                    "The cause and your evidence, in at most 280 characters, without links or commands",
+                ),
+            ],
+            optional: &[VALUE],
+        },
+    ),
+    (
+        Reach::Suggestions,
+        Tool {
+            name: "suggestion",
+            description: "What has become of a suggestion or an offer: its change, approval and result.",
+            required: &[("id", "Its id, such as the one that `suggest` returned")],
+            optional: &[],
+        },
+    ),
+];
+
+/// The tools of [`Reach::Records`].
 pub const TOOLS: [Tool; 9] = [
     Tool {
         name: "measures",
@@ -79,6 +176,11 @@ pub const TOOLS: [Tool; 9] = [
 ];
 
 impl Tool {
+    #[must_use]
+    pub fn is_read_only(name: &str) -> bool {
+        name != "suggest"
+    }
+
     /// Returns the JSON schema of the arguments.
     #[must_use]
     pub fn schema(&self) -> Value {

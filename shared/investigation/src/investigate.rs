@@ -2,7 +2,7 @@
 //! spending caps.
 
 use crate::task::{Subject, Task, clean, truncate};
-use crate::{Scope, Sources, TOOLS, Tool, ToolError, ToolOutput, call_tool, search};
+use crate::{Reach, Scope, Sources, Tool, ToolError, ToolOutput, call_tool, search};
 use picket_core::action::Digest;
 use picket_core::config::InvestigationSettings;
 use picket_core::investigation::{Investigation, InvestigationEnd, InvestigationStep};
@@ -20,6 +20,7 @@ const TOOL_NAME_CHARS_MAX: usize = 40;
 /// to a model that cannot call tools.
 const FIRST_STEPS_MAX: usize = 3;
 const FIRST_TOOLS_FOR_INCIDENT: [&str; 2] = ["log_patterns", "changes"];
+const FIRST_TOOLS_FOR_ACTION: [&str; 3] = ["workload", "logs", "release"];
 
 /// A model with its limits.
 #[derive(Clone, Debug)]
@@ -92,7 +93,7 @@ impl Run<'_> {
             data: data.to_string(),
             schema: self.task.schema(self.steps_max),
             output_tokens_max: investigator.output_tokens_max,
-            tools: TOOLS.iter().map(definition).collect(),
+            tools: self.scope.reach.tools().map(definition).collect(),
             exchanges: Vec::new(),
             must_answer: false,
         };
@@ -163,7 +164,11 @@ impl Run<'_> {
             }
             Subject::Incident { services, .. } => {
                 let arguments = json!({ "service": services[0].to_string() });
-                for tool in FIRST_TOOLS_FOR_INCIDENT {
+                let tools: &[_] = match self.scope.reach {
+                    Reach::Records => &FIRST_TOOLS_FOR_INCIDENT,
+                    _ => &FIRST_TOOLS_FOR_ACTION,
+                };
+                for &tool in tools {
                     let result = call_tool(self.sources, self.scope, tool, &arguments).await;
                     found.push((tool, arguments.clone(), result));
                 }

@@ -1,7 +1,8 @@
-//! Read-only tools over what Picket has recorded. Investigations, `picket ask` and `picket mcp` use
-//! the same tools.
+//! The tools with which a model looks for a cause and suggests an action. Investigations,
+//! `picket ask` and `picket mcp` use the same tools.
 //!
-//! Architecture invariant: a tool shows only what its [`Scope`] may see, and changes nothing.
+//! Architecture invariant: a tool shows only what its [`Scope`] may see, and changes no cluster.
+//! `suggest` only asks people for an approval.
 
 mod catalogue;
 mod in_memory;
@@ -14,13 +15,15 @@ mod sources;
 mod task;
 mod tools;
 
-pub use catalogue::{TOOLS, Tool};
+pub use catalogue::{Reach, TOOLS, Tool};
 #[doc(hidden)]
 pub use in_memory::MemorySources;
 pub use investigate::{Investigator, investigate};
 pub use output::{OUTPUT_CHARS_MAX, ToolError, ToolOutput};
 pub use scope::Scope;
 pub use search::{ToolCall, search};
-pub use sources::Sources;
+pub use sources::{Ledger, Sources};
 pub use task::Task;
 pub use tools::call_tool;
+pub use tools::review::hide_others;
+pub use tools::suggesting::suggest_if_agreed;

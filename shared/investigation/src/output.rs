@@ -9,6 +9,8 @@ use serde_json::json;
 pub const OUTPUT_CHARS_MAX: usize = 6_000;
 const LINE_CHARS_MAX: usize = 1_200;
 const LEFT_OUT: &str = "More was found than fits here. Ask for less.";
+/// Room for the number of lines that were left out.
+const COUNT_CHARS_MAX: usize = 40;
 
 /// The result of a tool: redacted lines without control characters, the most useful first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,12 +26,13 @@ impl ToolOutput {
     /// Puts the heading before the lines that fit, or before `if_empty`.
     pub fn new(heading: &str, found: impl IntoIterator<Item = String>, if_empty: &str) -> Self {
         let mut lines = vec![clean(heading)];
-        let mut used = lines[0].chars().count() + 1 + LEFT_OUT.len();
-        for line in found {
+        let mut used = lines[0].chars().count() + 1 + LEFT_OUT.len() + COUNT_CHARS_MAX;
+        let mut found = found.into_iter();
+        while let Some(line) = found.next() {
             let line = clean(&line);
             used += line.chars().count() + 1;
             if used > OUTPUT_CHARS_MAX {
-                lines.push(LEFT_OUT.to_owned());
+                lines.push(format!("Lines left out: {}. {LEFT_OUT}", 1 + found.count()));
                 break;
             }
             lines.push(line);
@@ -79,6 +82,9 @@ pub enum ToolError {
     NotFound(&'static str),
     #[error("{0}")]
     Unavailable(String),
+    /// Why an action cannot be suggested, and what may be done instead.
+    #[error("Picket refuses this: {0}")]
+    Refused(String),
 }
 
 impl ToolError {

@@ -1,7 +1,8 @@
 //! What the asker may see.
 
+use crate::Reach;
 use picket_core::access::{Access, AccessScope, CallerKind, Grant, Role};
-use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::Incident;
 use std::collections::BTreeSet;
 
@@ -10,6 +11,7 @@ use std::collections::BTreeSet;
 pub struct Scope {
     access: Access,
     blind_to: Option<IncidentId>,
+    pub(crate) reach: Reach,
 }
 
 impl Scope {
@@ -19,6 +21,7 @@ impl Scope {
         Self {
             access,
             blind_to: None,
+            reach: Reach::Records,
         }
     }
 
@@ -26,19 +29,31 @@ impl Scope {
     #[must_use]
     pub fn of_incident(incident: &Incident) -> Self {
         let services = std::iter::once(&incident.service).chain(&incident.services);
+        Self::of_namespaces(services, incident.agent)
+    }
+
+    pub(crate) fn of_namespaces<'a>(
+        services: impl Iterator<Item = &'a ServiceId>,
+        agent: AgentKind,
+    ) -> Self {
         let scope_of = |service: &ServiceId| AccessScope {
             clusters: [service.cluster.clone()].into(),
             namespaces: [service.namespace.clone()].into(),
-            agents: [incident.agent].into(),
+            agents: [agent].into(),
         };
         let scopes: BTreeSet<_> = services.map(scope_of).collect();
         let role = Role::Viewer;
         let grants = scopes.into_iter().map(|scope| Grant { role, scope });
         Self::of_caller(Access {
-            who: format!("agent:{}", incident.agent),
+            who: format!("agent:{agent}"),
             kind: CallerKind::Component,
             grants: grants.collect(),
         })
+    }
+
+    #[must_use]
+    pub fn with_reach(self, reach: Reach) -> Self {
+        Self { reach, ..self }
     }
 
     #[must_use]

@@ -1,8 +1,10 @@
 //! What the tools read.
 
 use futures::future::BoxFuture;
+use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::knowledge::Document;
-use picket_core::ports::{PortResult, TopicValue};
+use picket_core::ports::{PortError, PortResult, TopicValue};
+use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::time::Timestamp;
 use picket_store::{StoreRequest, StoreResponse};
 
@@ -17,4 +19,23 @@ pub trait Sources: Send + Sync {
     fn documents(&self) -> &[Document] {
         &[]
     }
+    /// Publishes a query for the observer or the SRE agent.
+    fn put<'a>(&'a self, topic: &'a str, _value: Vec<u8>) -> BoxFuture<'a, PortResult<()>> {
+        Box::pin(std::future::ready(Err(PortError::refused(
+            topic,
+            "these sources only read",
+        ))))
+    }
+    /// Returns `None` if the asker may not suggest.
+    fn ledger(&self) -> Option<&dyn Ledger> {
+        None
+    }
+}
+
+/// The coordinator, called with the credential of the one who suggests.
+pub trait Ledger: Send + Sync {
+    fn check(&self, request: ActionRequest) -> BoxFuture<'_, PortResult<RequestCheck>>;
+    fn submit(&self, command: Command) -> BoxFuture<'_, PortResult<Answer>>;
+    /// Returns the open and the recent entries, which need not be filtered.
+    fn entries(&self) -> BoxFuture<'_, PortResult<Vec<LedgerEntry>>>;
 }

@@ -1,9 +1,10 @@
 //! What a model is asked to look into, and the checks of its answer.
 
+use crate::tools::review::ACTIONS;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::investigation::{Conclusion, InvestigationStep};
+use picket_core::investigation::{Conclusion, InvestigationStep, NamedAction};
 use picket_core::opinion::UnusableReason;
 use picket_knowledge::redact::redact;
 use serde::Deserialize;
@@ -30,6 +31,12 @@ Answer with one JSON object and nothing else:
 const INSTRUCTIONS_FOR_INCIDENT: &str = "
 - cause: the name in `causes` that fits, or \"other\".
 - service: the id in `services` of the service where the cause lies.";
+const INSTRUCTIONS_FOR_ACTION: &str = "
+- action: the step that would end the harm, if the steps support one and the tool `actions` lists it as possible; else \"none\". \
+A person decides on it.
+- workload: the full name of the workload on which to take that step, or \"\".
+- value: the revision of a rollback or the value of a revert, or \"\".";
+const NO_ACTION: &str = "none";
 
 /// A user's question, or an incident to explain.
 #[derive(Clone, Debug)]
@@ -37,6 +44,7 @@ pub struct Task {
     /// Whose spending cap the calls count against.
     pub(crate) account: String,
     pub(crate) subject: Subject,
+    asks_for_action: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -57,6 +65,9 @@ struct Answer {
     command: Option<String>,
     cause: Option<String>,
     service: Option<String>,
+    action: Option<String>,
+    workload: Option<String>,
+    value: Option<String>,
 }
 
 impl Task {
@@ -66,6 +77,7 @@ impl Task {
         Self {
             account: account.into(),
             subject: Subject::Question(clean(text, TEXT_CHARS_MAX)),
+            asks_for_action: false,
         }
     }
 
@@ -96,12 +108,25 @@ impl Task {
                 causes: causes.to_vec(),
                 symptoms,
             },
+            asks_for_action: false,
+        }
+    }
+
+    /// Also asks which action the model would suggest for the incident.
+    #[must_use]
+    pub fn with_action(self) -> Self {
+        Self {
+            asks_for_action: true,
+            ..self
         }
     }
 
     pub(crate) fn instructions(&self) -> String {
         match self.subject {
             Subject::Question(_) => INSTRUCTIONS.to_owned(),
+            _ if self.asks_for_action => {
+                format!("{INSTRUCTIONS}{INSTRUCTIONS_FOR_INCIDENT}{INSTRUCTIONS_FOR_ACTION}")
+            }
             Subject::Incident { .. } => format!("{INSTRUCTIONS}{INSTRUCTIONS_FOR_INCIDENT}"),
         }
     }
@@ -150,6 +175,13 @@ impl Task {
             properties["service"] = json!({ "type": "string", "enum": ids });
             required.extend(["cause", "service"]);
         }
+        if self.asks_for_action {
+            let names: Vec<_> = ACTIONS.into_iter().chain([NO_ACTION]).collect();
+            properties["action"] = json!({ "type": "string", "enum": names });
+            properties["workload"] = json!({ "type": "string" });
+            properties["value"] = json!({ "type": "string" });
+            required.extend(["action", "workload", "value"]);
+        }
         json!({
             "type": "object",
             "additionalProperties": false,
@@ -184,6 +216,7 @@ impl Task {
         Ok(Conclusion {
             text: clean(answer.answer.trim(), TEXT_CHARS_MAX),
             known_cause: self.known_cause(&answer),
+            action: named_action(&answer).filter(|_| self.asks_for_action),
             citations: answer.citations,
             command: answer.command.filter(|command| is_plain_command(command)),
         })
@@ -201,6 +234,22 @@ impl Task {
         let index = (0..services.len()).find(|index| service_id(*index) == *id)?;
         Some((*cause, services[index].clone()))
     }
+}
+
+/// Picket chooses all amounts, so that two models can agree.
+fn named_action(answer: &Answer) -> Option<NamedAction> {
+    let action = ACTIONS
+        .into_iter()
+        .find(|name| answer.action.as_deref() == Some(name))?;
+    let value = answer
+        .value
+        .as_deref()
+        .filter(|_| matches!(action, "rollback" | "revert"));
+    Some(NamedAction {
+        service: clean(answer.workload.as_ref()?, NAME_CHARS_MAX),
+        action: action.to_owned(),
+        value: clean(value.unwrap_or_default(), NAME_CHARS_MAX),
+    })
 }
 
 fn service_id(index: usize) -> String {

@@ -55,6 +55,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .extend(of_cluster.map(|service| (service.clone(), echo)));
         self.pace_watches(now).await;
         self.read_playbooks(now).await;
+        self.support_suggestions(epoch, now).await;
         let rolling_out = self.actions_rolling_out(&open).await;
         let read = self
             .reader
@@ -84,6 +85,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             readings.insert(id, sizes);
         }
         self.attest_triggers(&mut services, &readings, now);
+        self.attest_harm(&mut services, &readings, now);
         self.foreign_changes.forget_deleted(seen_at);
         let cluster = self.settings.cluster.clone();
         let mut facts = ClusterFacts {

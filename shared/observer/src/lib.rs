@@ -26,6 +26,7 @@ mod revision_health;
 mod security_rules;
 mod settings;
 mod suffering;
+mod suggestions;
 mod triggers;
 mod watching;
 
@@ -118,6 +119,7 @@ pub struct Observer<B, C, R> {
     isolated: IsolatedPods,
     fired_rules: FiredRules,
     triggers: triggers::TriggerInputs,
+    suggestions: suggestions::SuggestionSupport,
     grades: Vec<(EntryId, Outcome)>,
     foreign_changes: ExternalChangeTracker,
     /// The last report of the cluster's state that the coordinator accepted.
@@ -186,6 +188,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             isolated: IsolatedPods::default(),
             fired_rules: FiredRules::default(),
             triggers: triggers::TriggerInputs::default(),
+            suggestions: suggestions::SuggestionSupport::default(),
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
             posted: None,

@@ -54,7 +54,10 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         let is_needed = !self.troubled_workloads().is_empty() || !self.watches.is_empty();
         if is_needed && mark_if_due(&mut self.triggers.read_at, now, READ_INTERVAL_MS) {
             match self.coordinator.status().await {
-                Ok(status) => self.triggers.playbooks.listed = status.playbooks.listed,
+                Ok(status) => {
+                    self.suggestions.follow(&status, now);
+                    self.triggers.playbooks.listed = status.playbooks.listed;
+                }
                 Err(error) => tracing::warn!(%error, "failed to read the playbooks; retrying"),
             }
         }
@@ -69,7 +72,7 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         })
     }
 
-    fn troubled_workloads(&self) -> BTreeSet<&ServiceId> {
+    pub(super) fn troubled_workloads(&self) -> BTreeSet<&ServiceId> {
         let harm = self.active.iter().filter(|one| is_harm(one));
         harm.flat_map(|one| std::iter::once(&one.service).chain(&one.peer))
             .chain(self.harmful_problems().map(|one| &one.workload))

@@ -21,6 +21,7 @@ use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Proposal;
 use picket_core::rules::RuleQuestion;
 use picket_core::severity::Severity;
+use picket_core::suggested::Suggestion;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,8 @@ pub struct Decision {
     pub approved_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suggestion: Option<Box<Suggestion>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub playbook: Option<Box<PlaybookRef>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,6 +102,7 @@ impl Decision {
             violations: entry.violations.clone(),
             approved_by: entry.approver(),
             requested_by: entry.requested_by.clone(),
+            suggestion: entry.suggestion.clone(),
             playbook: entry.playbook.clone(),
             standing_approval_by: entry.standing_approval_by.clone(),
             obstacle: entry.obstacle,

@@ -1,15 +1,18 @@
-//! Tests each configured language model with one small call.
+//! Tests each configured language model with a few calls.
 
 use super::report::CheckResult;
 use crate::setup::models::{ConfiguredModel, configured_models};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::config::Config;
-use picket_core::opinion::{ModelRequest, UnusableReason};
+use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
 use picket_core::ports::ModelClient as _;
 use picket_models::Budget;
 use serde_json::{Value, json};
 use std::time::Instant;
+
+/// More than Ollama's default context, and less than the guide asks for. Each word is a token.
+const LONG_PROMPT_TOKENS: usize = 6_000;
 
 pub(super) async fn check_models(config: &Config) -> Vec<CheckResult> {
     let mut checks = Vec::new();
@@ -61,6 +64,22 @@ async fn check_model(model: &ConfiguredModel<'_>) -> CheckResult {
         return CheckResult::failed(name, why.to_string(), advice(&why, model.key));
     }
     let (seconds, mut cost_micro_usd) = (started.elapsed().as_secs_f64(), reply.cost_micro_usd);
+    // A provider's own API has room, and would bill the long prompt.
+    if !model.is_hosted() {
+        let long = ModelRequest {
+            data: "word ".repeat(LONG_PROMPT_TOKENS),
+            ..request.clone()
+        };
+        let reply = client
+            .ask(&Digest::of(b"doctor with a long prompt"), long)
+            .await;
+        cost_micro_usd += reply.cost_micro_usd;
+        if let Some(found) = context_problem(&reply) {
+            let advice =
+                "give it a context of at least 8,192 tokens, for Ollama with OLLAMA_CONTEXT_LENGTH";
+            return CheckResult::warning(name, found, advice);
+        }
+    }
     // A second opinion needs no tools.
     if !model.key.contains("second_opinion") {
         let tool = picket_core::opinion::ToolDefinition {
@@ -91,6 +110,17 @@ async fn check_model(model: &ConfiguredModel<'_>) -> CheckResult {
         Some(problem) => CheckResult::warning(name, found, problem),
         None => CheckResult::ok(name, found),
     }
+}
+
+/// A server with a small context refuses the prompt, or drops its beginning without a word.
+fn context_problem(reply: &ModelReply) -> Option<String> {
+    if let Err(why) = &reply.text {
+        return Some(format!(
+            "answers, but not to a prompt of {LONG_PROMPT_TOKENS} tokens: {why}"
+        ));
+    }
+    let read = reply.usage?.tokens();
+    (read < LONG_PROMPT_TOKENS as u64).then(|| format!("read only about {read} of {LONG_PROMPT_TOKENS} tokens, so a long investigation loses its question"))
 }
 
 fn advice(why: &UnusableReason, key: &str) -> String {

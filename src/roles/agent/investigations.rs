@@ -1,19 +1,21 @@
 //! Runs the agents' investigations in the background.
 
+use super::suggestions::Switch;
 use crate::roles::agent::tool_sources::BusSources;
 use crate::setup::wiring::Wiring;
 use picket_core::ports::ModelClient as _;
 use picket_diagnosis::investigating::StartInvestigation;
-use picket_investigation::{Investigator, Scope, Task, investigate};
+use picket_investigation::{Investigator, Reach, Scope, Task, investigate};
 use picket_models::HttpModel;
-use picket_nats::JetStreamBus;
+
 use std::sync::Arc;
 
 /// Returns an investigator for each of the `models`, unless investigations are switched off.
 pub(super) fn investigators(
     wiring: &Wiring,
-    bus: &JetStreamBus,
+    sources: &BusSources,
     models: &[HttpModel],
+    switch: &Switch,
 ) -> Vec<StartInvestigation> {
     let settings = &wiring.config.diagnostics;
     if !settings.investigation.enabled {
@@ -28,13 +30,14 @@ pub(super) fn investigators(
             limits: settings.investigation.clone(),
             output_tokens_max: settings.models.max_output_tokens,
         };
-        let sources = BusSources::new(bus.clone(), wiring.clock_fn());
+        let (sources, switch) = (sources.clone(), switch.clone());
         let shared: Arc<(Investigator<HttpModel>, _)> = Arc::new((investigator, sources));
         Box::new(move |incident, causes, progress| {
-            let (scope, task) = (
-                Scope::of_incident(incident),
-                Task::incident(incident, causes),
-            );
+            let mut scope = Scope::of_incident(incident);
+            let mut task = Task::incident(incident, causes);
+            if switch.is_on() {
+                (scope, task) = (scope.with_reach(Reach::Options), task.with_action());
+            }
             let shared = shared.clone();
             tokio::spawn(async move {
                 let (investigator, sources) = &*shared;

@@ -141,9 +141,12 @@ async fn act_as_user(
 ) -> Result<Response, Problem> {
     let headers = request.headers().clone();
     let session = relay.sign_in.session(&headers).await?;
-    // The coordinator refuses the commands of such a token itself.
+    // The coordinator refuses the commands of such a token itself, except for a suggestion. That must
+    // come from the tool, which adds Picket's objections.
     let path = request.uri().path().strip_prefix(PREFIX);
-    let is_harmless = request.method() == Method::GET || matches!(path, Some(RECORDS | SUBMIT));
+    let is_harmless = request.method() == Method::GET
+        || path == Some(RECORDS)
+        || (path == Some(SUBMIT) && !session.may_suggest);
     if session.is_read_only && !is_harmless {
         let why = "this token is read-only".to_owned();
         return Err(Problem(StatusCode::FORBIDDEN, why));

@@ -100,7 +100,7 @@ pub fn watch_pages<B: Bus + 'static, C: Coordinator + 'static>(
         let (mut pages, mut revision) = (PublishedPages::default(), 0);
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut mutes = KnownMutes::default();
+        let (mut mutes, mut investigated) = (KnownMutes::default(), 0);
         while !sender.is_closed() {
             ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
@@ -115,6 +115,16 @@ pub fn watch_pages<B: Bus + 'static, C: Coordinator + 'static>(
             }
             if is_read {
                 sender.send_replace(pages.needs());
+            }
+            if is_read
+                && pages.open().next().is_some()
+                && let Ok(found) = topics::INVESTIGATION
+                    .all()
+                    .read_new(&bus, &mut investigated)
+                    .await
+            {
+                surroundings
+                    .send_modify(|all| found.for_each(|found| all.add_investigation(found)));
             }
         }
     });

@@ -65,6 +65,7 @@ impl Ledger {
             holds: BTreeMap::new(),
             steering: Default::default(),
             playbooks: Default::default(),
+            suggestions: Default::default(),
             approval_refusals: BTreeMap::new(),
         };
         Self {

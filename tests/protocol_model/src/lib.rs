@@ -31,7 +31,8 @@
 //! after a STOP.
 //!
 //! A person's request has no step of its own: its way is that of a mitigation whose approval arrives
-//! at once. Who may send it is a matter of identities, which the simulations check.
+//! at once. A model's suggestion takes the same way without that approval. Who may send either is a
+//! matter of identities, which the simulations check.
 //!
 //! A playbook's standing approval exists from the start and allows one run. Giving it, caps and
 //! suspension are left to the state machine's tests.
@@ -134,6 +135,7 @@
 //! | RetryCurrentEpoch | - | retry | I6 | 14 |
 //! | RevertUnchanged | - | revert | REVERT | 6 |
 //! | MitigationAsks | - | mitigation | I12 | 3 |
+//! | SuggestionAsks | - | suggestion | I7 | 3 |
 //! | StandingExact | - | standing | I7 | 3 |
 //! | StandingEnds | - | standing | I7 | 4 |
 //! | TriggerAtClaim | - | standing | I7 | 4 |

@@ -114,6 +114,8 @@ pub enum Rule {
     RevertUnchanged,
     /// A mitigation needs approval in every phase and at every severity (I12).
     MitigationAsks,
+    /// A model's suggestion is no approval, as a person's request would be, in any phase (I7).
+    SuggestionAsks,
     /// A standing approval covers exactly one action on one workload (I7).
     StandingExact,
     /// A standing approval that has ended allows no claim, also under an earlier permit.
@@ -125,7 +127,7 @@ pub enum Rule {
 }
 
 impl Rule {
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 50] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -171,6 +173,7 @@ impl Rule {
         Self::UndoWaitsForShare,
         Self::RevertUnchanged,
         Self::MitigationAsks,
+        Self::SuggestionAsks,
         Self::StandingExact,
         Self::StandingEnds,
         Self::TriggerAtClaim,

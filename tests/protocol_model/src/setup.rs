@@ -63,6 +63,8 @@ pub struct ActionSpec {
     pub reverts: bool,
     /// True if the action is for harm whose cause is not known.
     pub mitigates: bool,
+    /// True if a language model suggests the action.
+    pub suggested: bool,
     /// Set if the agent proposes it in a playbook's name.
     pub playbook: Option<PlaybookUse>,
     /// The restore epochs in which it can be proposed, as bits.
@@ -84,6 +86,7 @@ impl ActionSpec {
         saving: false,
         reverts: false,
         mitigates: false,
+        suggested: false,
         playbook: None,
         restore_epochs: 3,
     };

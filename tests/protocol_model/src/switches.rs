@@ -196,6 +196,7 @@ pub const ALL: &[RuleOffCase] = &[
     ),
     rule_off_case(Rule::RevertUnchanged, &[], c::REVERT, Invariant::Revert, 6),
     rule_off_case(Rule::MitigationAsks, &[], c::MITIGATION, Invariant::I12, 3),
+    rule_off_case(Rule::SuggestionAsks, &[], c::SUGGESTION, Invariant::I7, 3),
     rule_off_case(Rule::StandingExact, &[], c::STANDING, Invariant::I7, 3),
     rule_off_case(Rule::StandingEnds, &[], c::STANDING, Invariant::I7, 4),
     rule_off_case(Rule::TriggerAtClaim, &[], c::STANDING, Invariant::I7, 4),

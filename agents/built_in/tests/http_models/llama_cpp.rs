@@ -6,7 +6,7 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::config::{InvestigationSettings, ModelPrice, Models, ReasonerProvider, Span};
 use picket_core::investigation::{Investigation, InvestigationEnd};
 use picket_diagnosis::investigating::{InvestigatingEngine, StartInvestigation};
-use picket_investigation::{Investigator, MemorySources, Scope, Task, investigate};
+use picket_investigation::{Investigator, MemorySources, Reach, Scope, Task, investigate};
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -165,8 +165,25 @@ async fn completes_a_diagnosis_an_investigation_and_a_question() {
     println!("{:?}", answered.conclusion);
     assert_completed(&answered);
 
-    // Another process finds what these three have cost.
-    let late = server.investigator(&bus, opinion.cost_usd + found.cost_usd + answered.cost_usd);
+    // The further tools and the question for an action have the same budgets. This model may ramble
+    // until the limit of tokens cuts it off.
+    let wider = scope.clone().with_reach(Reach::Options);
+    let with_action = Task::incident(&incident, &causes).with_action();
+    let named = investigate(&investigator, &sources, &wider, &with_action, |_| {}).await;
+    println!("{named:?}");
+    let why = UnusableReason::Truncated;
+    let ends = [
+        InvestigationEnd::Answered,
+        InvestigationEnd::Unusable { why },
+    ];
+    assert!(ends.contains(&named.end) && named.steps.len() == 2);
+    assert!(named.tokens > 0 && (named.cost_usd * 1e6).round() as u64 == named.tokens);
+
+    // Another process finds what these have cost.
+    let late = server.investigator(
+        &bus,
+        opinion.cost_usd + found.cost_usd + answered.cost_usd + named.cost_usd,
+    );
     let refused = investigate(&late, &sources, &scope, &task, |_| {}).await;
     let why = UnusableReason::HourSpent;
     assert_eq!(

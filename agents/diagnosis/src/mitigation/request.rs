@@ -10,14 +10,18 @@ use crate::circumstances::{
 };
 use crate::engine::EngineSettings;
 use crate::retrieve::Retriever;
-use crate::size::{RemedyTarget, more_capacity};
+use crate::size::{RemedyTarget, container_name, more_capacity};
 use picket_core::action::{Action, Remediation};
 use picket_core::action_query::{ActionReview, WantedAction};
-use picket_core::change::{FieldChange, FieldPath, FieldValue};
+use picket_core::change::{FieldChange, FieldPath, FieldValue, WayBack};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, PortResult, Readings};
+use picket_core::requests::{RequestChange, Requested};
 use picket_core::workload::unsupported_reason;
+
+const NO_MAIN_CONTAINER: &str = "Picket cannot tell its main container; a person can name it in \
+    the annotation kubectl.kubernetes.io/default-container";
 
 /// Returns the action with its values.
 ///
@@ -50,6 +54,14 @@ pub fn size_request(
             };
             scale(readings, known.desired, replicas.unwrap_or_else(suggested))
         }
+        WantedAction::Revert { change } => revert(service, change, context),
+        WantedAction::MemoryLimit { .. } | WantedAction::CpuRequest { .. }
+            if readings.container.is_none() =>
+        {
+            Err(NO_MAIN_CONTAINER.to_owned())
+        }
+        WantedAction::MemoryLimit { bytes } => memory_limit(service, readings, bytes),
+        WantedAction::CpuRequest { millicores } => cpu_request(service, readings, millicores),
     };
     let action = Action {
         service: service.clone(),
@@ -101,6 +113,69 @@ fn scale(readings: &Readings, from: u32, replicas: u32) -> Result<Remediation, S
             autoscaler.name
         )),
     }
+}
+
+/// The change may have been recorded with the failure of a caller.
+fn revert(
+    service: &ServiceId,
+    change: u32,
+    context: &DiagnosisContext,
+) -> Result<Remediation, String> {
+    let failures = context
+        .readings
+        .values()
+        .filter_map(|known| known.failure.as_ref());
+    let mut suspects = failures.flat_map(|failure| &failure.suspects);
+    let found = suspects.find_map(|suspect| match &suspect.way_back {
+        WayBack::Revert(revert) if suspect.workload == *service && revert.number() == change => {
+            Some(revert.clone())
+        }
+        _ => None,
+    });
+    let revert = found.ok_or("Picket can revert no change with this number there")?;
+    Ok(Remediation::RevertChange { revert })
+}
+
+/// Without a value, it doubles the limit of the main container.
+fn memory_limit(
+    service: &ServiceId,
+    readings: &Readings,
+    bytes: Option<u64>,
+) -> Result<Remediation, String> {
+    let limit = readings
+        .memory_limit_bytes
+        .ok_or("it has no memory limit")?;
+    Ok(Remediation::SetMemoryLimit {
+        container: container_name(readings, service),
+        limit_bytes: bytes.unwrap_or((2.0 * limit) as u64),
+    })
+}
+
+/// Without a value, it doubles the request of the main container, up to its limit.
+fn cpu_request(
+    service: &ServiceId,
+    readings: &Readings,
+    millicores: Option<u64>,
+) -> Result<Remediation, String> {
+    let (container, resource) = (container_name(readings, service), Requested::Cpu);
+    let from = resource.amount(readings.cpu_request_cores.ok_or("it has no CPU request")?);
+    let most = readings
+        .cpu_limit_cores
+        .map_or(u64::MAX, |cores| resource.amount(cores));
+    let to = millicores.unwrap_or(most.min(from.saturating_mul(2)));
+    if to > most || from == most {
+        let limit = resource.format(most);
+        return Err(format!(
+            "its CPU limit is {limit}, and Picket raises no CPU limit; add replicas instead"
+        ));
+    }
+    let changes = vec![RequestChange {
+        container,
+        resource,
+        from,
+        to,
+    }];
+    Ok(Remediation::SetRequests { changes })
 }
 
 /// Returns `None` without harm.

@@ -39,8 +39,13 @@ pub(crate) fn describe_request(entry: &LedgerEntry) -> String {
         .or_else(|| entry.why_not_done())
         .or_else(|| entry.why_waiting())
         .map(|why| format!(" ({why})"));
+    let who = if entry.proposal.is_suggested() {
+        "a model suggested"
+    } else {
+        "a person asked"
+    };
     format!(
-        "a person asked to {}: {result}{}",
+        "{who} to {}: {result}{}",
         entry.work.action().sentence(),
         why.unwrap_or_default()
     )
@@ -63,6 +68,7 @@ impl IncidentCase {
                 .first()
                 .is_some_and(|(at, _)| *at >= incident.onset);
         let is_new = entry.proposal.is_requested()
+            && !entry.is_only_suggested()
             && entry.parent.is_none()
             && entry.state != EntryState::Denied
             && (entry.proposal.incident == incident.id || is_during);

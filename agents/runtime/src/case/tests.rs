@@ -155,6 +155,7 @@ fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
         approved_by: approved_by.map(Into::into),
         first_approved_by: None,
         requested_by: None,
+        suggestion: None,
         playbook: None,
         standing_approval_by: None,
         obstacle: None,

@@ -8,7 +8,7 @@ use picket_core::facts::ClusterFacts;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of actions per hour that are kept for a cluster. No configured rate can be
 /// higher.
@@ -36,6 +36,9 @@ pub(crate) struct ClusterRecord {
     /// Actions and failures of the last hour, and the circuit breaker.
     #[serde(default)]
     pub recent: RecentActivity,
+    /// The epochs of the current observer and actuator, if they support suggestions.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub able_to_suggest: BTreeSet<u64>,
 }
 
 /// A cluster's actions and failures of the last hour, and its circuit breaker.

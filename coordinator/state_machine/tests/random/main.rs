@@ -14,6 +14,8 @@ mod recorded;
 mod revert_samples;
 mod sequences;
 mod snapshots;
+#[path = "../../src/tests/suggestion_samples.rs"]
+mod suggestion_samples;
 #[path = "../../src/tests/world.rs"]
 #[allow(dead_code, reason = "the crate's own tests use more of it")]
 mod world;

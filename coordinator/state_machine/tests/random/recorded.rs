@@ -461,6 +461,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         // No release has level 20 or 21 as its newest.
         (RuleLevel::PLAYBOOKS, 52),
         (RuleLevel::LASTING_APPROVALS, 52),
+        (RuleLevel::SUGGESTIONS, 55),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

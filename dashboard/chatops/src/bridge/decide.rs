@@ -137,6 +137,13 @@ pub fn due_entry_messages(
     };
     let mut all = Vec::new();
     for channel in NotificationChannel::CHATS {
+        // A webhook may lead to a pager.
+        if channel == NotificationChannel::Webhook
+            && entry.suggestion.is_some()
+            && attention_needed(entry) == AttentionNeeded::Asking
+        {
+            continue;
+        }
         all.extend(
             due_chat_messages(sent_log.and_then(|s| s.last_message(channel)), entry, now)
                 .into_iter()

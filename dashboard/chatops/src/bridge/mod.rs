@@ -1,5 +1,6 @@
 //! Follows the ledger and sends each necessary message once per channel.
 
+pub(crate) mod conclusions;
 pub mod decide;
 pub mod entry_cache;
 pub mod follow;

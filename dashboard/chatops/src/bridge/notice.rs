@@ -11,6 +11,8 @@ pub enum NoticeKind {
     Playbook,
     /// The end of a page whose workload the receiver may not know.
     Incident,
+    /// What a model has found about an incident.
+    Conclusion,
 }
 
 impl NoticeKind {
@@ -21,6 +23,7 @@ impl NoticeKind {
             Self::Test => "test",
             Self::Playbook => "playbook",
             Self::Incident => "incident",
+            Self::Conclusion => "conclusion",
         }
     }
 }

@@ -136,6 +136,7 @@ impl HealthNotifier {
                 &self.store,
                 &self.queues,
             );
+            super::conclusions::announce(&surroundings, &self.routes, &self.store, &self.queues);
         }
     }
 }

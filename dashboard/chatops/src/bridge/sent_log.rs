@@ -167,6 +167,14 @@ impl SentMessageLog {
         }
     }
 
+    /// Closes a chat message without a further one.
+    pub(super) fn forget(&mut self, id: &EntryId, channel: NotificationChannel) {
+        if let Some(sent) = self.entries.get_mut(id) {
+            sent.chats.remove(&channel);
+        }
+        self.entries.retain(|_, sent| !sent.is_empty());
+    }
+
     /// Returns the ledger entries that have an unresolved message or alert on at least one channel.
     pub fn ids(&self) -> impl Iterator<Item = &EntryId> {
         self.entries.keys()

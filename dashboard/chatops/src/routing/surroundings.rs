@@ -3,6 +3,7 @@
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::pages::Need;
 use picket_core::steering::Steering;
 use picket_core::time::Timestamp;
@@ -59,6 +60,8 @@ pub struct Parties {
     pub entries: BTreeSet<EntryId>,
     pub has_recovered: bool,
     pub ended_at: Option<Timestamp>,
+    /// Kept only while the incident is open, and without its steps.
+    pub investigation: Option<Box<PublishedInvestigation>>,
 }
 
 impl Surroundings {
@@ -70,6 +73,9 @@ impl Surroundings {
         parties.ended_at =
             (incident.status == IncidentStatus::Resolved).then_some(incident.updated_at);
         parties.entries.extend(record.entry.clone());
+        parties
+            .investigation
+            .take_if(|_| parties.ended_at.is_some());
         parties.named.extend(named.iter().copied().cloned());
 
         let mut retold = vec![&incident.service];
@@ -106,6 +112,15 @@ impl Surroundings {
             parties.retold.extend([suspect.workload.clone(), changed]);
         }
         self.forget_ended();
+    }
+
+    /// Adds what a model has found about an incident that is known and open.
+    pub fn add_investigation(&mut self, mut found: PublishedInvestigation) {
+        let parties = self.incidents.get_mut(&found.incident);
+        if let Some(parties) = parties.filter(|parties| parties.ended_at.is_none()) {
+            found.investigation.steps = Vec::new();
+            parties.investigation = Some(Box::new(found));
+        }
     }
 
     fn forget_ended(&mut self) {

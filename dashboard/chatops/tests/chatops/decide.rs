@@ -75,6 +75,20 @@ fn messages_per_state(
 }
 
 #[test]
+fn a_suggestion_asks_in_chat_and_wakes_nobody() {
+    let mut entry = entry_awaiting_approval("a");
+    entry.severity = Severity::One;
+    let suggestion =
+        serde_json::json!({ "by": { "owner": "user:kim", "name": "a" }, "reason": "" });
+    entry.suggestion = serde_json::from_value(suggestion).unwrap();
+    assert_eq!(
+        send_due_messages(&mut SentMessageLog::default(), &entry),
+        [NotificationChannel::Slack, NotificationChannel::Teams]
+            .map(|channel| (channel, MessageKind::Ask))
+    );
+}
+
+#[test]
 fn chats_follow_approval_lifecycle() {
     for channel in [NotificationChannel::Slack, NotificationChannel::Teams] {
         let sent = messages_per_state(

@@ -54,6 +54,7 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        suggestion: None,
         playbook: None,
         standing_approval_by: None,
         obstacle: None,

@@ -1,4 +1,4 @@
-//! Serves the read-only tools, and answers questions from them. The caller's roles are the scope.
+//! Serves the tools, and answers questions from them. The caller's roles are the scope.
 
 use crate::ServerState;
 use crate::caller::Caller;
@@ -9,14 +9,17 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use picket_core::access::Role;
+use picket_core::action::Digest;
+use picket_core::coordination::{self, Command, LedgerEntry};
 use picket_core::investigation::{Investigation, InvestigationEnd};
 use picket_core::knowledge::Document;
 use picket_core::ports::TopicValue;
+use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::time::Timestamp;
 use picket_dashboard_api::ask::{
     self as api, Answer, QUESTION_CHARS_MAX, Question, Step, Tool, ToolResult,
 };
-use picket_investigation::{Scope, Sources, TOOLS, ToolError, ToolOutput};
+use picket_investigation::{Ledger, Reach, Scope, Sources, ToolError, ToolOutput};
 use picket_store::{StoreRequest, StoreResponse};
 use serde_json::{Map, Value};
 use std::time::Duration;
@@ -25,6 +28,8 @@ use std::time::Duration;
 pub const MODEL_QUESTIONS_MAX: usize = 2;
 /// Searches and calls of tools that run at the same time.
 pub const TOOL_READS_MAX: usize = 4;
+/// How many ended entries are searched for the result of a suggestion.
+const ENDED_ENTRIES_MAX: usize = 256;
 const TURN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A language model that answers questions with the tools.
@@ -41,26 +46,69 @@ pub trait QuestionModel: Send + Sync {
 /// Leaves time for a search within the minute that the page and most proxies wait.
 pub const ANSWER_TIME_MAX: Duration = Duration::from_secs(45);
 
-impl Sources for ServerState {
+impl Sources for Caller {
     fn now(&self) -> Timestamp {
-        (self.clock)()
+        (self.server.clock)()
     }
 
     fn latest<'a>(&'a self, prefix: &'a str) -> Call<'a, Vec<TopicValue>> {
-        self.mesh.latest(prefix, 0)
+        self.server.mesh.latest(prefix, 0)
     }
 
     fn ask_store(&self, request: StoreRequest) -> Call<'_, StoreResponse> {
-        self.mesh.ask_store(request)
+        self.server.mesh.ask_store(request)
     }
 
     fn documents(&self) -> &[Document] {
-        &self.runbooks
+        &self.server.runbooks
+    }
+
+    fn put<'a>(&'a self, topic: &'a str, value: Vec<u8>) -> Call<'a, ()> {
+        self.server.mesh.put(topic, value)
+    }
+
+    fn ledger(&self) -> Option<&dyn Ledger> {
+        self.may_suggest.then_some(self)
     }
 }
 
-pub async fn list_tools(_: Caller) -> Json<Vec<Tool<Value>>> {
-    let tools = TOOLS.iter().map(|tool| Tool {
+impl Ledger for Caller {
+    fn check(&self, request: ActionRequest) -> Call<'_, RequestCheck> {
+        self.server
+            .mesh
+            .check_request(self.token.clone(), request, true)
+    }
+
+    fn submit(&self, command: Command) -> Call<'_, coordination::Answer> {
+        // A repeated call finds the first suggestion open, and is refused.
+        let digest = Digest::of(format!("{command:?}").as_bytes());
+        let id = format!("suggest-{}-{:.16}", self.now().0, digest.0);
+        Box::pin(async move {
+            let answer = self
+                .server
+                .mesh
+                .submit(self.token.clone(), id.into(), command)
+                .await;
+            self.server.refresh.notify_one();
+            answer
+        })
+    }
+
+    fn entries(&self) -> Call<'_, Vec<LedgerEntry>> {
+        self.server.mesh.entries(ENDED_ENTRIES_MAX)
+    }
+}
+
+const fn reach_of(caller: &Caller) -> Reach {
+    if caller.may_suggest {
+        Reach::Suggestions
+    } else {
+        Reach::Present
+    }
+}
+
+pub async fn list_tools(caller: Caller) -> Json<Vec<Tool<Value>>> {
+    let tools = reach_of(&caller).tools().map(|tool| Tool {
         name: tool.name.to_owned(),
         description: tool.description.to_owned(),
         schema: tool.schema(),
@@ -89,8 +137,11 @@ pub async fn call_tool(
     Json(arguments): Json<Map<String, Value>>,
 ) -> Reply<ToolResult> {
     let (server, scope) = (&*caller.server, Scope::of_caller(caller.access.clone()));
-    let arguments = Value::Object(arguments);
-    let call = picket_investigation::call_tool(server, &scope, &name, &arguments);
+    let (scope, arguments) = (
+        scope.with_reach(reach_of(&caller)),
+        Value::Object(arguments),
+    );
+    let call = picket_investigation::call_tool(&caller, &scope, &name, &arguments);
     match in_turn(server, call).await? {
         Err(ToolError::UnknownTool) => {
             let message = "There is no such tool. /api/tools lists them.";
@@ -116,7 +167,7 @@ pub async fn ask(caller: Caller, Json(asked): Json<Question>) -> Reply<Answer> {
         (Some(_), None) => "Asking the model needs the role approver",
         (Some(_), Some(Err(_))) => "The model is busy with other questions",
         (Some(model), Some(Ok(_turn))) => {
-            let done = model.answer(server, &scope, question).await;
+            let done = model.answer(&caller, &scope, question).await;
             let by = caller.access.who.as_str();
             tracing::info!(by, cost_usd = done.cost_usd, end = %done.end, "a model was asked");
             answer.investigation = Some(describe_investigation(&done));
@@ -126,7 +177,7 @@ pub async fn ask(caller: Caller, Json(asked): Json<Question>) -> Reply<Answer> {
             "The model reached no answer"
         }
     };
-    let search = picket_investigation::search(server, &scope, question);
+    let search = picket_investigation::search(&caller, &scope, question);
     for call in in_turn(server, search).await? {
         let ToolResult { text, is_error } = to_result(call.result);
         answer.found.push(Step {

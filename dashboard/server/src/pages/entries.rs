@@ -56,6 +56,7 @@ pub fn from_decision(decision: Decision) -> LedgerEntry {
         report: None,
         outcome: decision.outcome,
         requested_by: decision.requested_by,
+        suggestion: decision.suggestion,
         playbook: decision.playbook,
         standing_approval_by: decision.standing_approval_by,
         obstacle: decision.obstacle,

@@ -210,10 +210,14 @@ pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<IncidentDetai
         words: words::cause_label(cause),
     };
     let detail = describe(&view, &record, parts, &entries, notice);
+    let mut detail = detail.ok_or_else(|| Failure::not_found("incident"))?;
+    if record.is_from_api() {
+        detail.investigation = super::suggesters::investigation_of(&caller, &record).await;
+    }
     Ok(Json(IncidentDetail {
         steering,
         causes: causes.into_iter().map(choice).collect(),
-        ..detail.ok_or_else(|| Failure::not_found("incident"))?
+        ..detail
     }))
 }
 

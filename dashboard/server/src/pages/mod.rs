@@ -27,3 +27,4 @@ pub mod savings;
 pub mod security;
 pub mod service_policy;
 pub mod steering;
+pub mod suggesters;

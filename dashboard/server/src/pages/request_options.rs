@@ -1,4 +1,4 @@
-//! Where a person can ask for an action, and the policy's switch that allows it.
+//! Where a person can ask for an action, and the policy's switches for requests and suggestions.
 
 use super::policy::not_saved;
 use crate::caller::Caller;
@@ -23,26 +23,68 @@ const fn permission_to_set(allow: bool) -> Permission {
     }
 }
 
-fn switch(view: &View) -> RequestSwitch {
-    let Some(policy) = view.polled.policy.as_deref().map(|known| &known.policy) else {
-        return RequestSwitch {
-            sentence: "Picket takes no request until the coordinator answers.".to_owned(),
-            ..RequestSwitch::default()
+/// A key of the policy that is on or off.
+pub struct Switch {
+    pub key: &'static str,
+    /// The end of its route, which also names it in metrics.
+    pub route: &'static str,
+    /// What it allows, with a capital.
+    pub subject: &'static str,
+    /// The same in the policy's history.
+    pub in_history: &'static str,
+    pub when_on: &'static str,
+    pub field: fn(&mut Policy) -> &mut bool,
+}
+
+const REQUESTS: Switch = Switch {
+    key: "allow_requests",
+    route: "allow-requests",
+    subject: "Requests",
+    in_history: "actions on request",
+    when_on: "Operators can restart, roll back and scale their workloads.",
+    field: |policy| &mut policy.allow_requests,
+};
+
+impl Switch {
+    pub fn show(&self, view: &View) -> RequestSwitch {
+        let Some(mut policy) = view
+            .polled
+            .policy
+            .as_deref()
+            .map(|known| known.policy.clone())
+        else {
+            return RequestSwitch {
+                sentence: "Picket takes no request until the coordinator answers.".to_owned(),
+                ..RequestSwitch::default()
+            };
         };
-    };
-    let is_on = policy.allow_requests;
-    RequestSwitch {
-        is_on,
-        sentence: match (is_on, &policy.file) {
-            (true, _) => "Operators can restart, roll back and scale their workloads.".to_owned(),
-            (false, None) => "Requests are off until an admin allows them.".to_owned(),
-            (false, Some(file)) => {
-                format!("Requests are off until an admin sets `allow_requests: true` in {file}.")
-            }
-        },
-        can_change: policy.file.is_none()
-            && view.access.may(permission_to_set(!is_on), &Target::mesh()),
-        version: policy.version,
+        let (is_on, key, subject) = (*(self.field)(&mut policy), self.key, self.subject);
+        RequestSwitch {
+            is_on,
+            sentence: match (is_on, &policy.file) {
+                (true, _) => self.when_on.to_owned(),
+                (false, None) => format!("{subject} are off until an admin allows them."),
+                (false, Some(file)) => {
+                    format!("{subject} are off until an admin sets `{key}: true` in {file}.")
+                }
+            },
+            can_change: policy.file.is_none()
+                && view.access.may(permission_to_set(!is_on), &Target::mesh()),
+            version: policy.version,
+        }
+    }
+
+    pub async fn set(&self, caller: &Caller, act: &SwitchRequest) -> Reply<CommandResult> {
+        caller.require(permission_to_set(act.allow), &Target::mesh())?;
+        let in_force = caller.server.mesh.policy_view().await?.policy;
+        let mut draft = in_force.clone();
+        *(self.field)(&mut draft) = act.allow;
+        let verb = if act.allow { "allow" } else { "forbid" };
+        let why = reason_or(&act.why, "no reason given");
+        let comment = format!("{verb} {} ({why})", self.in_history);
+        let next = in_force.next_version(draft, act.version, &comment);
+        let command = next.map_err(not_saved)?.into_command(&in_force);
+        submit(caller, self.route, &act.request_id, command).await
     }
 }
 
@@ -89,28 +131,15 @@ pub fn describe(view: &View, services: &[&ServiceId]) -> RequestOptions {
         }
     }
     RequestOptions {
-        switch: switch(view),
+        switch: REQUESTS.show(view),
         targets,
     }
 }
 
 pub async fn show_switch(caller: Caller) -> Reply<RequestSwitch> {
-    Ok(Json(switch(&caller.view())))
+    Ok(Json(REQUESTS.show(&caller.view())))
 }
 
 pub async fn set_switch(caller: Caller, Json(act): Json<SwitchRequest>) -> Reply<CommandResult> {
-    caller.require(permission_to_set(act.allow), &Target::mesh())?;
-    let in_force = caller.server.mesh.policy_view().await?.policy;
-    let draft = Policy {
-        allow_requests: act.allow,
-        ..in_force.clone()
-    };
-    let verb = if act.allow { "allow" } else { "forbid" };
-    let comment = format!(
-        "{verb} actions on request ({})",
-        reason_or(&act.why, "no reason given")
-    );
-    let next = in_force.next_version(draft, act.version, &comment);
-    let command = next.map_err(not_saved)?.into_command(&in_force);
-    submit(&caller, "allow-requests", &act.request_id, command).await
+    REQUESTS.set(&caller, &act).await
 }

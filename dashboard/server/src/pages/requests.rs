@@ -18,7 +18,7 @@ use picket_core::ports::{PortResult, Readings, TopicValue};
 use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::topics;
 use picket_dashboard_api::steering as api;
-use picket_store::{NameMask, sees_service};
+
 use std::time::Duration;
 
 /// The agent answers in its next step, which a diagnosis can delay.
@@ -27,8 +27,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_TIME: Duration = Duration::from_secs(10);
 const NO_ANSWER: &str =
     "the SRE agent did not answer, so Picket cannot review this; try again, or run `picket doctor`";
-const HIDDEN_OBJECTION: &str =
-    "the state of another team's workload speaks against it; an admin can see why";
 
 fn to_query(caller: &Caller, act: &api::ActionRequest) -> Result<ActionQuery, Failure> {
     let (to_revision, replicas) = (act.to_revision, act.replicas);
@@ -80,22 +78,8 @@ async fn await_answer(mesh: &dyn Mesh, query: &ActionQuery) -> PortResult<TopicV
     }
 }
 
-fn hide_others(view: &View, mut review: ActionReview) -> ActionReview {
-    let mask = NameMask::new(
-        &view.access,
-        review.parties.iter().chain([&review.action.service]),
-    );
-    for objection in &mut review.objections {
-        // It can also name that workload's Jobs and hosts.
-        if mask.apply(objection) != *objection {
-            HIDDEN_OBJECTION.clone_into(objection);
-        }
-    }
-    review.objections.dedup();
-    for cost in &mut review.costs {
-        *cost = mask.apply(cost);
-    }
-    review.parties.retain(|one| sees_service(&view.access, one));
+fn hide_others(view: &View, review: ActionReview) -> ActionReview {
+    let mut review = picket_investigation::hide_others(&view.access, review);
     review
         .incident
         .take_if(|id| !view.polled.incidents.contains_key(id.as_str()));
@@ -206,7 +190,7 @@ pub async fn review(
     let check = caller
         .server
         .mesh
-        .check_request(caller.token.clone(), request);
+        .check_request(caller.token.clone(), request, false);
     let check = with_timeout("the coordinator", CHECK_TIME, check).await?;
     Ok(Json(describe(act, found, &check)))
 }
@@ -222,6 +206,7 @@ pub async fn send(caller: Caller, Json(act): Json<api::ActionRequest>) -> Reply<
         WantedAction::Scale { replicas } => replicas
             .zip(act.from)
             .map(|(replicas, from)| Remediation::Scale { replicas, from }),
+        _ => None,
     };
     let unreviewed = "A rollback needs `to_revision`, and scaling needs `from`. A review has both.";
     let request = ActionRequest {

@@ -179,6 +179,7 @@ impl Mesh for FakeMesh {
         &self,
         token: Option<Secret>,
         request: ActionRequest,
+        _: bool,
     ) -> Call<'_, RequestCheck> {
         let check = match self.allows_requests() {
             true => RequestCheck::default(),
@@ -264,6 +265,7 @@ impl SignIn for FakeSignIn {
             .map(|name| Session {
                 name: name.to_owned(),
                 is_service: name == "bot",
+                may_suggest: false,
                 is_read_only: name == "reader",
                 groups: Vec::new(),
                 expires_at: now().plus_ms(60_000),

@@ -344,6 +344,7 @@ pub fn entry_for_incident(
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        suggestion: None,
         playbook: None,
         standing_approval_by: None,
         obstacle: None,

@@ -1,4 +1,4 @@
-//! The tokens with which a user lets a program read in their name.
+//! The tokens with which a user lets a program read in their name, and perhaps suggest actions.
 
 use super::{
     Accounts, DAY_MS, ExpiringHash, Identity, OpenSession, SERVICE_TOKEN_PREFIX, check_name,
@@ -18,6 +18,18 @@ const PER_USER_MAX: usize = 8;
 pub(super) struct ReadOnlyToken {
     token: ExpiringHash,
     pub(super) owner: Identity,
+    /// An earlier release ignores this, and lets the token only read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    may_suggest: bool,
+}
+
+/// What a credential may do of all that its owner may.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Rights {
+    All,
+    Read,
+    /// It has the token's name.
+    Suggest(String),
 }
 
 impl Accounts {
@@ -25,6 +37,7 @@ impl Accounts {
         &mut self,
         new: &NewServiceToken,
         owner: &Identity,
+        may_suggest: bool,
         now: Timestamp,
     ) -> Result<Secret, Failure> {
         check_name(&new.name)?;
@@ -49,7 +62,14 @@ impl Accounts {
             expires_at: now.plus_ms(new.lifetime_ms),
         };
         let (token, owner) = (ExpiringHash::of(&secret), owner.clone());
-        all.insert(name, ReadOnlyToken { token, owner });
+        all.insert(
+            name,
+            ReadOnlyToken {
+                token,
+                owner,
+                may_suggest,
+            },
+        );
         Ok(secret)
     }
 
@@ -61,6 +81,7 @@ impl Accounts {
                 name: name.clone(),
                 expires_at: one.token.expires_at,
                 created_by: one.owner.principal().to_string(),
+                may_suggest: one.may_suggest,
             })
             .collect()
     }
@@ -82,12 +103,21 @@ impl Accounts {
     }
 
     /// Returns the owner of the read-only token whose secret has this hash.
-    pub(crate) fn read_only_session(&self, hash: &str, now: Timestamp) -> Option<OpenSession> {
-        let mut all = self.read_only_tokens.values();
-        let found = all.find(|one| one.token.accepts(hash, now))?;
-        Some(OpenSession {
+    pub(crate) fn read_only_session(
+        &self,
+        hash: &str,
+        now: Timestamp,
+    ) -> Option<(OpenSession, Rights)> {
+        let mut all = self.read_only_tokens.iter();
+        let (name, found) = all.find(|(_, known)| known.token.accepts(hash, now))?;
+        let session = OpenSession {
             identity: found.owner.clone(),
             expires_at: found.token.expires_at,
-        })
+        };
+        let name = name.rsplit('/').next().filter(|_| found.may_suggest);
+        Some((
+            session,
+            name.map_or(Rights::Read, |name| Rights::Suggest(name.to_owned())),
+        ))
     }
 }

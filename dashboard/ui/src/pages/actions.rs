@@ -193,7 +193,7 @@ fn record(entry: &Entry) -> AnyView {
     facts(vec![
         ("Agent", entry.agent.clone()),
         match (&entry.requested_by, &entry.playbook) {
-            (Some(by), _) => ("Requested by", by.clone()),
+            (Some(by), _) => (crate::entry::requester_label(entry), by.clone()),
             (None, Some(name)) => ("Playbook", name.clone()),
             (None, None) => (
                 "Cause",

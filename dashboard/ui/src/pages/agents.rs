@@ -11,6 +11,7 @@ use crate::widgets::{
 };
 use leptos::prelude::*;
 use picket_dashboard_api::routes;
+use picket_dashboard_api::steering::RequestSwitch;
 use picket_dashboard_api::wire::{Agent, Gate, InvariantCount, Safety};
 use picket_dashboard_presentation::address::{AgentTab, Page};
 use picket_dashboard_presentation::figures::{count, number, percent};
@@ -25,11 +26,14 @@ const GAUGE: Scale = Scale {
 pub fn page() -> Vec<AnyView> {
     let content = live(|| app().status.with(|status| content(&status.safety)));
     let url = || routes::REQUEST_SWITCH.path.to_owned();
-    let switch = remote(url, Refresh::Agents, request::switch);
+    let switch = remote(url, Refresh::Agents, |state: RequestSwitch| {
+        request::switch(&request::REQUESTS, &state)
+    });
     vec![
         title("", "Agents and policy"),
         content,
         panel("Actions on request", vec![switch]),
+        panel("Suggestions by models", vec![crate::suggesters::records()]),
     ]
 }
 

@@ -121,7 +121,7 @@ async fn answer_approvals(human: CoordinatorClient, clock: RunClock) {
         let waiting: Vec<_> = entries
             .into_iter()
             .filter(|e| e.state == EntryState::AwaitingApproval && e.proposal.agent.is_built_in())
-            .filter(|e| !is_left_to_visitor(&e.work.action().service))
+            .filter(|e| e.suggestion.is_none() && !is_left_to_visitor(&e.work.action().service))
             .collect();
         pending_since.retain(|id, _| waiting.iter().any(|e| e.id == *id));
         for entry in waiting {

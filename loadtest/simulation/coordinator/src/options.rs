@@ -54,6 +54,13 @@ impl Options {
         self
     }
 
+    /// Adds a model that suggests actions.
+    #[must_use]
+    pub const fn with_suggestions(mut self) -> Self {
+        self.settings.allow_suggestions = true;
+        self
+    }
+
     /// Varies the set-up by seed: most runs have three nodes, some have five or two spare ones, and
     /// snapshots are frequent or rare.
     #[must_use]

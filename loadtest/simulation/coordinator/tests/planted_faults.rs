@@ -56,6 +56,7 @@ impl PlantedFault {
             .map(Self::Node)
             .chain(STATE_MACHINE_FAULTS.into_iter().map(Self::Rule))
             .chain(PLAYBOOK_FAULTS.into_iter().map(Self::Rule))
+            .chain([Self::Rule(rule::Fault::SuggestionApproves)])
             .collect()
     }
 
@@ -73,6 +74,9 @@ impl PlantedFault {
         match self {
             Self::Rule(fault) if PLAYBOOK_FAULTS.contains(&fault) => {
                 Options::for_seed(seed).with_playbook()
+            }
+            Self::Rule(rule::Fault::SuggestionApproves) => {
+                Options::for_seed(seed).with_suggestions()
             }
             _ => Options::for_seed(seed),
         }
@@ -96,8 +100,8 @@ fn find_seed_revealing(planted: PlantedFault) -> Option<(u64, String)> {
         node::plant(None);
         rule::plant(None);
         let first = outcome.findings.first()?;
-        // `seeds.rs` runs only a few seeds with a playbook.
-        if matches!(planted, PlantedFault::Rule(fault) if PLAYBOOK_FAULTS.contains(&fault)) {
+        // `seeds.rs` runs only a few seeds with a playbook or a model.
+if matches!(planted, PlantedFault::Rule(fault) if PLAYBOOK_FAULTS.contains(&fault) || fault == rule::Fault::SuggestionApproves) {
             let without = run_seed(seed, &planted.options(seed), false).findings;
             assert!(without.is_empty(), "seed {seed}: {}", without[0]);
         }

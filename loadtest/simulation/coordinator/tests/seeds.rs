@@ -46,11 +46,13 @@ fn the_first_seeds_pass() {
 }
 
 #[test]
-fn seeds_with_a_playbook_pass() {
+fn seeds_with_a_playbook_or_a_model_pass() {
     for seed in FIXED_SEEDS.take(4) {
-        let outcome = run_seed(seed, &Options::for_seed(seed).with_playbook(), false);
-        print_findings(&outcome);
-        assert!(outcome.findings.is_empty(), "seed {seed}");
+        for vary in [Options::with_playbook, Options::with_suggestions] {
+            let outcome = run_seed(seed, &vary(Options::for_seed(seed)), false);
+            print_findings(&outcome);
+            assert!(outcome.findings.is_empty(), "seed {seed}");
+        }
     }
 }
 

@@ -206,7 +206,11 @@ impl ModelEndpoint {
         let (request, header, scheme) = match self.settings.provider {
             ReasonerProvider::Anthropic => {
                 let (name, version) = anthropic::VERSION_HEADER;
-                (request.header(name, version), "x-api-key", "")
+                let mut request = request.header(name, version);
+                if !self.settings.workspace_id.is_empty() {
+                    request = request.header("anthropic-workspace-id", &self.settings.workspace_id);
+                }
+                (request, "x-api-key", "")
             }
             _ => (request, "authorization", "Bearer "),
         };
@@ -254,6 +258,8 @@ impl ModelEndpoint {
         answer: &Value,
         sent_key: Option<&str>,
     ) -> (UnusableReason, bool) {
+        // Gemini wraps its error in an array.
+        let answer = answer.get(0).unwrap_or(answer);
         let code = error_code(answer).unwrap_or_default();
         let mut why = format!("status {status} {code}").trim_end().to_owned();
         // The message about a wrong key quotes a part of the key.

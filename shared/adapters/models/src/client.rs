@@ -34,8 +34,10 @@ pub struct ModelSettings {
     pub ca_pem: Option<Vec<u8>>,
     /// True for the provider's own API, false for a compatible server.
     pub own: bool,
-    /// The name of the output limit in OpenAI's format; empty to choose it by `own`.
+    /// The name of the output limit in OpenAI's format; empty to choose it by `own` and the model.
     pub token_limit_parameter: String,
+    /// Empty unless an Anthropic key belongs to several workspaces.
+    pub workspace_id: String,
     /// The reasoning effort; `None` leaves it to the server.
     pub effort: Option<String>,
     pub price: ModelPrice,

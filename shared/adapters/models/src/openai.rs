@@ -12,7 +12,7 @@ pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> 
     let mut body = json!({ "model": settings.model, "messages": messages(request) });
     // OpenAI's newer models accept only the first name, and most other servers only the second.
     let limit = match settings.token_limit_parameter.as_str() {
-        "" if settings.own => "max_completion_tokens",
+        "" if settings.own || is_reasoning_model(&settings.model) => "max_completion_tokens",
         "" => "max_tokens",
         named => named,
     };
@@ -42,6 +42,12 @@ pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> 
         });
     }
     body
+}
+
+/// Recognises GPT-5 and later and the o-series, also on another host such as Azure.
+fn is_reasoning_model(model: &str) -> bool {
+    let digit_after = |prefix| model.strip_prefix(prefix)?.chars().next()?.to_digit(10);
+    digit_after("gpt-").is_some_and(|major| major >= 5) || digit_after("o").is_some()
 }
 
 /// From GPT-5.4 on, this API accepts tools only with the effort `none`.

@@ -25,6 +25,7 @@ const KNOWN_MODELS: &[(&str, f64, f64, bool)] = &[
     ("claude-opus-4-8", 5.0, 25.0, true),
     ("claude-opus-5", 5.0, 25.0, true),
     ("claude-opus-5-5", 4.0, 20.0, true),
+    ("claude-opus-5-6", 4.0, 20.0, true),
     ("claude-fable-5", 10.0, 50.0, true),
     ("claude-fable-5-1", 10.0, 50.0, true),
     ("claude-fable-5-2", 8.0, 40.0, true),

@@ -33,6 +33,7 @@ pub(super) fn model_settings(
         ca_pem: None,
         own: false,
         token_limit_parameter: String::new(),
+        workspace_id: String::new(),
         effort: None,
         price: ModelPrice {
             input_usd_per_million: 3.0,

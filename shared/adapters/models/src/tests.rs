@@ -47,7 +47,16 @@ async fn sends_anthropic_request_format() {
     let server =
         ScriptedServer::start(|_, _| ok_response(&anthropic_response("{\"a\":1}", "end_turn")))
             .await;
-    let reply = call_model(&claude_client(&server, LONG_TIMEOUT)).await;
+    let settings = ModelSettings {
+        workspace_id: "wrkspc_1".into(),
+        ..model_settings(
+            ReasonerProvider::Anthropic,
+            &server.address,
+            CLAUDE_MODEL,
+            LONG_TIMEOUT,
+        )
+    };
+    let reply = call_model(&HttpModel::new(settings).unwrap()).await;
     assert_eq!(
         (reply.text, reply.usage),
         (
@@ -67,6 +76,7 @@ async fn sends_anthropic_request_format() {
         ("/v1/messages", "sk-planted-key")
     );
     assert_eq!(header_value(&seen, "anthropic-version"), "2023-06-01");
+    assert_eq!(header_value(&seen, "anthropic-workspace-id"), "wrkspc_1");
     let body = json!({
         "model": CLAUDE_MODEL, "max_tokens": 500, "system": "Say.",
         "messages": [{ "role": "user", "content": "{\"evidence\":[]}" }],
@@ -125,11 +135,16 @@ async fn sends_openai_request_format() {
         (&seen.body["response_format"], &seen.body["max_tokens"]),
         (&format, &json!(500))
     );
-    for (own, named) in [(true, ""), (false, "max_completion_tokens")] {
+    for (own, named, model) in [
+        (true, "", "gpt-4o"),
+        (false, "max_completion_tokens", "gpt-4o"),
+        (false, "", "gpt-5.5"),
+        (false, "", "o4-mini"),
+    ] {
         let settings = ModelSettings {
             own,
             token_limit_parameter: named.into(),
-            ..model_settings(ReasonerProvider::Openai, "", "gpt-4o", LONG_TIMEOUT)
+            ..model_settings(ReasonerProvider::Openai, "", model, LONG_TIMEOUT)
         };
         let body = openai::request_body(&settings, &sample_request());
         assert_eq!(
@@ -262,6 +277,11 @@ async fn permanent_errors_are_not_retried_and_show_no_secret() {
             400,
             json!({ "error": "prompt too long" }),
             "status 400: prompt too long",
+        ),
+        (
+            400,
+            json!([{ "error": { "code": 400, "message": "API key not valid" } }]),
+            "status 400: API key not valid",
         ),
         (307, json!({}), "status 307"),
     ] {

@@ -204,7 +204,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .await
             .map_err(ClaimError::from_prepare)?;
         if !before.fits(pending.preview.as_deref()) {
-            let why = "the change in git is not the one that was shown for approval";
+            let why = "the change is no longer the one that was shown for approval";
             return Err(ClaimError::NotPossible(why.to_owned()));
         }
         if let Some(seen) = before.token.filter(|seen| *seen > token) {

@@ -129,6 +129,7 @@ fn permitted_entry(permit: &Permit) -> LedgerEntry {
         approved_by: None,
         first_approved_by: None,
         requested_by: None,
+        suggestion: None,
         playbook: None,
         standing_approval_by: None,
         obstacle: None,

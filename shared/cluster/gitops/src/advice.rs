@@ -9,13 +9,16 @@ use crate::render::Key;
 use crate::request::{self, Request};
 use crate::routed::{RoutingExecutor, Way, with_direct_obstacle};
 use crate::settings::Merger;
-use crate::{owners, trailer};
+use crate::{owners, suggested, trailer};
+use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
-use picket_core::masking::MASKED;
+use picket_core::masking::{MASKED, TEMPLATE};
 use picket_core::outcome::Receipt;
 use picket_core::owner::ManagingTool;
-use picket_core::ports::{PortError, PortResult, RemediationExecutor, TargetInspector};
-use picket_core::preview::{DIFF_BYTES_MAX, Preview, PreviewUpdate, PullRequestPreview};
+use picket_core::ports::{
+    PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
+};
+use picket_core::preview::{DIFF_BYTES_MAX, DryRun, Preview, PreviewUpdate, PullRequestPreview};
 use serde_json::Value;
 
 /// Returns true for fields that hold no secret.
@@ -93,7 +96,8 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
         .iter()
         .map(|one| one.to_string().replace('_', " "))
         .collect();
-    let title = plain_title(&proposal.sentence).map(|title| format!("{title}.\n\nRepair: "));
+    let title = plain_title(&proposal.sentence).filter(|_| !proposal.is_suggested());
+    let title = title.map(|title| format!("{title}.\n\nRepair: "));
     let mut text = format!(
         "{}{}.\n\n{}\n\n",
         title.unwrap_or_default(),
@@ -101,7 +105,9 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
         prepared.reason
     );
     let mut closing = "";
-    if proposal.is_requested() {
+    if proposal.is_suggested() {
+        text += "- A language model suggested this change, and it was approved in Picket.\n";
+    } else if proposal.is_requested() {
         text += "- A person asked Picket for this change.\n";
     } else if let Some(playbook) = &entry.playbook {
         closing = " Picket closes it when the incident ends.";
@@ -129,6 +135,45 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
     format!("{text}\nMerge this request to apply the repair, or close it to reject it.{closing}\n")
 }
 
+/// Adds the fields that a suggestion's direct write changes. The claim compares them again.
+fn with_dry_run(
+    entry: &LedgerEntry,
+    preview: Preview,
+    before: &TargetSnapshot,
+) -> PortResult<Preview> {
+    let refuse = |why| PortError::refused(entry.work.action().service.to_string(), why);
+    let run = DryRun::of(before).ok_or_else(|| refuse("Picket cannot show this change"))?;
+    check_privileges(entry, run.before.get(TEMPLATE), run.after.get(TEMPLATE))?;
+    let diff = suggested::diff(&run.before, &run.after);
+    if diff.len() > DIFF_BYTES_MAX {
+        return Err(refuse("the difference is too large to approve here"));
+    }
+    Ok(Preview {
+        diff,
+        digest: Some(run.digest),
+        ..preview
+    })
+}
+
+/// Refuses a suggested rollback that adds privileges, or whose pod templates are not known.
+fn check_privileges(
+    entry: &LedgerEntry,
+    current: Option<&Value>,
+    earlier: Option<&Value>,
+) -> PortResult<()> {
+    let action = entry.work.action();
+    if entry.suggestion.is_none() || action.kind() != RemediationKind::Rollback {
+        return Ok(());
+    }
+    let why = match current.zip(earlier) {
+        Some((current, earlier)) => suggested::privilege_refusal(current, earlier),
+        None => Some("Picket cannot read the pod template of that revision".to_owned()),
+    };
+    why.map_or(Ok(()), |why| {
+        Err(PortError::refused(action.service.to_string(), why))
+    })
+}
+
 impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
     /// Returns what an action would change. Opens its pull request if a person must merge it. `link`
     /// is the address of its incident.
@@ -138,14 +183,24 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
     pub async fn preview(&self, entry: &LedgerEntry, link: &str) -> PortResult<Preview> {
         let (work, cause) = (&entry.work, entry.proposal.describe_cause());
         let (task, obstacle) = match self.choose(work).await? {
-            Way::Direct(_, task) => {
-                return Ok(task
+            Way::Direct(before, task) => {
+                let preview = task
                     .as_ref()
                     .map(preview_without_access)
-                    .unwrap_or_default());
+                    .unwrap_or_default();
+                return match entry.suggestion {
+                    Some(_) => with_dry_run(entry, preview, &before),
+                    None => Ok(preview),
+                };
             }
             Way::Git(task, obstacle) => (task, obstacle),
         };
+        let current = task
+            .live
+            .object
+            .as_ref()
+            .and_then(|live| live.pointer(TEMPLATE));
+        check_privileges(entry, current, task.live.revision.as_ref())?;
         self.git
             .remember_reason(work, format!("Cause: {cause}. Incident: {link}"));
         let planned = self
@@ -167,7 +222,12 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             ));
         }
         let mut notes = vec![format!("Picket commits it to {}.", prepared.branch)];
-        let mut opened = None;
+        let (mut opened, mut opens_request) = (None, false);
+        let shown = entry
+            .preview
+            .as_ref()
+            .and_then(|shown| shown.digest.as_ref());
+        let is_as_shown = shown == Some(&plan.digest);
         let _guard = branch.mirror.lock().await;
         match (branch.repository.merged_by, &branch.forge) {
             (Merger::Picket, _) => branch.mirror.check_push_permission(&head).await?,
@@ -176,6 +236,18 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
                     &at,
                     "a pull request needs `https_token_file` or `forge.token_file`",
                 ));
+            }
+            // A bot may merge a pull request, so a model's needs an approval first.
+            (Merger::Person, Some(_)) if entry.is_only_suggested() => {
+                notes = vec![format!(
+                    "After the approval, Picket opens a pull request for {}. A person merges it, so Picket cannot undo it.",
+                    prepared.branch
+                )];
+                opens_request = true;
+            }
+            (Merger::Person, Some(_)) if entry.suggestion.is_some() && !is_as_shown => {
+                let why = "the change in git is no longer the one that was approved";
+                return Err(refusal_error(&at, why));
             }
             (Merger::Person, Some(forge)) => {
                 let request = Request {
@@ -213,6 +285,7 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             digest: Some(plan.digest),
             needs_approval: plan.needs_approval || opened.is_some(),
             request: opened,
+            opens_request,
             ..Preview::default()
         })
     }

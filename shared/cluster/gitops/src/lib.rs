@@ -25,6 +25,7 @@ mod request;
 mod routed;
 mod settings;
 mod sources;
+mod suggested;
 mod survey;
 mod trailer;
 mod versions;

@@ -10,5 +10,6 @@ pub mod precondition;
 pub mod preview;
 pub mod proposal;
 pub mod requested;
+pub mod suggested;
 
 pub use kinds::{hardening, quarantine, requests, revert};

@@ -1,7 +1,9 @@
 //! What an actuator says about an action before anyone approves it (docs/guides/gitops.md).
 
 use crate::action::Digest;
+use crate::kinds::{Fields, values_at};
 use crate::outcome::Receipt;
+use crate::ports::TargetSnapshot;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,12 +23,15 @@ pub struct Preview {
     pub note: String,
     /// The files and their changed lines.
     pub diff: String,
-    /// The digest of a commit's changed lines. The actuator commits no others.
+    /// The digest of a commit's changed lines, or of a [`DryRun`]. The actuator changes nothing else.
     pub digest: Option<Digest>,
     /// True if the note is a reason for an approval.
     pub needs_approval: bool,
     /// Set if a person merges the change, instead of approving it.
     pub request: Option<PullRequestPreview>,
+    /// True if the actuator opens a pull request once people have approved the action.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub opens_request: bool,
 }
 
 /// A pull request that a person merges. Its entry holds no lease and no budget.
@@ -57,4 +62,32 @@ pub enum PreviewUpdate {
         /// When the actuator saw the merge.
         at: Timestamp,
     },
+}
+
+/// The fields that a direct write changes, as the API server answered its dry run.
+#[derive(Clone, Debug)]
+pub struct DryRun {
+    pub before: Fields,
+    pub after: Fields,
+    /// It covers the object's UID, so that a single value cannot be guessed.
+    pub digest: Digest,
+}
+
+impl DryRun {
+    /// Returns `None` for a snapshot of anything but an object in Kubernetes.
+    #[must_use]
+    pub fn of(snapshot: &TargetSnapshot) -> Option<Self> {
+        let target = snapshot.content.get("target")?;
+        let after: Fields =
+            serde_json::from_value(snapshot.content.get("expected")?.clone()).ok()?;
+        let before = values_at(target, after.keys());
+        let mut content = serde_json::json!([target["metadata"]["uid"], before, after]);
+        content.sort_all_objects();
+        let digest = Digest::of(content.to_string().as_bytes());
+        Some(Self {
+            before,
+            after,
+            digest,
+        })
+    }
 }

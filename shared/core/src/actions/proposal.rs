@@ -44,7 +44,8 @@ pub struct Proposal {
     /// A one-sentence summary for the approver.
     pub sentence: String,
     /// The language model that named the cause, if the agent's own reasoner did not. Such a
-    /// proposal always needs approval, and has an accuracy record of its own.
+    /// proposal always needs approval, and has an accuracy record of its own. In a request, it is the
+    /// model that suggested the action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
 }
@@ -63,6 +64,8 @@ impl Proposal {
             "not known (mitigation)".to_owned()
         } else if self.is_playbook() {
             "none named (playbook)".to_owned()
+        } else if self.is_suggested() {
+            "none named (a model suggested it)".to_owned()
         } else if self.is_requested() {
             "none named (a person asked)".to_owned()
         } else {

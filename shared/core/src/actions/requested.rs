@@ -107,7 +107,7 @@ impl ActionRequest {
 }
 
 impl Proposal {
-    /// Returns true if a person asked for the action. Its confidence then means nothing.
+    /// Returns true if a person or a model asked for the action. Its confidence then means nothing.
     #[must_use]
     pub fn is_requested(&self) -> bool {
         self.agent == AgentKind::Sre && self.cause == REQUESTED

@@ -7,7 +7,8 @@ use crate::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord};
 use crate::graph::GraphSnapshot;
 use crate::ids::{ClusterName, ServiceId};
 use crate::incident_record::{DetectionLag, Freshness, IncidentRecord};
-use crate::log_patterns::NewLogPatterns;
+use crate::investigation::PublishedInvestigation;
+use crate::log_patterns::{LogAnswer, LogQuery, NewLogPatterns};
 use crate::outcome::Adjudication;
 use crate::pages::{ProblemPage, Told};
 use crate::parts::PartReport;
@@ -44,7 +45,7 @@ topics! {
     /// A namespace's recent events, logs or changes: `picket_inventory::activity::Activity`.
     ACTIVITY: Unbound = "activity." InCluster, Observer => Agent Dashboard;
     EVIDENCE: PodEvidence = "evidence." InCluster, Observer => Recorder;
-    FACTS: PublishedFacts = "facts." Cluster, Observer => Agent CommandLine;
+    FACTS: PublishedFacts = "facts." Cluster, Observer => Agent Dashboard CommandLine;
     /// When the observer first scanned the cluster for problems.
     FIRST_SCAN: Timestamp = "first-look." Cluster, Observer => Observer;
     FRESHNESS: Freshness = "freshness." Cluster, Observer => Dashboard;
@@ -52,6 +53,8 @@ topics! {
     /// The index and the shards of `picket_inventory::published`.
     INVENTORY: Unbound = "inventory." InCluster, Observer => Agent Dashboard;
     LOGS: PublishedLogs = "logs." InCluster, Observer => Agent;
+    LOG_QUERY: LogQuery = "log-query." InCluster, Agent Dashboard => Observer;
+    LOG_ANSWER: LogAnswer = "log-answer." InCluster, Observer => Agent Dashboard;
     /// Its loss tells the observer that the bus has lost all its values.
     MARKER: Unbound = "marker." Cluster, Observer => Observer;
     /// A workload that no longer exists has no pods and no aliases.
@@ -84,8 +87,11 @@ topics! {
     /// What `mesh.page_url` has heard of a page. The hub sends the pages of a joined cluster, so its
     /// observer has no access.
     TOLD: Told = "told." InCluster, Agent Notifier => Agent Notifier;
-    ACTION_QUERY: ActionQuery = "action-query." InCluster, CommandLine Dashboard => Agent;
-    ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => CommandLine Dashboard;
+    ACTION_QUERY: ActionQuery = "action-query." InCluster, Agent CommandLine Dashboard => Agent;
+    ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => Agent CommandLine Dashboard;
+    /// By the incident, if the policy allows suggestions.
+    INVESTIGATION: PublishedInvestigation = "investigation." Other,
+        Agent => Agent Dashboard Notifier;
     POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;
     /// A user's review of the diagnosis of an incident.
     GRADE: Adjudication = "grade." Other, CommandLine Dashboard => Recorder Dashboard;
@@ -217,11 +223,11 @@ mod tests {
         assert_eq!(
             Vec::from_iter(names).join(" "),
             "activity.a_b. evidence.a_b. facts.a_b first-look.a_b freshness.a_b graph.a_b \
-             inventory.a_b. logs.a_b. \
+             inventory.a_b. logs.a_b. log-query.a_b. log-answer.a_b. \
              marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
              week.a_b. week-read.a_b \
              stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. page-sent.a_b. \
-             told.a_b. action-query.a_b. action-answer.a_b. \
+             told.a_b. action-query.a_b. action-answer.a_b. investigation. \
              post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \
              requests.a_b. detection-lag.a_b telemetry-coverage.a_b unattributed.a_b agents. \
              model-spend. silence. silence-confirmed. notifier. part."

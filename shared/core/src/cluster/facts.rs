@@ -204,6 +204,13 @@ pub struct ServiceFacts {
     /// The number of the pod template's current revision; `None` if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
+    /// True while the service or one of its callers fails. Reported only if the policy allows
+    /// suggestions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_harmed: bool,
+    /// While `is_harmed`: the memory limits of its containers, in bytes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub memory_limits: BTreeMap<String, u64>,
 }
 
 const fn is_zero(count: &u32) -> bool {

@@ -112,8 +112,10 @@ pub struct ModelServer {
     /// PEM file of the server's CA; empty to use the system trust store.
     pub ca_file: String,
     /// For `openai` only: `max_tokens` or `max_completion_tokens`. Defaults to the second for
-    /// OpenAI's own hosts, and to the first for other servers.
+    /// OpenAI's own hosts, GPT-5 and later and the o-series, and to the first otherwise.
     pub token_limit_parameter: String,
+    /// For `anthropic` only: the workspace to use, if the key belongs to several.
+    pub workspace_id: String,
 }
 
 impl ModelServer {

@@ -21,6 +21,7 @@ mod fleet_sentences;
 mod playbook_sentences;
 mod sentences;
 mod steering_sentences;
+mod suggestion_sentences;
 mod violation;
 mod wording;
 

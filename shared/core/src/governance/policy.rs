@@ -60,6 +60,9 @@ pub struct Policy {
     /// True if operators may ask for a restart, a rollback or a number of replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_requests: bool,
+    /// True if language models may suggest actions, which people then approve.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_suggestions: bool,
     /// Upper limits on the autonomy phase for matching actions; at most 64.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket makes no changes; at most 64.
@@ -88,6 +91,7 @@ impl Default for Policy {
             two_person_severities: Vec::new(),
             revert_without_approval: false,
             allow_requests: false,
+            allow_suggestions: false,
             caps: Vec::new(),
             freezes: Vec::new(),
             rules: BTreeMap::new(),

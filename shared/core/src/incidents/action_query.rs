@@ -5,6 +5,8 @@ use crate::action::{Action, Digest, Remediation};
 use crate::change::FieldChange;
 use crate::ids::{IncidentId, ServiceId};
 use crate::ports::{Bus, PortResult};
+use crate::requests::Requested;
+use crate::revert::Revert;
 use crate::signal::sanitize_subject_token;
 use crate::topics;
 use serde::{Deserialize, Serialize};
@@ -14,8 +16,30 @@ use serde::{Deserialize, Serialize};
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum WantedAction {
     Restart,
-    Rollback { to_revision: Option<i64> },
-    Scale { replicas: Option<u32> },
+    Rollback {
+        to_revision: Option<i64>,
+    },
+    Scale {
+        replicas: Option<u32>,
+    },
+    /// This and the following are for suggestions. `change` is a [`Revert::number`].
+    Revert {
+        change: u32,
+    },
+    MemoryLimit {
+        bytes: Option<u64>,
+    },
+    CpuRequest {
+        millicores: Option<u64>,
+    },
+}
+
+impl Revert {
+    /// Returns the start of its digest, by which a model chooses it.
+    #[must_use]
+    pub fn number(&self) -> u32 {
+        u32::from_str_radix(&self.digest().0[..7], 16).unwrap_or_default()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +91,16 @@ impl ActionQuery {
             ) => asked.is_none_or(|asked| asked == *to_revision),
             (WantedAction::Scale { replicas: asked }, Remediation::Scale { replicas, from }) => {
                 asked.map_or(replicas > from, |asked| asked == *replicas)
+            }
+            (WantedAction::Revert { change }, Remediation::RevertChange { revert }) => {
+                revert.number() == change
+            }
+            (
+                WantedAction::MemoryLimit { bytes },
+                Remediation::SetMemoryLimit { limit_bytes, .. },
+            ) => bytes.is_none_or(|asked| asked == *limit_bytes),
+            (WantedAction::CpuRequest { millicores }, Remediation::SetRequests { changes }) => {
+                matches!(&changes[..], [change] if change.resource == Requested::Cpu && millicores.is_none_or(|asked| asked == change.to))
             }
             _ => false,
         };

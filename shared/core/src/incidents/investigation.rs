@@ -2,7 +2,7 @@
 //! tools. Its texts were written by the model or found by a tool, so they are shown only as text.
 
 use crate::cause::Cause;
-use crate::ids::ServiceId;
+use crate::ids::{IncidentId, ServiceId};
 use crate::opinion::UnusableReason;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -50,6 +50,27 @@ pub struct Conclusion {
     pub command: Option<String>,
     /// The cause, if it is in the catalogue, and the service of the incident that has it.
     pub known_cause: Option<(Cause, ServiceId)>,
+    /// The action that it would suggest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub action: Option<NamedAction>,
+}
+
+/// An action in a model's words, as the tool `suggest` takes them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NamedAction {
+    pub service: String,
+    pub action: String,
+    pub value: String,
+}
+
+/// An investigation that has ended. An incident that only the observer opened has it nowhere else.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PublishedInvestigation {
+    pub incident: IncidentId,
+    /// Only those who may see all of these may read it.
+    pub services: Vec<ServiceId>,
+    pub investigation: Investigation,
 }
 
 /// Why an investigation ended.

@@ -16,6 +16,7 @@ pub mod investigation;
 pub mod knowledge;
 pub(crate) mod legacy;
 pub mod mitigation;
+pub mod model_text;
 pub mod opinion;
 pub mod pages;
 pub mod playbook_draft;

@@ -111,14 +111,16 @@ pub struct TargetSnapshot {
 }
 
 impl TargetSnapshot {
-    /// Returns false if this is another commit than the preview showed, or one that must be approved
-    /// and had no preview.
+    /// Returns false if this is another change than the preview showed, or a commit that must be
+    /// approved and had no preview.
     #[must_use]
     pub fn fits(&self, preview: Option<&crate::preview::Preview>) -> bool {
         match preview {
             Some(shown) => {
                 shown.digest.as_ref().map(|one| one.0.as_str())
                     == self.content["diff_digest"].as_str()
+                    || crate::preview::DryRun::of(self)
+                        .is_some_and(|run| shown.digest == Some(run.digest))
             }
             None => self.content["needs_approval"] != true,
         }

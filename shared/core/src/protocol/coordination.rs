@@ -33,6 +33,7 @@ use crate::restore::JournaledAct;
 use crate::rules::Ruled;
 use crate::scope::{FencingToken, Scope};
 use crate::steering::SteeringStep;
+use crate::suggested::SuggestionRequest;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -373,6 +374,21 @@ pub enum Command {
         service: ServiceId,
         step: Box<PlaybookStep>,
     },
+    /// A token that may suggest, or the SRE agent: asks for an action, and gives no approval. The
+    /// answer is [`Answer::Decided`], or a refusal that leaves no entry.
+    Suggest {
+        suggestion: Box<SuggestionRequest>,
+        /// The result of the user's rules. The leader replaces what a client sends here.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ruled: Option<Box<Ruled>>,
+    },
+    /// Human: lets the models of a suspended owner, such as `user:kim`, suggest again.
+    ResumeSuggester { owner: String },
+    /// Observer or actuator: says what the instance with this epoch can do beyond earlier releases.
+    DeclareAbilities {
+        epoch: u64,
+        abilities: BTreeSet<String>,
+    },
 }
 
 /// What the coordinator answers to a proposal.
@@ -414,7 +430,7 @@ impl Decision {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {
-    /// Answer to Propose, Refresh and RequestAction.
+    /// Answer to Propose, Refresh, RequestAction and Suggest.
     Decided { entry: EntryId, decision: Decision },
     /// Answer to Register.
     Epoch {

@@ -15,6 +15,7 @@ use crate::proposal::{Proposal, Work};
 use crate::rules::RuleQuestion;
 use crate::scope::{FencingToken, Scope};
 use crate::severity::Severity;
+use crate::suggested::Suggestion;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -48,6 +49,9 @@ pub struct LedgerEntry {
     /// The person who asked for the action. No command has this field, so no agent can set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<String>,
+    /// Set if a language model suggested the action. An undo has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suggestion: Option<Box<Suggestion>>,
     /// The playbook that calls for the action. The coordinator finds it, and an undo has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub playbook: Option<Box<PlaybookRef>>,
@@ -77,7 +81,7 @@ pub struct LedgerEntry {
     /// A change that operators made while Picket did not act.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_others: Option<Box<ForeignEvidence>>,
-    /// The actuator's description of the change, if git may deploy the target.
+    /// The actuator's description of the change, if git may deploy the target or a model suggested it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<Box<Preview>>,
     /// True while the entry needs an operator's attention.
@@ -166,11 +170,14 @@ impl LedgerEntry {
     }
 
     /// Returns the severity with which the entry alerts. The offer of a mitigation or a playbook is
-    /// urgent at any severity, because its request stands in for the incident's page.
+    /// urgent at any severity, because its request stands in for the incident's page. A suggestion
+    /// wakes nobody, unless its action has gone wrong.
     #[must_use]
     pub fn alert_severity(&self) -> Severity {
         let mut states = self.history.iter().map(|(_, state)| *state);
-        if (self.proposal.cause == MITIGATION || self.proposal.is_playbook())
+        if self.suggestion.is_some() && !self.paging {
+            Severity::Three
+        } else if (self.proposal.cause == MITIGATION || self.proposal.is_playbook())
             && states.any(|state| state == EntryState::AwaitingApproval)
         {
             self.severity.more_severe(Severity::Two)

@@ -2,27 +2,35 @@
 
 mod activity;
 mod incidents;
+mod logs;
 mod measures;
 mod objects;
+pub(crate) mod review;
 mod runbooks;
 pub(crate) mod services;
+pub(crate) mod suggesting;
 #[cfg(test)]
 mod tests;
+mod workload;
 
 use crate::period::Period;
-use crate::{Scope, Sources, TOOLS, Tool, ToolError, ToolOutput};
+use crate::{Scope, Sources, Tool, ToolError, ToolOutput};
 use picket_core::ports::{PortError, TopicValue};
 use picket_inventory::activity::ActivityKind;
 use picket_store::{StoreClient, StoreRequest, StoreResponse};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::time::Duration;
+use tokio::time::Instant;
 
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The observer and the agent answer in their next step, which other work can delay.
+const ANSWER_TIME: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) const ARGUMENT_CHARS_MAX: usize = 500;
 const NOTHING_RECORDED: &str = "Nothing is recorded, which does not show that nothing happened.";
 
-/// Runs one of [`TOOLS`] within ten seconds.
+/// Runs one of the scope's tools within ten seconds, or 25 if it asks the observer or the agent.
 ///
 /// # Errors
 /// Returns an error for an unknown tool or wrong arguments, and if a source cannot be read.
@@ -32,7 +40,7 @@ pub async fn call_tool(
     name: &str,
     arguments: &Value,
 ) -> Result<ToolOutput, ToolError> {
-    let tool = TOOLS.iter().find(|tool| tool.name == name);
+    let tool = scope.reach.tools().find(|tool| tool.name == name);
     check_arguments(tool.ok_or(ToolError::UnknownTool)?, arguments)?;
     let call = Call {
         sources,
@@ -50,10 +58,18 @@ pub async fn call_tool(
             "runbooks" => runbooks::search(&call).await,
             "incidents" => incidents::list(&call).await,
             "incident" => incidents::show(&call).await,
+            "workload" => workload::show(&call).await,
+            "release" => workload::show_release(&call).await,
+            "logs" => logs::show(&call).await,
+            "actions" => suggesting::list_actions(&call).await,
+            "suggest" => suggesting::suggest(&call).await,
+            "suggestion" => suggesting::show_result(&call).await,
             _ => Err(ToolError::UnknownTool),
         }
     };
-    let result = tokio::time::timeout(CALL_TIMEOUT, run).await;
+    let asks = matches!(name, "logs" | "actions" | "suggest");
+    let time = CALL_TIMEOUT + if asks { ANSWER_TIME } else { Duration::ZERO };
+    let result = tokio::time::timeout(time, Box::pin(run)).await;
     result.unwrap_or_else(|_| Err(ToolError::Unavailable("the tool took too long".to_owned())))
 }
 
@@ -118,6 +134,32 @@ impl Call<'_> {
         Ok(values
             .filter_map(|one| serde_json::from_slice(&one.value).ok())
             .collect())
+    }
+
+    /// Publishes a query, and returns the next value of the topic `answered`, or `None` after
+    /// [`ANSWER_TIME`].
+    async fn query<T: DeserializeOwned>(
+        &self,
+        asked: &str,
+        query: &(impl serde::Serialize + Sync),
+        answered: &str,
+    ) -> Result<Option<T>, ToolError> {
+        let earlier = self.read_bytes(answered).await?.pop();
+        let since = earlier.map_or(0, |value| value.revision);
+        let sent = self
+            .sources
+            .put(asked, serde_json::to_vec(query).unwrap_or_default());
+        sent.await
+            .map_err(|error| ToolError::unreadable("the bus", &error))?;
+        let deadline = Instant::now() + ANSWER_TIME;
+        while Instant::now() < deadline {
+            let newest = self.read_bytes(answered).await?.pop();
+            if let Some(answer) = newest.filter(|value| value.revision > since) {
+                return Ok(serde_json::from_slice(&answer.value).ok());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(None)
     }
 }
 

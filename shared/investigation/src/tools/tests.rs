@@ -1,5 +1,5 @@
 use crate::period::HOUR_MS;
-use crate::{MemorySources, OUTPUT_CHARS_MAX, Scope, TOOLS, ToolError, call_tool, search};
+use crate::{MemorySources, OUTPUT_CHARS_MAX, Reach, Scope, TOOLS, ToolError, call_tool, search};
 use picket_core::access::Bindings;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
@@ -124,7 +124,11 @@ async fn hidden_names_get_the_same_answer_as_unknown_ones() {
             json!({ "service": "checkout", "series": "ledger", "since": "1d" }),
         ),
     ];
-    for tool in &TOOLS[..6] {
+    let shop = shop.with_reach(Reach::Present);
+    let about_a_service = Reach::Present
+        .tools()
+        .filter(|tool| tool.schema()["properties"].get("service").is_some());
+    for tool in about_a_service {
         probes.extend(
             ["ledger", "east/bank/ledger"].map(|name| (tool.name, json!({ "service": name }))),
         );

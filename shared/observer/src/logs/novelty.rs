@@ -146,6 +146,26 @@ impl Tallies {
         new.collect()
     }
 
+    /// Returns all that occurred after the past, each with the first time that was read.
+    pub fn recent_patterns(&self) -> Vec<LogPattern> {
+        let recent = self.patterns.iter().filter_map(|(text, tally)| {
+            let count = tally.counts[LEAD].saturating_add(tally.counts[HARM]);
+            Some(LogPattern {
+                first_at: *tally
+                    .first_at
+                    .iter()
+                    .flatten()
+                    .next()
+                    .filter(|_| count > 0)?,
+                last_at: tally.last_at,
+                count,
+                is_error: tally.is_error,
+                text: text.clone(),
+            })
+        });
+        recent.collect()
+    }
+
     /// Returns the period from which a pattern is new, or `None` if it may be habitual.
     fn new_since(&self, tally: &Tally) -> Option<usize> {
         let counts = tally.counts;

@@ -36,7 +36,7 @@ type Reading = oneshot::Receiver<(WorkloadLogs, Option<NewLogPatterns>)>;
 
 #[derive(Debug)]
 pub struct LogSchedule {
-    source: Arc<dyn PodLogSource>,
+    pub source: Arc<dyn PodLogSource>,
     pub planned_at: Option<Timestamp>,
     followed: BTreeMap<ServiceId, Followed>,
     readings: BTreeMap<ServiceId, Reading>,
@@ -119,6 +119,11 @@ impl LogSchedule {
             false
         });
         results
+    }
+
+    /// Returns true if incidents use more than half of the readings.
+    pub const fn is_busy(&self) -> bool {
+        2 * self.starts.len() > READINGS_PER_INTERVAL_MAX
     }
 
     pub fn note_failure(&mut self, service: &ServiceId, why: String) {

@@ -170,8 +170,8 @@ mod tests {
             let all = topics::ALL.iter().filter(|one| rule(&one.at(rest).name));
             String::from_iter(all.map(|one| one.prefix))
         };
-        let written = "activity.evidence.facts.first-look.freshness.graph.inventory.logs.marker.\
-                       names.page.prometheus.service.usage.week.week-read.";
+        let written = "activity.evidence.facts.first-look.freshness.graph.inventory.logs.log-answer.\
+                       marker.names.page.prometheus.service.usage.week.week-read.";
         assert_eq!(
             String::from_iter(observers_topics().map(|one| one.prefix)),
             written
@@ -179,16 +179,16 @@ mod tests {
         let reads = |topic: &str| is_observer_topic(&east, topic);
         assert_eq!(
             allowed("east", &reads),
-            format!("{written}accepted.wanted.")
+            format!("{written}accepted.wanted.").replace("logs.", "logs.log-query.")
         );
         assert_eq!(allowed("east-2", &reads), "");
         // The hub checks the values of the other topics, and this value is none of them.
         let writes = |topic: &str| is_observers_value(&east, topic, b"1");
         assert_eq!(
             allowed("east", &writes),
-            "first-look.freshness.inventory.marker.prometheus.week-read."
+            "first-look.freshness.inventory.log-answer.marker.prometheus.week-read."
         );
-        assert_eq!(allowed("east.more", &writes), "inventory.");
+        assert_eq!(allowed("east.more", &writes), "inventory.log-answer.");
         assert_eq!(allowed("east-2", &writes), "");
     }
 

@@ -58,6 +58,23 @@ pub const MITIGATION: Setup = Setup {
     ..PROTECTED_WORKLOADS
 };
 
+/// A model's suggestion competes with an Autonomous agent's repair, and STOP can void its approval.
+pub const SUGGESTION: Setup = Setup {
+    name: "suggestion",
+    acts: &[
+        ActionSpec {
+            suggested: true,
+            ..ActionSpec::SINGLE_WRITE
+        },
+        ACTIONS_ON_SAME_TARGET[1],
+    ],
+    bounds: Bounds {
+        stops: 1,
+        ..MITIGATION.bounds
+    },
+    ..MITIGATION
+};
+
 /// Agents' evidence and observer reports expire, a second observer takes over, and other causes
 /// take pods down.
 pub const STALE_OBSERVER_REPORTS: Setup = Setup {

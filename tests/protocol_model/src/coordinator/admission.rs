@@ -12,7 +12,7 @@ use crate::setup::{ACTIONS_MAX, AutonomyPhase, LEDGER_SLOTS, SCOPES, Setup, is_u
 use crate::state::State;
 
 /// Returns true if the entry needs manual approval, because its agent is not in the Autonomous
-/// phase, because it is a mitigation, or because `always` is true. An undo never does.
+/// phase, because it is a mitigation or a suggestion, or because `always` is true. An undo never does.
 #[must_use]
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
     // A standing approval takes the place of the phase.
@@ -22,6 +22,7 @@ pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool 
     !is_undo(slot)
         && (always
             || (setup.action_spec(slot).mitigates && setup.rules.has(Rule::MitigationAsks))
+            || (setup.action_spec(slot).suggested && setup.rules.has(Rule::SuggestionAsks))
             || s.coordinator.phases[setup.action_spec(slot).agent as usize]
                 < AutonomyPhase::Autonomous)
 }

@@ -129,7 +129,7 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
     );
     let is_trusted = match setup.action_spec(slot).playbook {
         Some(used) => used == PlaybookUse::AsApproved && s.truth.standing && s.coordinator.attested,
-        None => phase == AutonomyPhase::Autonomous,
+        None => phase == AutonomyPhase::Autonomous && !setup.action_spec(slot).suggested,
     };
     let alone = is_trusted && !is_severe(s, slot);
     s.broken.record_if(

@@ -39,6 +39,7 @@ holds! {
     severity: c::SEVERITY;
     guards: c::PROTECTED_WORKLOADS;
     mitigation: c::MITIGATION;
+    suggestion: c::SUGGESTION;
     standing: c::STANDING;
     standing_and_stop: c::STANDING_AND_STOP;
     standing_and_restore: c::STANDING_AND_RESTORE;

@@ -110,6 +110,7 @@ necessary! {
     claim_rechecks_guard: GuardAtClaim;
     unknown_guard_needs_approval: UnknownIsGuarded;
     mitigation_needs_approval: MitigationAsks;
+    suggestion_needs_approval: SuggestionAsks;
     standing_approval_is_exact: StandingExact;
     standing_approval_ends: StandingEnds;
     claim_rechecks_trigger: TriggerAtClaim;

@@ -502,6 +502,12 @@ fn fault_occurs(fault: Fault) -> bool {
             proposal.cause = MITIGATION;
             w.propose(proposal).1 == UnsignedDecision::Permitted
         }
+        Fault::SuggestionApproves => {
+            let mut w = World::with_suggestions(&serde_json::json!({}));
+            let id = w.suggest_and_preview(1, picket_core::action::Remediation::RolloutRestart);
+            w.advance_and_post_facts();
+            w.entry_state(&id) == picket_core::ledger::EntryState::Permitted
+        }
         Fault::ModelTrusted => {
             let (id, _) = w.propose(by_model(memory_limit_proposal(service("shop", 1))));
             w.try_claim(w.claim_request(&id)).is_ok()

@@ -11,12 +11,13 @@ use picket_core::manifest::PriorityClass;
 use picket_core::mitigation::MITIGATION;
 use picket_core::phase::Phase;
 use picket_core::playbook::PlaybookStep;
+use picket_core::preview::Preview;
 use picket_core::requested::ActionRequest;
 use picket_core::steering::SteeringStep;
 use picket_state_machine::Reply;
 use serde_json::{from_value, json};
 
-pub fn play_all() -> [World; 6] {
+pub fn play_all() -> [World; 7] {
     [
         play_rare_commands(),
         play_team(),
@@ -24,6 +25,7 @@ pub fn play_all() -> [World; 6] {
         play_request(),
         play_playbook(),
         play_late_approvals(),
+        play_suggestions(),
     ]
 }
 
@@ -202,5 +204,34 @@ fn play_late_approvals() -> World {
     refresh(&mut w, 0, now);
     w.claim(&ids[0]);
     w.advance_ms(100_000);
+    w
+}
+
+/// One suggestion is denied, one does harm, one ends with the suspension, and one opens a pull
+/// request.
+fn play_suggestions() -> World {
+    let mut w = World::with_suggestions(&json!({}));
+    let scale = || Remediation::Scale {
+        replicas: 6,
+        from: 4,
+    };
+    let [denied, harmful, _] = [1, 2, 3].map(|n| w.suggest_and_preview(n, scale()));
+    let why = "no".into();
+    carry_out(&mut w, &human(), Command::Deny { entry: denied, why });
+    w.approve_as(&human(), &harmful);
+    w.claim(&harmful);
+    w.report(&harmful, applied_report());
+    w.grade(&harmful, regressed_outcome());
+    let owner = "user:kim".into();
+    carry_out(&mut w, &human(), Command::ResumeSuggester { owner });
+    let in_git = w.suggest(4, scale());
+    w.send_preview(
+        &in_git,
+        Preview {
+            opens_request: true,
+            ..Preview::default()
+        },
+    );
+    w.approve_as(&human(), &in_git);
     w
 }

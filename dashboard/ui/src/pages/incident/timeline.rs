@@ -35,6 +35,7 @@ pub fn timeline(detail: &IncidentDetail) -> AnyView {
     for entry in detail.entries.iter().filter(|entry| entry.parent.is_none()) {
         if let Some((at_ms, _)) = entry.history.first() {
             let who = match (&entry.requested_by, &entry.playbook) {
+                (Some(by), _) if entry.model_reason.is_some() => format!("{by} suggested"),
                 (Some(by), _) => format!("{by} requested"),
                 (None, Some(name)) => format!("The playbook {name} called for"),
                 (None, None) => format!("The {} agent proposed", app().agent_title(&entry.agent)),

@@ -36,6 +36,7 @@ pub async fn run(mut client: Client) {
                 Some(Answer::Epoch { epoch: new }) => epoch = new,
                 _ => continue,
             }
+            super::models::declare(&mut client, epoch).await;
         }
         let Ok(page) = client.watch(revision, 400).await else {
             continue;
@@ -52,6 +53,9 @@ pub async fn run(mut client: Client) {
                 .collect();
         }
         for change in page.changes {
+            if change.entry.awaits_preview() {
+                super::models::preview(&mut client, &change.entry).await;
+            }
             if change.entry.waits_for_fence() {
                 unfenced.insert(change.entry.id.clone(), change.entry);
             } else {

@@ -5,6 +5,7 @@ mod actuator;
 mod agent;
 pub mod fleet;
 pub mod leaseholder;
+mod models;
 mod observer;
 pub mod operator;
 pub mod playbooks;
@@ -52,6 +53,13 @@ pub fn start(world: &Arc<World>, seed: u64) {
         Principal::Human("other".into()),
         "other",
     )));
+    if world.options.settings.allow_suggestions {
+        world.spawn_caller(models::run_model(client(models::principal(), "model")));
+        world.spawn_caller(models::run_admin(client(
+            Principal::Human("max".into()),
+            "max",
+        )));
+    }
     // Some faults of Raft show in only a few seeds, which more callers would change.
     let mut sections = world.options.settings.agents.values();
     if seed.is_multiple_of(10) || sections.any(|own| !own.playbooks.is_empty()) {

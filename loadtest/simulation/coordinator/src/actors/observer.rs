@@ -21,6 +21,7 @@ pub async fn run(mut client: Client) {
                 Some(Answer::Epoch { epoch: new }) => epoch = new,
                 _ => continue,
             }
+            super::models::declare(&mut client, epoch).await;
         }
         let Ok(status) = client.read_status().await else {
             continue;
@@ -35,6 +36,13 @@ pub async fn run(mut client: Client) {
         (facts.observer_epoch, facts.seq, facts.echo) = (epoch, seq, status.now);
         if let Some(listed) = status.playbooks.listed.first() {
             playbooks::attest(&mut client, listed, &mut facts);
+        }
+        for known in facts
+            .services
+            .values_mut()
+            .filter(|_| status.suggestions.are_allowed)
+        {
+            known.is_harmed = client.rng.random_bool(0.95);
         }
         // Sometimes the observer lacks the permissions to read which workloads the cluster depends
         // on and how many pods stay ready during a rollout.

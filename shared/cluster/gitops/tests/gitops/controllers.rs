@@ -171,7 +171,7 @@ fn allowing(urls: &[String]) -> GitOpsSettings {
     }
 }
 
-fn automatic_application(repository: &TestRepository) -> Value {
+pub fn automatic_application(repository: &TestRepository) -> Value {
     let mut owner = crate::delivery::application(repository);
     owner["spec"]["syncPolicy"] = json!({"automated": {}});
     owner

@@ -15,4 +15,5 @@ mod reverts;
 mod routes;
 mod server;
 mod ssh;
+mod suggestions;
 mod values;

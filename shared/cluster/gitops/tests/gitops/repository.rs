@@ -1,10 +1,12 @@
 //! A bare test repository with manifests, and helpers to commit to it as another user.
 
 use picket_core::action::{Action, Remediation};
+use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use picket_gitops::{GitOpsEntry, GitOpsExecutor, GitOpsSettings};
+use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, LazyLock};
@@ -280,4 +282,17 @@ pub fn action_on_service(name: &str, remediation: Remediation) -> Work {
 
 pub fn scale_action(replicas: u32) -> Work {
     cart_action(Remediation::Scale { replicas, from: 3 })
+}
+
+pub fn queued_entry(work: &Work) -> LedgerEntry {
+    let proposal = json!({
+        "id": "p-1", "agent": "sre", "incident": "inc-1", "cause": "bad_deployment", "severity": 2,
+        "confidence": 1.0, "services_degraded": 1, "symptoms": [], "action": work.action(),
+        "evidence_echo": 0, "replay": false, "sentence": "",
+    });
+    serde_json::from_value(json!({
+        "id": "act-1", "state": "queued", "digest": work.digest(), "work": work, "proposal": proposal,
+        "severity": 2, "cost_pods": 1, "violations": [], "tokens": {}, "paging": false, "history": [],
+    }))
+    .unwrap()
 }

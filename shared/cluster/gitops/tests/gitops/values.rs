@@ -1,10 +1,12 @@
 //! Tests that a rollback through git keeps the values of variables and arguments out of the ledger.
 
 use crate::acts::{prepare_and_execute, refusal_reason, undo_of_action};
-use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest};
+use crate::repository::{
+    CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest, queued_entry,
+};
 use crate::routes::{MockClusterExecutor, routed_executor};
 use picket_core::action::Remediation;
-use picket_core::coordination::LedgerEntry;
+
 use picket_core::masking::MASKED;
 use picket_core::ports::RemediationExecutor as _;
 use picket_gitops::Route;
@@ -64,16 +66,7 @@ async fn preview_names_the_fields_and_covers_the_commit() {
     let container = json!({"containers": [{"image": "registry.local/proxy:1"}, {"image": "registry.local/cart:v2"}]});
     let cluster = MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": container}}})));
     let executor = routed_executor(&repository, Route::Git, cluster);
-    let proposal = json!({
-        "id": "p-1", "agent": "sre", "incident": "inc-1", "cause": "bad_deployment", "severity": 2,
-        "confidence": 1.0, "services_degraded": 1, "symptoms": [], "action": work.action(),
-        "evidence_echo": 0, "replay": false, "sentence": "",
-    });
-    let entry: LedgerEntry = serde_json::from_value(json!({
-        "id": "act-1", "state": "queued", "digest": work.digest(), "work": work, "proposal": proposal,
-        "severity": 2, "cost_pods": 1, "violations": [], "tokens": {}, "paging": false, "history": [],
-    }))
-    .unwrap();
+    let entry = queued_entry(&work);
     let preview = executor.preview(&entry, "").await.unwrap();
     assert!(!json!(preview).to_string().contains(PLANTED), "{preview:?}");
     for line in ["  - name: DB\n", "+          value: (hidden)\n"] {

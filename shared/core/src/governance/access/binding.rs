@@ -311,6 +311,15 @@ impl Bindings {
                 UserKind::Person => (CallerKind::Person, None),
                 UserKind::Service => (CallerKind::Service, None),
                 UserKind::Chat => (CallerKind::Chat, None),
+                UserKind::Model => {
+                    let owner = user.owner_and_token();
+                    let of_owner = owner.map(|(owner, _)| self.access_by(&owner.into(), is_same));
+                    return Access {
+                        who: who.to_string(),
+                        kind: CallerKind::Model,
+                        grants: of_owner.map(|access| access.grants).unwrap_or_default(),
+                    };
+                }
             },
             _ => (CallerKind::Component, Some(Role::Viewer)),
         };

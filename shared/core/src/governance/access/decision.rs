@@ -190,6 +190,7 @@ impl Access {
         status.leases_total = status.leases.len() as u64;
         status.steering.show_to(self);
         status.playbooks.show_to(self);
+        status.suggestions.show_to(self);
         let holds = &mut status.holds;
         holds.retain(|service, _| self.sees(&Target::service(service)));
         let sees = |cluster: &ClusterName| self.sees_cluster(cluster);

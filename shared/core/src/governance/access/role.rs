@@ -82,10 +82,12 @@ pub enum Permission {
     Respond,
     /// Ask for a restart, a rollback or a number of replicas.
     RequestAction,
+    /// Suggest an action, which people must then approve.
+    Suggest,
 }
 
 impl Permission {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Read,
         Self::Stop,
         Self::Approve,
@@ -101,6 +103,7 @@ impl Permission {
         Self::Administer,
         Self::Respond,
         Self::RequestAction,
+        Self::Suggest,
     ];
 
     /// Returns the lowest role that has this permission.
@@ -115,7 +118,8 @@ impl Permission {
             | Self::TightenPolicy
             | Self::Resume
             | Self::Lease
-            | Self::RequestAction => Role::Operator,
+            | Self::RequestAction
+            | Self::Suggest => Role::Operator,
             Self::LoosenPolicy | Self::Promote | Self::Administer => Role::Admin,
         }
     }
@@ -135,6 +139,8 @@ pub enum CallerKind {
     Chat,
     /// One of Picket's own processes.
     Component,
+    /// A language model with a person's token for suggestions.
+    Model,
 }
 
 impl CallerKind {
@@ -146,11 +152,12 @@ impl CallerKind {
             Self::Certificate | Self::Person => true,
             Self::Service => !matches!(
                 permission,
-                P::Approve | P::Judge | P::Promote | P::Resume | P::RequestAction
+                P::Approve | P::Judge | P::Promote | P::Resume | P::RequestAction | P::Suggest
             ),
             // The notifier can name any user, so an admin's name must give it nothing more.
             Self::Chat => matches!(permission, P::Read | P::Stop | P::Approve | P::Respond),
             Self::Component => matches!(permission, P::Read),
+            Self::Model => matches!(permission, P::Read | P::Suggest),
         }
     }
 }

@@ -60,6 +60,7 @@ impl TokenClaims {
     const PURPOSE: &'static str = "picket token 1";
     /// A release that would take such a token for an ordinary one finds its signature wrong.
     const READ_ONLY_PURPOSE: &'static str = "picket read-only token 1";
+    const SUGGESTING_PURPOSE: &'static str = "picket suggesting token 1";
 
     /// Returns the token.
     ///
@@ -102,6 +103,32 @@ impl TokenClaims {
         let claims: Self = verify(Self::READ_ONLY_PURPOSE, token, key)?;
         check_lifetime(claims.expires_at, now)?;
         Ok(claims)
+    }
+
+    /// Like [`Self::sign`], for a token that can read and suggest. Its name is `OWNER/TOKEN`.
+    ///
+    /// # Errors
+    /// Same as [`Self::sign`].
+    pub fn sign_suggesting(&self, key: &SigningKey) -> Result<String, TokenError> {
+        check_name(&self.name).map_err(TokenError::Name)?;
+        sign(Self::SUGGESTING_PURPOSE, self, key)
+    }
+
+    /// Returns the model that holds a token of [`Self::sign_suggesting`].
+    ///
+    /// # Errors
+    /// Same as [`Self::verify`].
+    pub fn verify_suggesting(
+        token: &str,
+        key: &VerifyingKey,
+        now: Timestamp,
+    ) -> Result<User, TokenError> {
+        let claims: Self = verify(Self::SUGGESTING_PURPOSE, token, key)?;
+        check_lifetime(claims.expires_at, now)?;
+        Ok(User {
+            kind: UserKind::Model,
+            ..claims.user()
+        })
     }
 
     /// Returns the user whom the claims describe.

@@ -21,6 +21,8 @@ pub enum UserKind {
     Service,
     /// A person in chat: `chat:NAME`.
     Chat,
+    /// A language model with a token for suggestions: `model:OWNER/TOKEN`.
+    Model,
 }
 
 /// What a person has confirmed at the sign-in process.
@@ -59,6 +61,17 @@ impl User {
             confirmed: None,
         }
     }
+
+    /// Returns the person to whom a model's token belongs, and the token's name.
+    #[must_use]
+    pub fn owner_and_token(&self) -> Option<(Self, &str)> {
+        let (owner, token) = self.name.rsplit_once('/')?;
+        let owner = Self {
+            groups: self.groups.clone(),
+            ..Self::new(UserKind::Person, owner)
+        };
+        (self.kind == UserKind::Model).then_some((owner, token))
+    }
 }
 
 impl fmt::Display for User {
@@ -67,6 +80,7 @@ impl fmt::Display for User {
             UserKind::Person => "user",
             UserKind::Service => "service",
             UserKind::Chat => "chat",
+            UserKind::Model => "model",
         };
         write!(f, "{prefix}:{}", self.name)
     }

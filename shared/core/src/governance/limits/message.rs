@@ -3,7 +3,7 @@
 
 use super::{
     Wording, access_sentences, fleet_sentences, playbook_sentences, sentences, steering_sentences,
-    wording,
+    suggestion_sentences, wording,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -36,6 +36,7 @@ impl Message {
             .or_else(|| access_sentences::text(wording, code, &args))
             .or_else(|| fleet_sentences::text(wording, code, &args))
             .or_else(|| steering_sentences::text(wording, code, &args))
+            .or_else(|| suggestion_sentences::text(wording, code, &args))
             .or_else(|| playbook_sentences::text(wording, code, &args))
             // A later release wrote the snapshot.
             .unwrap_or_else(|| format!("{code} ({})", texts.join(", ")))

@@ -25,7 +25,7 @@ messages! {
         current: "the policy allows no actions on request: an admin can set `allow_requests: true`",
     }
     only_people_request() { current: "an agent cannot propose in a person's name" }
-    not_the_agents_entry(id) { current: "a person asked for {id}, so no agent may change it" }
+    not_the_agents_entry(id) { current: "{id} is no proposal of the agent, so it may not change it" }
     not_on_request(kind) {
         current: "{kind} cannot be requested: ask for a restart, a rollback or a number of replicas",
     }

@@ -102,6 +102,7 @@ impl Policy {
                 .any(|n| !two.contains(n))
             || (self.revert_without_approval && !before.revert_without_approval)
             || (self.allow_requests && !before.allow_requests)
+            || (self.allow_suggestions && !before.allow_suggestions)
             || !before.caps.iter().all(keeps_cap)
             || !before.freezes.iter().all(keeps_freeze)
             || self.lowers_gate(before, &GateRule::default())
@@ -160,6 +161,9 @@ impl Policy {
         }
         if self.allow_requests {
             add(None, "allow_requests".into(), "true".into());
+        }
+        if self.allow_suggestions {
+            add(None, "allow_suggestions".into(), "true".into());
         }
         for cap in &self.caps {
             add(cap.agent, "caps".into(), cap.to_string());
@@ -331,6 +335,7 @@ mod tests {
             ("two_person_severities", json!([1]), json!([])),
             ("revert_without_approval", json!(false), json!(true)),
             ("allow_requests", json!(false), json!(true)),
+            ("allow_suggestions", json!(false), json!(true)),
             (
                 "caps",
                 json!([{ "at_most": "assist" }]),

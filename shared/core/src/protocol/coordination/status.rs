@@ -10,6 +10,7 @@ use crate::playbook::Playbooks;
 use crate::restore::RestoreView;
 use crate::scope::{FencingToken, Scope};
 use crate::steering::Steering;
+use crate::suggested::Suggestions;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -155,6 +156,9 @@ pub struct CoordinatorStatus {
     /// The playbooks, with their runs, suspensions and standing approvals.
     #[serde(default, skip_serializing_if = "Playbooks::is_empty")]
     pub playbooks: Playbooks,
+    /// Whether models may suggest actions, and their track records.
+    #[serde(default, skip_serializing_if = "Suggestions::is_empty")]
+    pub suggestions: Suggestions,
     /// The waiting entries that a limit would deny if someone approved them now. Only the dashboard
     /// gets them, because each takes a check of all limits.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

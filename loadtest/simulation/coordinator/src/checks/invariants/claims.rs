@@ -1,6 +1,7 @@
 //! Checks each claim against its permit, approval, cooldown and budget.
 
 use super::{InvariantChecker, is_undo, resolved_at};
+use crate::actors::fleet;
 use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::LedgerEntry;
 use picket_core::invariants::Invariant;
@@ -85,7 +86,10 @@ impl InvariantChecker<'_> {
             .evidence
             .get(id)
             .map_or(i64::MAX, |echo| now.since_ms(*echo));
-        if !(0..=self.settings.limits.evidence_ttl_ms).contains(&evidence_age_ms) {
+        // A suggestion rests on the facts alone.
+        if entry.suggestion.is_none()
+            && !(0..=self.settings.limits.evidence_ttl_ms).contains(&evidence_age_ms)
+        {
             broken.push((
                 Invariant::I11,
                 format!("{id} is claimed on evidence that is {evidence_age_ms} ms old"),
@@ -118,6 +122,18 @@ impl InvariantChecker<'_> {
         if entry.proposal.cause == MITIGATION && !approved {
             let why = format!("the mitigation {} is claimed without approval", entry.id);
             broken.push((Invariant::I12, why));
+        }
+        if entry.suggestion.is_some() {
+            let action = entry.work.action();
+            let lowers = matches!(action.remediation, Remediation::Scale { replicas, from } if replicas <= from);
+            let is_in_role = action.service.namespace == fleet::nth_service(0).namespace;
+            if !approved || lowers || !is_in_role {
+                let why = format!(
+                    "the suggestion to {} is claimed; approved: {approved}",
+                    action.sentence()
+                );
+                broken.push((Invariant::I7, why));
+            }
         }
         let may_run_alone = if entry.proposal.is_playbook() {
             self.has_standing_approval(state, entry)

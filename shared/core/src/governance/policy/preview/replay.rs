@@ -106,7 +106,11 @@ impl<'a> Replay<'a> {
             .fold(own_phase, Phase::min);
         let mut broken = self.check_limits(&past.proposal, asked, past.at());
         broken.extend(other_refusals(past));
-        if past.proposal.is_requested() && !self.policy.allow_requests {
+        if past.proposal.is_suggested() {
+            let is_off = !self.policy.allow_suggestions;
+            let why = Wording::Current.suggestions_not_allowed();
+            broken.extend(is_off.then(|| Violation::new(LimitRule::UserPolicy, None, why)));
+        } else if past.proposal.is_requested() && !self.policy.allow_requests {
             let why = Wording::Current.requests_not_allowed();
             broken.push(Violation::new(LimitRule::UserPolicy, None, why));
         }
@@ -253,7 +257,12 @@ impl<'a> Replay<'a> {
         }
         let is_requested = past.proposal.is_requested();
         if is_requested {
-            why.push("a person asked for it".to_owned());
+            let who = if past.proposal.is_suggested() {
+                "a model"
+            } else {
+                "a person"
+            };
+            why.push(format!("{who} asked for it"));
         }
         if severity <= 2
             || policy.approval_severities.contains(&severity)

@@ -1,0 +1,300 @@
+//! Lists the possible actions, sends a suggestion, and shows what has become of it.
+
+use super::review::{parse, review};
+use super::services::Services;
+use super::{Call, workload};
+use crate::{Ledger, Scope, Sources, ToolError, ToolOutput};
+use picket_core::action_query::{ActionReview, WantedAction};
+use picket_core::change::WayBack;
+use picket_core::coordination::{Answer, LedgerEntry};
+use picket_core::ids::{EntryId, ServiceId};
+use picket_core::investigation::{Investigation, NamedAction};
+use picket_core::ledger::EntryState;
+use picket_core::limits::Violation;
+use picket_core::model_text;
+use picket_core::ports::PortError;
+use picket_core::requested::ActionRequest;
+use picket_core::suggested::{MODEL_REASON_CHARS_MAX, SuggestionRequest};
+use picket_core::words::describe_state;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const NO_TOKEN: &str =
+    "suggestions need sign-in, and a token from `picket token create NAME --suggest`";
+
+fn ledger<'a>(call: &Call<'a>) -> Result<&'a dyn Ledger, ToolError> {
+    let ledger = call.sources.ledger();
+    ledger.ok_or_else(|| ToolError::Refused(NO_TOKEN.to_owned()))
+}
+
+fn coordinator_error(error: &PortError) -> ToolError {
+    tracing::warn!(%error, "a tool failed to call the coordinator");
+    let why = "the coordinator did not answer, or a node of it belongs to an earlier release";
+    ToolError::Unavailable(why.to_owned())
+}
+
+fn reasons(violations: &[Violation]) -> String {
+    let all: Vec<_> = violations
+        .iter()
+        .map(|violation| violation.reason.as_str())
+        .collect();
+    all.join("; ")
+}
+
+fn to_request(review: &ActionReview, why: String) -> ActionRequest {
+    ActionRequest {
+        action: review.action.clone(),
+        incident: review.incident.clone(),
+        why,
+    }
+}
+
+pub(super) async fn list_actions(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let (ledger, (services, service)) = (ledger(call)?, Services::with_named(call).await?);
+    let known = workload::read(call, &service).await?;
+    let mut options = vec![
+        ("restart".to_owned(), &service, WantedAction::Restart),
+        (
+            "rollback".to_owned(),
+            &service,
+            WantedAction::Rollback { to_revision: None },
+        ),
+        (
+            "add_replicas".to_owned(),
+            &service,
+            WantedAction::Scale { replicas: None },
+        ),
+        (
+            "raise_memory_limit".to_owned(),
+            &service,
+            WantedAction::MemoryLimit { bytes: None },
+        ),
+        (
+            "raise_cpu_request".to_owned(),
+            &service,
+            WantedAction::CpuRequest { millicores: None },
+        ),
+    ];
+    for suspect in workload::visible_suspects(call, &known) {
+        if let WayBack::Revert(revert) = &suspect.way_back {
+            let (change, target) = (revert.number(), &suspect.workload);
+            let name = format!("revert on {target} with the value {change}");
+            options.push((name, target, WantedAction::Revert { change }));
+        }
+    }
+    let examined = options.iter().map(async |(_, target, wanted)| {
+        match examine(call, ledger, target, *wanted).await {
+            Err(ToolError::Refused(why)) => Ok(Err(why)),
+            other => other.map(Ok),
+        }
+    });
+    let examined = futures::future::try_join_all(examined).await?;
+    // Most actions replace the pods, so they share their costs.
+    let (mut lines, mut costs) = (Vec::new(), BTreeMap::<String, Vec<&str>>::new());
+    for ((name, ..), found) in options.iter().zip(examined) {
+        let found = match found {
+            Ok(found) => found,
+            Err(why) => {
+                lines.push(format!("{name}: not possible: {why}"));
+                continue;
+            }
+        };
+        let mut line = format!("{name}: possible: {}", found.action.sentence());
+        if !found.objections.is_empty() {
+            line = format!("{line}. Picket objects: {}", found.objections.join("; "));
+        }
+        lines.push(line);
+        for cost in found.costs {
+            costs.entry(cost).or_default().push(name);
+        }
+    }
+    lines.extend(
+        costs
+            .iter()
+            .map(|(cost, names)| format!("Cost of {}: {cost}", names.join(", "))),
+    );
+    let heading = format!(
+        "Actions on {service}, with the values that Picket would choose; `suggest` takes others too. Possible does not mean useful."
+    );
+    // The coordinator hides nothing from the SRE agent.
+    let mask = services.mask_all();
+    Ok(ToolOutput::new(
+        &heading,
+        lines.iter().map(|line| mask.apply(line)),
+        "There is none.",
+    ))
+}
+
+async fn examine(
+    call: &Call<'_>,
+    ledger: &dyn Ledger,
+    service: &ServiceId,
+    wanted: WantedAction,
+) -> Result<ActionReview, ToolError> {
+    let found = review(call, service, wanted).await?;
+    let check = ledger.check(to_request(&found, String::new())).await;
+    let check = check.map_err(|error| coordinator_error(&error))?;
+    if !check.refusals.is_empty() {
+        return Err(ToolError::Refused(reasons(&check.refusals)));
+    }
+    Ok(found)
+}
+
+async fn review_named(call: &Call<'_>) -> Result<ActionReview, ToolError> {
+    let wanted = parse(call.text("action").unwrap_or_default(), call.text("value"))?;
+    let (_, service) = Services::with_named(call).await?;
+    review(call, &service, wanted).await
+}
+
+async fn send(
+    ledger: &dyn Ledger,
+    found: ActionReview,
+    reason: &str,
+    model: &str,
+) -> Result<EntryId, ToolError> {
+    let suggestion = SuggestionRequest {
+        request: to_request(&found, model_text::plain(reason, MODEL_REASON_CHARS_MAX)),
+        objections: found.objections,
+        costs: found.costs,
+        model: model.to_owned(),
+    };
+    match ledger.submit(suggestion.into_command()).await {
+        Ok(Answer::Decided { entry, .. }) => Ok(entry),
+        Ok(Answer::Refused { violations }) => Err(ToolError::Refused(reasons(&violations))),
+        Ok(other) => Err(coordinator_error(&PortError::refused(
+            "suggest",
+            format!("{other:?}"),
+        ))),
+        Err(error) => Err(coordinator_error(&error)),
+    }
+}
+
+pub(super) async fn suggest(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let (ledger, found) = (ledger(call)?, review_named(call).await?);
+    let heading = format!("You have suggested to {}", found.action.sentence());
+    let objections: Vec<_> = found
+        .objections
+        .iter()
+        .map(|why| format!("Picket objects: {why}"))
+        .collect();
+    let id = send(
+        ledger,
+        found,
+        call.text("reason").unwrap_or_default(),
+        "assistant",
+    )
+    .await?;
+    let next = format!(
+        "Its id is {id}. Nothing changes until a person approves it, in Picket's dashboard or in chat. \
+         The tool `suggestion` shows its progress."
+    );
+    Ok(ToolOutput::new(
+        &heading,
+        std::iter::once(next).chain(objections),
+        "",
+    ))
+}
+
+/// Sends the suggestion of Picket's own investigation, if the second model's leads to the same
+/// action. Both must lie within `scope`.
+///
+/// # Errors
+/// Returns why there is no suggestion, as a clause.
+pub async fn suggest_if_agreed(
+    sources: &dyn Sources,
+    scope: &Scope,
+    first: &Investigation,
+    second: &Investigation,
+) -> Result<EntryId, String> {
+    let mut reviews = Vec::new();
+    for run in [first, second] {
+        let named = run
+            .conclusion
+            .as_ref()
+            .and_then(|conclusion| conclusion.action.as_ref());
+        let NamedAction {
+            service,
+            action,
+            value,
+        } = named.ok_or_else(|| format!("{} named no action", run.model))?;
+        let arguments = &json!({ "service": service, "action": action, "value": value });
+        let found = review_named(&Call {
+            sources,
+            scope,
+            arguments,
+        })
+        .await;
+        reviews.push(
+            found.map_err(|why| format!("the action of {} is not possible: {why}", run.model))?,
+        );
+    }
+    let found = reviews.swap_remove(0);
+    if found.action != reviews[0].action {
+        return Err(format!("{} named another action", second.model));
+    }
+    let reason = first
+        .conclusion
+        .as_ref()
+        .map_or("", |conclusion| &conclusion.text);
+    let call = Call {
+        sources,
+        scope,
+        arguments: &Value::Null,
+    };
+    let services = Services::of_graph(&call)
+        .await
+        .map_err(|why| why.to_string())?;
+    let sent = send(
+        sources.ledger().ok_or(NO_TOKEN)?,
+        found,
+        reason,
+        &first.model,
+    )
+    .await;
+    sent.map_err(|why| services.mask_all().apply(&why.to_string()))
+}
+
+pub(super) async fn show_result(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let entries = ledger(call)?
+        .entries()
+        .await
+        .map_err(|error| coordinator_error(&error))?;
+    let (id, access) = (call.text("id").unwrap_or_default(), call.scope.access());
+    let is_named = |entry: &LedgerEntry| entry.id.as_str() == id && access.sees_entry(entry);
+    let mut entry = entries
+        .into_iter()
+        .find(is_named)
+        .ok_or(ToolError::NotFound("suggestion"))?;
+    access.filter_entry(&mut entry);
+    let action = entry.work.action();
+    let state = match entry.state {
+        EntryState::AwaitingApproval if entry.merged_request().is_some() => "merged",
+        EntryState::AwaitingApproval if entry.pull_request().is_some() => "waits for a merge",
+        state => describe_state(state),
+    };
+    let mut lines = vec![format!("State: {state}")];
+    lines.extend(
+        entry
+            .outcome
+            .iter()
+            .map(|outcome| format!("Result: {}", outcome.describe())),
+    );
+    lines.extend(entry.why_not_done().map(|why| format!("Not done: {why}")));
+    lines.extend(entry.why_waiting().map(|why| format!("It waits: {why}")));
+    if let Some(preview) = &entry.preview {
+        lines.extend(
+            preview
+                .note
+                .lines()
+                .chain(preview.diff.lines())
+                .map(str::to_owned),
+        );
+    }
+    let mask = Services::of_graph(call).await?.mask_around(&action.service);
+    let heading = format!("{}: {}", entry.id, action.sentence());
+    Ok(ToolOutput::new(
+        &heading,
+        lines.iter().map(|line| mask.apply(line)),
+        "",
+    ))
+}
