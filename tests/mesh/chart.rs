@@ -355,3 +355,25 @@ fn a_joined_cluster_links_to_the_hubs_dashboard() {
     let config: Value = serde_saphyr::from_str(config_file(&objects, "picket.yaml")).unwrap();
     assert_eq!(config["sign_in"]["dashboard_url"], "https://hub.example");
 }
+
+#[test]
+#[ignore = "needs helm"]
+fn only_the_history_of_the_observer_keeps_a_node() {
+    let mut kept = Vec::new();
+    for object in render(EVERYTHING) {
+        let pod = &object["spec"]["template"];
+        let annotations = &pod["metadata"]["annotations"];
+        let marked = &annotations["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"];
+        for volume in items(&pod["spec"]["volumes"]).filter(|volume| volume["emptyDir"].is_object())
+        {
+            let mut marked = marked.as_str().unwrap_or_default().split(',');
+            if !marked.any(|name| volume["name"] == name) {
+                kept.push(json!([
+                    pod["spec"]["containers"][0]["name"],
+                    volume["name"]
+                ]));
+            }
+        }
+    }
+    assert_eq!(kept, [json!(["observer", "data"])]);
+}

@@ -25,6 +25,7 @@ import recorded_faults
 import rightsizing
 import secops
 import shelf.live
+import spare_nodes
 import workloads
 from faults import FAULTS, Fault
 from mesh import START_TIMEOUT_S, Mesh
@@ -147,7 +148,7 @@ class Run:
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME, *gitops.TESTS]
     names += [passwords.NAME] + [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
-    names += [shelf.live.NAME]
+    names += [spare_nodes.NAME, shelf.live.NAME]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
@@ -190,6 +191,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     if not options.names and "PICKET_EARLIER_RELEASE" not in os.environ:
         options.installations.remove("upgrade")
     options.rightsizing = rightsizing.NAME in (options.names or names)
+    options.spare_nodes = spare_nodes.NAME in (options.names or names)
     options.passwords = passwords.NAME in (options.names or names)
     # It builds 3 GB of programs first, so it runs only by name.
     options.shelf = shelf.live.NAME in options.names
@@ -227,7 +229,7 @@ def main() -> bool:
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
-        if not (scenarios or has_changes or has_own_mesh or options.shelf):
+        if not (scenarios or has_changes or has_own_mesh or options.spare_nodes or options.shelf):
             return has_passed
         flux_crds = gitops.install(options.gitops)
         was_running = node.is_running()
@@ -246,6 +248,8 @@ def main() -> bool:
         # The scenarios have incidents at all times, during which the FinOps agent waits.
         if options.rightsizing:
             has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
+        if options.spare_nodes:
+            has_passed = spare_nodes.run_test(node, copy, options.output) and has_passed
         if options.secops:
             has_passed = secops.run_tests(options.secops, node, copy, options.output) and has_passed
         if options.passwords:

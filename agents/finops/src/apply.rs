@@ -106,8 +106,19 @@ fn container_patch(advice: &ContainerAdvice) -> Option<Value> {
     let requests: Map<String, Value> = advised_amounts(advice)
         .map(|(resource, amount)| (resource.key().to_owned(), resource.format(amount).into()))
         .collect();
-    (!requests.is_empty())
-        .then(|| json!({"name": advice.container, "resources": {"requests": requests}}))
+    if requests.is_empty() {
+        return None;
+    }
+    let mut resources = json!({"requests": requests});
+    for (resource, request) in Requested::ALL
+        .into_iter()
+        .zip([&advice.cpu, &advice.memory])
+    {
+        if let Some(limit) = request.raised_limit {
+            resources["limits"][resource.key()] = resource.format(resource.amount(limit)).into();
+        }
+    }
+    Some(json!({"name": advice.container, "resources": resources}))
 }
 
 fn target_patch(target: &TargetAdvice) -> Option<String> {

@@ -5,6 +5,7 @@ mod apply;
 mod causes;
 mod checks;
 pub mod cost;
+pub mod nodes;
 mod pod_size;
 pub mod price;
 mod progress;

@@ -5,7 +5,7 @@
 mod tests;
 
 use crate::checks::{capacity_bytes, is_load_balancer, minimum, target_of};
-use crate::cost::NodeSize;
+use crate::cost::{NodeSize, machines};
 use crate::pod_size;
 use crate::price::{Monthly, Prices};
 use picket_agent_runtime::CheckInputs;
@@ -106,7 +106,7 @@ pub fn follow(
 /// Returns the capacity of all nodes together; `None` if it is unknown.
 fn capacity(objects: &ClusterObjects) -> Option<Holding> {
     let mut all = Holding::default();
-    for size in objects.of_kind(Kind::Node).map(NodeSize::of) {
+    for size in machines(objects).map(NodeSize::of) {
         all.count = 1.0;
         all.cores += size.cores;
         all.bytes += size.bytes;

@@ -146,6 +146,8 @@ impl ObjectsMirror {
         index: &InventoryIndex,
         now: Timestamp,
     ) -> PortResult<()> {
+        self.has_changed |= self.objects.has_all_namespaces != index.has_all_namespaces;
+        self.objects.has_all_namespaces = index.has_all_namespaces;
         for (kind, mirror) in &mut self.kinds {
             let why = match index.kinds.get(kind.as_str()) {
                 None => Some(not_published(*kind, &self.cluster)),

@@ -43,6 +43,8 @@ pub struct ToJudge {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Savings {
+    /// By cluster.
+    pub nodes: Vec<NodeSaving>,
     /// Of all pages; one for each currency.
     pub totals: Vec<Amounts>,
     /// Largest first.
@@ -50,6 +52,18 @@ pub struct Savings {
     /// Where findings may be missing for lack of data, and why; empty if everything was checked.
     pub not_measured: String,
     pub unknown: Vec<crate::findings::UnknownCheck>,
+}
+
+/// How many nodes of a cluster could go, or what keeps one node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeSaving {
+    pub cluster: String,
+    /// Empty for the whole cluster.
+    pub node: String,
+    pub summary: String,
+    pub evidence: Vec<String>,
+    pub fix: String,
 }
 
 /// Amounts per month. What is applied is no longer found, and what is realised is also applied.

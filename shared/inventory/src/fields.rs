@@ -43,6 +43,15 @@ pub fn bool_at(object: &Value, pointer: &str) -> bool {
         .unwrap_or(false)
 }
 
+/// Reads a number of pods, or a percentage of `total`. Each field of the API rounds in its own way.
+#[must_use]
+pub fn pods_or_percent(value: &Value, total: u64) -> Option<f64> {
+    let percent = || value.as_str()?.strip_suffix('%')?.parse::<f64>().ok();
+    value
+        .as_f64()
+        .or_else(|| Some(percent()? * total as f64 / 100.0))
+}
+
 /// Parses a time in RFC 3339, the format of the API server.
 pub fn timestamp_at(object: &Value, pointer: &str) -> Option<Timestamp> {
     let time: jiff::Timestamp = str_at(object, pointer)?.parse().ok()?;

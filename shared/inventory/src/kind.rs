@@ -111,6 +111,8 @@ pub enum Kind {
     WorkloadConfigurationScanSummary,
     /// `gateway.networking.k8s.io/v1`, where the Gateway API is installed. Read only.
     HttpRoute,
+    /// `v1`; cluster-scoped. Read only.
+    PersistentVolume,
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -128,7 +130,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 53] = [
+    pub const ALL: [Self; 54] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -182,10 +184,11 @@ impl Kind {
         Self::WorkloadConfigurationScan,
         Self::WorkloadConfigurationScanSummary,
         Self::HttpRoute,
+        Self::PersistentVolume,
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 38] = [
+    pub const FOR_CHECKS: [Self; 39] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -200,6 +203,7 @@ impl Kind {
         Self::ApiService,
         Self::Service,
         Self::Ingress,
+        Self::PersistentVolume,
         Self::PersistentVolumeClaim,
         Self::HorizontalPodAutoscaler,
         Self::VerticalPodAutoscaler,
@@ -234,6 +238,7 @@ impl Kind {
             Self::PersistentVolumeClaim => {
                 ("PersistentVolumeClaim", "persistentvolumeclaims", "", "v1")
             }
+            Self::PersistentVolume => ("PersistentVolume", "persistentvolumes", "", "v1"),
             Self::Secret => ("Secret", "secrets", "", "v1"),
             Self::NetworkPolicy => (
                 "NetworkPolicy",
@@ -408,6 +413,7 @@ impl Kind {
             Self::Namespace
                 | Self::ClusterNetworkPolicy
                 | Self::Node
+                | Self::PersistentVolume
                 | Self::ValidatingWebhookConfiguration
                 | Self::MutatingWebhookConfiguration
                 | Self::ApiService

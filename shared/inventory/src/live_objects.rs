@@ -17,8 +17,10 @@ pub struct LiveObjects {
 impl LiveObjects {
     #[must_use]
     pub fn new(kinds: &[Kind], namespaces: &[String]) -> Self {
+        let mut objects = ClusterObjects::default();
+        objects.has_all_namespaces = namespaces.is_empty();
         Self {
-            objects: ClusterObjects::default(),
+            objects,
             kinds: kinds.to_vec(),
             namespaces: namespaces.to_vec(),
             access: BTreeMap::new(),
@@ -102,6 +104,7 @@ impl ClusterObjects {
     #[must_use]
     pub fn of_manifests(manifests: &[Value]) -> Self {
         let mut objects = Self::default();
+        objects.has_all_namespaces = true;
         for kind in Kind::ALL {
             objects.set_coverage(kind, Ok(()));
         }

@@ -1,5 +1,6 @@
 //! The objects of a cluster as checks see them.
 
+use crate::fields::pods_or_percent;
 use crate::{Kind, NamespacedName, ProblemSubject};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -23,6 +24,17 @@ impl Object {
             name: self.name.clone(),
         }
     }
+
+    /// Returns true for a PodDisruptionBudget that allows no eviction when it covers `total` pods,
+    /// and all of them are ready.
+    #[must_use]
+    pub fn allows_no_eviction(&self, total: u64) -> bool {
+        let pods = |field: &str| pods_or_percent(&self.fields["spec"][field], total).map(f64::ceil);
+        match pods("maxUnavailable") {
+            Some(unavailable) => unavailable < 1.0,
+            None => pods("minAvailable").is_some_and(|available| available >= total as f64),
+        }
+    }
 }
 
 /// The objects of one cluster or of a set of manifests. A kind is unknown until it is marked as
@@ -32,6 +44,8 @@ pub struct ClusterObjects {
     objects: BTreeMap<Kind, BTreeMap<NamespacedName, Object>>,
     /// Whether all objects of a kind are present, or the reason why not.
     coverage: BTreeMap<Kind, Result<(), String>>,
+    /// False if only some namespaces were read, or if that is unknown.
+    pub has_all_namespaces: bool,
 }
 
 impl ClusterObjects {

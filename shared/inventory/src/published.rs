@@ -44,6 +44,11 @@ pub trait ObjectSource: Send + Sync + std::fmt::Debug {
     /// # Errors
     /// Returns why objects may be missing.
     fn objects(&self, kind: Kind) -> Result<Arc<ObjectTexts>, String>;
+
+    /// Returns true if the objects are those of the whole cluster.
+    fn has_all_namespaces(&self) -> bool {
+        false
+    }
 }
 
 /// An agent's request for the objects of one kind.
@@ -75,6 +80,9 @@ pub struct InventoryIndex {
     pub at: Timestamp,
     /// The requested kinds, by name.
     pub kinds: BTreeMap<String, KindCoverage>,
+    /// False if the observer reads only some namespaces, or is too old to say.
+    #[serde(default)]
+    pub has_all_namespaces: bool,
 }
 
 /// Whether all objects of a kind are on the bus.

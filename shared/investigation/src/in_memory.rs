@@ -101,6 +101,7 @@ impl MemorySources {
             &InventoryIndex {
                 at: self.now,
                 kinds,
+                has_all_namespaces: true,
             },
         );
     }

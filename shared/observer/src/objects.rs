@@ -158,6 +158,7 @@ impl ObjectPublisher {
         Some(InventoryIndex {
             at: self.round_at?,
             kinds: kinds.collect::<Option<_>>()?,
+            has_all_namespaces: self.source.has_all_namespaces(),
         })
     }
 

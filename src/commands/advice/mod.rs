@@ -1,5 +1,7 @@
 //! `picket savings` without a mesh: advice on requests, from the history in a Prometheus.
 
+mod nodes;
+mod patch;
 mod report;
 
 use crate::commands::cost::PriceFiles;
@@ -10,16 +12,21 @@ use crate::setup::prometheus::PrometheusConnection;
 use anyhow::{Context as _, anyhow, ensure};
 use indicatif::{ProgressBar, ProgressStyle};
 use picket_agent_finops::cost::note_on_spot_nodes;
+use picket_agent_finops::nodes::RemovableNodes;
 use picket_agent_finops::sizing;
 use picket_core::config::{Cluster, Span};
-use picket_core::policy::{CPU_PERCENTILE, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, SettingSpec};
+use picket_core::policy::{
+    CPU_PERCENTILE, CPU_REQUEST_MIN_MILLICORES, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT,
+    MEMORY_REQUEST_MIN_MIB, SettingSpec,
+};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
 use picket_core::usage_history::{DAY_MS, HOUR_MS};
-use picket_inventory::{ClusterObjects, Kind};
+use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
 use picket_kubernetes::{ApiObjects, Kubeconfig, ServiceAddress};
 use picket_prometheus::UsageReader;
 use report::AdviceReport;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -81,10 +88,18 @@ pub struct SavingsOptions {
     /// Give no advice on fewer days of history. Defaults to 7.
     #[arg(long, value_name = "N", requires = "source", value_parser = |text: &str| parse_setting(&HISTORY_DAYS_MIN, text))]
     history_days_min: Option<f64>,
+    /// Advise no container less CPU, for a provider that raises smaller requests. Defaults to 10.
+    #[arg(long, value_name = "N", requires = "source", value_parser = |text: &str| parse_setting(&CPU_REQUEST_MIN_MILLICORES, text))]
+    cpu_request_min_millicores: Option<f64>,
+    /// Advise no container less memory. Defaults to 16.
+    #[arg(long, value_name = "N", requires = "source", value_parser = |text: &str| parse_setting(&MEMORY_REQUEST_MIN_MIB, text))]
+    memory_request_min_mib: Option<f64>,
+    #[command(flatten)]
+    repository: patch::RepositoryOptions,
     #[command(flatten)]
     files: PriceFiles,
     /// Print CSV, with one row for each container.
-    #[arg(long, conflicts_with = "json", requires = "source")]
+    #[arg(long, conflicts_with_all = ["json", "repo"], requires = "source")]
     csv: bool,
     /// Print JSON.
     #[arg(long)]
@@ -111,7 +126,10 @@ impl SavingsOptions {
     pub fn needs_mesh(&self) -> bool {
         let names_cluster = self.context.is_some() || self.kubeconfig.is_some();
         // A mesh has its own prices, so files with prices are meant for the current context.
-        !names_cluster && self.prometheus.is_none() && self.files.is_empty()
+        !names_cluster
+            && self.prometheus.is_none()
+            && self.files.is_empty()
+            && !self.repository.is_given()
     }
 
     fn setting(&self, spec: &SettingSpec) -> f64 {
@@ -119,6 +137,8 @@ impl SavingsOptions {
             (CPU_PERCENTILE, self.cpu_percentile),
             (MEMORY_MARGIN_PERCENT, self.memory_margin_percent),
             (HISTORY_DAYS_MIN, self.history_days_min),
+            (CPU_REQUEST_MIN_MILLICORES, self.cpu_request_min_millicores),
+            (MEMORY_REQUEST_MIN_MIB, self.memory_request_min_mib),
         ];
         let own = given.into_iter().find(|(known, _)| known.name == spec.name);
         own.and_then(|(_, value)| value).unwrap_or(spec.default)
@@ -174,9 +194,8 @@ async fn advise(options: &SavingsOptions) -> anyhow::Result<()> {
     let server = options.connect_to_cluster().await?;
     let mut listed = None;
     if let Some(server) = &server {
-        let kinds = [sizing::KINDS, &[Kind::Node]].concat();
-        let objects =
-            crate::commands::scan::cluster::read(server, &kinds, &options.namespace).await;
+        let kinds = picket_agent_finops::nodes::KINDS;
+        let objects = crate::commands::scan::cluster::read(server, kinds, &options.namespace).await;
         listed = Some(objects.context("the cluster")?);
     }
     let nothing = ClusterObjects::default();
@@ -186,29 +205,59 @@ async fn advise(options: &SavingsOptions) -> anyhow::Result<()> {
     let length_ms = options
         .history
         .map_or(picket_prometheus::HISTORY_MS, Span::ms);
-    let connection = connect_to_prometheus(&cluster, server).await?;
-    let mut reader = UsageReader::new(connection, &cluster, now.plus_ms(-length_ms));
-    read_history(&mut reader, now).await?;
-    let histories = reader.histories();
-    if histories.is_empty() {
-        eprintln!(
-            "Prometheus has no CPU or memory use of workloads' containers in this time; it must \
-             scrape cAdvisor, which is part of the kubelet"
-        );
+    let has_cluster = listed.is_some();
+    let mut reader = match connect_to_prometheus(&cluster, server).await {
+        Ok(connection) => Some(UsageReader::new(
+            connection,
+            &cluster,
+            now.plus_ms(-length_ms),
+        )),
+        // The nodes that could go now need no usage.
+        Err(error) if options.prometheus.is_none() && !options.repository.is_given() => {
+            eprintln!("there is no advice: {}", name_flags(&error));
+            None
+        }
+        Err(error) => return Err(error),
+    };
+    let mut histories = BTreeMap::new();
+    if let Some(reader) = &mut reader {
+        read_history(reader, now).await?;
+        histories = reader.histories();
+        if histories.is_empty() {
+            eprintln!(
+                "Prometheus has no CPU or memory use of workloads' containers in this time; it must \
+                 scrape cAdvisor, which is part of the kubelet"
+            );
+        }
     }
-    let objects = match listed {
-        Some(objects) => objects,
-        None => {
+    let objects = match (listed, &mut reader) {
+        (None, Some(reader)) => {
             let manifests = reader.read_manifests().await;
             let hint = "cannot read today's requests from kube-state-metrics; add --context to read them from the cluster";
             ClusterObjects::of_manifests(&manifests.context(hint)?)
         }
+        (listed, _) => listed.unwrap_or_default(),
     };
-    let advice = sizing::advise(&objects, &histories, |spec, _| options.setting(spec), now);
+    let settings = |spec: &SettingSpec, _: &ProblemSubject| options.setting(spec);
     let unknown = sizing::KINDS
         .iter()
         .filter_map(|kind| objects.why_unknown(*kind));
-    let mut report = AdviceReport::new(&advice, &prices, unknown.collect());
+    let unknown: Vec<_> = unknown.collect();
+    for why in unknown.iter().filter(|_| !options.json) {
+        eprintln!("the advice may be incomplete: {}", printable(why));
+    }
+    if options.repository.is_given() {
+        let steps = sizing::next_steps(&objects, &histories, settings, now, &prices);
+        let patch = options
+            .repository
+            .patch(steps, &objects, has_cluster)
+            .await?;
+        return patch.print(options.json);
+    }
+    let advice = sizing::advise(&objects, &histories, settings, now);
+    let nodes = has_cluster.then(|| RemovableNodes::find(&objects, advice.iter(), &prices));
+    let mut report = AdviceReport::new(&advice, &prices, unknown);
+    report.removable_nodes = nodes.as_ref().map(nodes::to_json);
     report.notes.extend(note_on_spot_nodes(
         objects.of_kind(Kind::Node),
         prices.basis,
@@ -216,11 +265,11 @@ async fn advise(options: &SavingsOptions) -> anyhow::Result<()> {
     if options.json {
         return super::print_json(&report);
     }
-    for why in &report.unknown {
-        eprintln!("the advice may be incomplete: {}", printable(why));
-    }
     if options.csv {
         return report.print_csv();
+    }
+    if let Some(nodes) = &nodes {
+        nodes::print(nodes);
     }
     report.print_table();
     Ok(())

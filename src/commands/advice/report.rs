@@ -12,6 +12,9 @@ const MIB: f64 = 1_048_576.0;
 
 #[derive(Serialize)]
 pub(super) struct AdviceReport<'a> {
+    /// `None` without a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub removable_nodes: Option<Value>,
     /// Those that save most come first.
     containers: Vec<Row<'a>>,
     /// What remains after the requests that must grow.
@@ -20,7 +23,7 @@ pub(super) struct AdviceReport<'a> {
     /// Where the prices come from.
     prices: &'static str,
     /// Why objects may be missing.
-    pub unknown: Vec<String>,
+    unknown: Vec<String>,
     /// The shares of the requests that have advice, and of those that were left out.
     coverage: Value,
     /// What the figures assume.
@@ -90,6 +93,7 @@ impl<'a> AdviceReport<'a> {
             .map(|(why, [cpu, memory])| json!({"why": why, "cpu": cpu, "memory": memory}));
         let [cpu, memory] = coverage.advised();
         Self {
+            removable_nodes: None,
             containers,
             coverage: json!({"cpu": cpu, "memory": memory, "left_out": Value::from_iter(left_out)}),
             notes: notes.collect(),

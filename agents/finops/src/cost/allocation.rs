@@ -3,7 +3,9 @@
 
 use super::bill::{Bill, resource_key};
 use super::money::{Currency, PLACES, split};
-use super::nodes::{NodeSize, PriceSources, instance_type, label, note_on_spot_nodes};
+use super::nodes::{
+    NodeSize, PriceSources, instance_type, is_billed_by_pod, label, machines, note_on_spot_nodes,
+};
 use crate::price::{PriceBasis, decimal, default_parts, default_price};
 use picket_agent_runtime::workloads_and;
 use picket_inventory::fields::{array_at, str_at};
@@ -102,7 +104,9 @@ pub fn allocate(
     sources: &PriceSources,
     by: &Grouping,
 ) -> Result<CostReport, String> {
-    let nodes = clusters.iter().flat_map(|c| c.objects.of_kind(Kind::Node));
+    let nodes = clusters
+        .iter()
+        .flat_map(|cluster| machines(&cluster.objects));
     let (mut report, costs) = node_costs(&nodes.collect::<Vec<_>>(), sources)?;
     report.nodes = costs.iter().sum();
     let (mut costs, mut groups) = (costs.into_iter(), BTreeMap::<String, Decimal>::new());
@@ -113,7 +117,7 @@ pub fn allocate(
                 pods_on.entry(node).or_default().push(pod);
             }
         }
-        for (node, cost) in cluster.objects.of_kind(Kind::Node).zip(costs.by_ref()) {
+        for (node, cost) in machines(&cluster.objects).zip(costs.by_ref()) {
             let pods = pods_on.remove(node.name.as_str()).unwrap_or_default();
             let sizes: Vec<_> = pods.iter().map(|pod| taken(pod, &cluster.used)).collect();
             let shares = share_node(cost, &NodeSize::of(node), &sizes);
@@ -124,6 +128,36 @@ pub fn allocate(
                 *groups.entry(group).or_default() += share;
                 report.allocated += share;
             }
+        }
+        pods_on.retain(|node, _| cluster.objects.get(Kind::Node, "", node).is_some());
+        let prices = sources.prices(&cluster.objects);
+        // A bill has such pods under ids that no object shows.
+        let has_price = report.basis != PriceBasis::Bill && prices.currency == report.currency;
+        for pod in pods_on.into_values().flatten().filter(|_| has_price) {
+            let size =
+                NodeSize::provisioned(pod).unwrap_or_else(|| taken(pod, &ContainerUse::new()));
+            let cost = prices.node(&size).amount.round_dp(PLACES);
+            let workload = cluster.objects.workload_of(pod).subject();
+            let group = group_of(&workload, Some(pod), cluster, by, clusters.len() > 1);
+            *groups.entry(group).or_default() += cost;
+            report.allocated += cost;
+            report.nodes += cost;
+        }
+        let count = cluster
+            .objects
+            .of_kind(Kind::Node)
+            .filter(|node| is_billed_by_pod(node))
+            .count();
+        if count > 0 {
+            let pods = if has_price {
+                "have the prices of other nodes"
+            } else {
+                "count for no namespace"
+            };
+            report.notes.push(format!(
+                "no idle cost is counted for {} billed by the pod; such pods {pods}",
+                pluralise(count, "node")
+            ));
         }
     }
     let replaced = || {

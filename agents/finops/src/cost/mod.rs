@@ -20,6 +20,7 @@ pub use exports::{Charges, Export, Repeated, find_repeats};
 pub use jump::{Jump, RecentJumps};
 pub use money::{Currency, to_f64};
 pub use nodes::{NodeSize, PriceSources, note_on_spot_nodes};
+pub(crate) use nodes::{label, machines};
 pub use rows::FileError;
 pub use rust_decimal::Decimal;
 pub use sheet::PriceSheet;

@@ -7,10 +7,10 @@ use super::{DAY_MS, HOUR_MS};
 use crate::price::{HOURS_PER_MONTH, Monthly, PriceBasis, Prices, default_price};
 use picket_core::quantity::parse_json_field;
 use picket_core::time::Timestamp;
-use picket_inventory::fields::str_at;
+use picket_inventory::fields::{array_at, str_at};
 use picket_inventory::{ClusterObjects, Kind, Object, pluralise};
 use rust_decimal::Decimal;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const GPU_RESOURCES: [&str; 2] = ["nvidia.com/gpu", "amd.com/gpu"];
@@ -41,6 +41,15 @@ impl NodeSize {
         Self::read(&status["capacity"]).max(Self::read(&status["allocatable"]))
     }
 
+    /// Returns the size for which Fargate bills a pod. It states that as `0.25vCPU 0.5GB`.
+    pub(super) fn provisioned(pod: &Object) -> Option<Self> {
+        let size = str_at(&pod.fields, "/metadata/annotations/CapacityProvisioned")?;
+        let (cores, gib) = size.strip_suffix("GB")?.split_once("vCPU ")?;
+        Some(Self::read(
+            &json!({"cpu": cores, "memory": format!("{gib}Gi")}),
+        ))
+    }
+
     /// Reads a list of resources, such as a container's requests.
     pub(super) fn read(list: &Value) -> Self {
         let amount = |name: &str| parse_json_field(&list[name]).unwrap_or(0.0).max(0.0);
@@ -59,13 +68,32 @@ impl NodeSize {
         }
     }
 
-    pub(super) const fn plus(self, other: Self) -> Self {
+    pub(crate) const fn plus(self, other: Self) -> Self {
         Self {
             cores: self.cores + other.cores,
             bytes: self.bytes + other.bytes,
             gpus: self.gpus + other.gpus,
         }
     }
+}
+
+/// Returns true for a node that only stands for its pods, each of which has its own bill.
+pub(super) fn is_billed_by_pod(node: &Object) -> bool {
+    let mut taints = array_at(&node.fields, "/spec/taints").iter();
+    // Autopilot bills a node with a GPU as a whole.
+    let is_autopilot =
+        node.name.starts_with("gk3-") && label(node, "cloud.google.com/gke-accelerator").is_none();
+    is_autopilot
+        || label(node, "type") == Some("virtual-kubelet")
+        || label(node, "eks.amazonaws.com/compute-type") == Some("fargate")
+        || taints.any(|taint| taint["key"] == "virtual-kubelet.io/provider")
+}
+
+/// Returns the nodes that cost money whether they run pods or not.
+pub(crate) fn machines(cluster: &ClusterObjects) -> impl Iterator<Item = &Object> {
+    cluster
+        .of_kind(Kind::Node)
+        .filter(|node| !is_billed_by_pod(node))
 }
 
 /// The files that the user has given. The bill goes before the sheet.
@@ -82,7 +110,7 @@ impl PriceSources {
     /// If neither knows one, they are the defaults.
     #[must_use]
     pub fn prices(&self, cluster: &ClusterObjects) -> Prices {
-        let nodes: Vec<&Object> = cluster.of_kind(Kind::Node).collect();
+        let nodes: Vec<&Object> = machines(cluster).collect();
         let of_bill = self.bill.as_ref().and_then(|bill| {
             let monthly = bill.split_among(&nodes, |resource| {
                 let (from, until) = resource.period?;
@@ -219,6 +247,6 @@ pub(super) fn instance_type(node: &Object) -> Option<&str> {
         .or_else(|| label(node, "beta.kubernetes.io/instance-type"))
 }
 
-pub(super) fn label<'a>(object: &'a Object, key: &str) -> Option<&'a str> {
+pub(crate) fn label<'a>(object: &'a Object, key: &str) -> Option<&'a str> {
     object.fields["metadata"]["labels"][key].as_str()
 }

@@ -203,6 +203,29 @@ fn a_pod_pays_for_its_request_or_its_use() {
 }
 
 #[test]
+fn a_node_that_is_billed_by_the_pod_costs_what_its_pods_do() {
+    let labelled = |name: &str, labels: Value| {
+        let mut node = node(name, "");
+        node["metadata"]["labels"] = labels;
+        node
+    };
+    let mut hook = pod("serverless", "hook", "fargate", "250m", "256Mi");
+    hook["metadata"]["annotations"] = json!({"CapacityProvisioned": "0.25vCPU 0.5GB"});
+    let cluster = cluster(&[
+        node("machine", ""),
+        labelled("virtual", json!({"type": "virtual-kubelet"})),
+        labelled(
+            "fargate",
+            json!({"eks.amazonaws.com/compute-type": "fargate"}),
+        ),
+        pod("burst", "render", "virtual", "1", "2Gi"),
+        hook,
+    ]);
+    let found = groups(&cluster, &PriceSources::default(), &Grouping::Namespace);
+    assert_eq!(found, ["burst 20.2", "serverless 5.05", "(idle) 97.6"]);
+}
+
+#[test]
 fn nodes_are_found_in_the_bills_of_each_cloud() {
     let set = "/subscriptions/s/resourceGroups/g/providers/c/virtualMachineScaleSets/pool";
     let east = cluster(&[

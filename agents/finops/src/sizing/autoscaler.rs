@@ -20,7 +20,7 @@ pub(super) fn move_targets(hpa: &Object, containers: &mut [ContainerAdvice]) -> 
         keep_reachable(*resource, target, containers);
     }
     let moved = targets.into_iter().filter_map(|(resource, mut target)| {
-        let requests = measured_against(resource, &target, containers);
+        let requests = requests_of(resource, target.container.as_deref(), containers);
         let now: f64 = requests.iter().filter_map(|one| one.now).sum();
         let after: f64 = requests.iter().filter_map(|one| one.after()).sum();
         target.advised = ((f64::from(target.now) * now / after).round() as u32).max(1);
@@ -62,16 +62,16 @@ fn targets_of(hpa: &Object) -> Vec<(Resource, TargetAdvice)> {
     metrics.iter().enumerate().filter_map(read).collect()
 }
 
-/// Returns the requests whose sum the target is a share of.
-fn measured_against<'a>(
+/// Returns the request of one container, or else those that add up to the pod's.
+pub(super) fn requests_of<'a>(
     resource: Resource,
-    target: &TargetAdvice,
+    container: Option<&str>,
     containers: &'a mut [ContainerAdvice],
 ) -> Vec<&'a mut RequestAdvice> {
     let is_of_pod =
         |one: &ContainerAdvice| one.container == WHOLE_POD && resource.of(one).now.is_some();
     let of_pod = containers.iter().any(is_of_pod).then_some(WHOLE_POD);
-    let only = target.container.as_deref().or(of_pod);
+    let only = container.or(of_pod);
     let counted = containers.iter_mut().filter(|one| match only {
         Some(name) => one.container == name,
         None => one.container != WHOLE_POD,
@@ -89,7 +89,7 @@ fn keep_reachable(resource: Resource, target: &TargetAdvice, containers: &mut [C
             request.why = format!("it is injected, and the autoscaler {name} counts its request");
         }
     }
-    let mut requests = measured_against(resource, target, containers);
+    let mut requests = requests_of(resource, target.container.as_deref(), containers);
     if requests.iter().any(|one| one.now.is_none()) {
         for one in requests.into_iter().filter(|one| one.advised.is_some()) {
             one.advised = None;

@@ -9,9 +9,7 @@ use picket_inventory::fields::{array_at, str_at};
 use picket_inventory::{ContainerRole, ContainerSpec, Kind, Object};
 use serde_json::Value;
 
-const MIB: f64 = 1_048_576.0;
-const CORES_MIN: f64 = 0.01;
-const BYTES_MIN: f64 = 16.0 * MIB;
+pub(super) const MIB: f64 = 1_048_576.0;
 /// A runtime needs memory beside its heap, for code, stacks and buffers.
 pub(super) const HEAP_FACTOR: f64 = 1.25;
 /// A container that was killed needed more than it had, by an unknown amount.
@@ -67,6 +65,11 @@ impl Resource {
         }
     }
 
+    fn raise_to_minimum(self, request: &mut RequestAdvice, minimum: f64) {
+        let why = format!("{}; the minimum is {}", request.why, self.format(minimum));
+        request.raise_to(self.round_up(minimum), why);
+    }
+
     /// Reads the limit of a container or a pod.
     pub fn limit(self, spec: &Value) -> Option<f64> {
         parse_json_field(&spec["resources"]["limits"][self.key()])
@@ -87,7 +90,7 @@ fn status_in<'a>(pod: &'a Object, container: &str) -> Option<&'a Value> {
 
 /// Returns what holds the resources that a container has in a pod. While a resize waits, those in
 /// the status are in force.
-fn in_force<'a>(pod: &'a Object, container: &str) -> Option<&'a Value> {
+pub(super) fn in_force<'a>(pod: &'a Object, container: &str) -> Option<&'a Value> {
     let status = status_in(pod, container).filter(|status| status["resources"].is_object());
     status.or_else(|| Some(pod.containers().find(|c| c.name == container)?.fields))
 }
@@ -197,7 +200,7 @@ impl Subject<'_> {
             resource.format(used),
             self.formula.cpu_percentile
         );
-        cpu.raise_to(CORES_MIN, format!("{}; the minimum is 10m", cpu.why));
+        resource.raise_to_minimum(cpu, self.formula.cores_min);
         let startup = history.startup_cpu_cores;
         if let Some(peak) = startup.filter(|peak| *peak > used * STARTUP_FACTOR_MIN) {
             // The container starts with its present request, so the start is no reason for more.
@@ -228,7 +231,7 @@ impl Subject<'_> {
         let margin = self.formula.memory_margin_percent;
         memory.advised = Some(resource.round_up(peak * (1.0 + margin / 100.0)));
         memory.why = format!("the peak of {} plus {margin} %", resource.format(peak));
-        memory.raise_to(BYTES_MIN, format!("{}; the minimum is 16Mi", memory.why));
+        resource.raise_to_minimum(memory, self.formula.bytes_min);
         if let Some(heap) = heap {
             let floor = (heap * HEAP_FACTOR).min(resource.limit(spec.fields).unwrap_or(f64::MAX));
             let why = format!("its heap may grow to {}", resource.format(heap));

@@ -1,23 +1,29 @@
 //! Computes the requests that containers should have from what they have used.
 
+mod admission;
 mod autoscaler;
 mod container;
 mod coverage;
 mod leak;
 #[cfg(test)]
 mod months;
+mod step;
 #[cfg(test)]
 mod tests;
 mod workload;
 
 pub(crate) use container::Resource;
 pub use coverage::Coverage;
+pub use step::{Step, next_steps};
 
-use container::HEAP_FACTOR;
+use container::{HEAP_FACTOR, MIB};
 use picket_agent_runtime::Adviser;
 use picket_core::advice::WorkloadAdvice;
 use picket_core::ids::ServiceId;
-use picket_core::policy::{CPU_PERCENTILE, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, SettingSpec};
+use picket_core::policy::{
+    CPU_PERCENTILE, CPU_REQUEST_MIN_MILLICORES, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT,
+    MEMORY_REQUEST_MIN_MIB, SettingSpec,
+};
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
 use picket_core::usage_history::WorkloadHistory;
@@ -28,7 +34,9 @@ use std::collections::BTreeMap;
 /// The kinds that [`advise`] reads.
 pub const KINDS: &[Kind] = picket_agent_runtime::workloads_and![
     Kind::HorizontalPodAutoscaler,
-    Kind::VerticalPodAutoscaler
+    Kind::VerticalPodAutoscaler,
+    Kind::LimitRange,
+    Kind::ResourceQuota
 ];
 
 /// The others hold requests only while they have pods.
@@ -41,7 +49,8 @@ const LASTING_KINDS: [Kind; 5] = [
 ];
 
 pub(crate) const ADVISER: Adviser = Adviser {
-    kinds: KINDS,
+    // `spare-nodes` also runs without some of these kinds, so it cannot ask for them itself.
+    kinds: crate::nodes::KINDS,
     run: |inputs| {
         let settings = |spec: &SettingSpec, of: &ProblemSubject| inputs.setting_for(spec, of);
         advise(inputs.objects, inputs.history, settings, inputs.now)
@@ -54,10 +63,13 @@ struct Formula {
     cpu_percentile: f64,
     memory_margin_percent: f64,
     days_min: f64,
+    cores_min: f64,
+    bytes_min: f64,
 }
 
 /// A workload and all that is known about it.
 struct Subject<'a> {
+    objects: &'a ClusterObjects,
     key: Key<'a>,
     /// For the pods of an operator, the first of them.
     workload: &'a Object,
@@ -82,6 +94,28 @@ pub fn advise(
     settings: impl Fn(&SettingSpec, &ProblemSubject) -> f64,
     now: Timestamp,
 ) -> Vec<WorkloadAdvice> {
+    let with_autoscaler = |(subject, mut advice): (Subject<'_>, WorkloadAdvice)| {
+        if advice.obstacle.is_none() && subject.hpa.is_some() {
+            let why = if advice.targets.is_empty() {
+                "an autoscaler scales it"
+            } else {
+                "the target of its autoscaler must change at the same time"
+            };
+            advice.obstacle = Some(why.to_owned());
+        }
+        advice
+    };
+    let all = advise_subjects(objects, histories, settings, now);
+    all.into_iter().map(with_autoscaler).collect()
+}
+
+/// In this advice, an autoscaler is no obstacle yet.
+fn advise_subjects<'a>(
+    objects: &'a ClusterObjects,
+    histories: &'a BTreeMap<ServiceId, WorkloadHistory>,
+    settings: impl Fn(&SettingSpec, &ProblemSubject) -> f64,
+    now: Timestamp,
+) -> Vec<(Subject<'a>, WorkloadAdvice)> {
     let (mut history_of, mut guessed) = (BTreeMap::new(), BTreeMap::new());
     for (id, history) in histories {
         let kind = id.kind().unwrap_or("Deployment");
@@ -109,6 +143,7 @@ pub fn advise(
         guessed.insert((key.0, key.2), *history);
     }
     let mut all = Vec::new();
+    let mut promised = admission::PromisedQuota::new();
     for (key, workload) in workloads {
         let is_guessed = workload.kind == Kind::Rollout || !LASTING_KINDS.contains(&workload.kind);
         let stem = workload.name.rsplit_once('-').map_or("", |(stem, _)| stem);
@@ -121,6 +156,7 @@ pub fn advise(
             name: key.2.to_owned(),
         };
         let subject = Subject {
+            objects,
             key,
             workload,
             template: objects.template_of(workload),
@@ -135,10 +171,12 @@ pub fn advise(
                 cpu_percentile: settings(&CPU_PERCENTILE, &named),
                 memory_margin_percent: settings(&MEMORY_MARGIN_PERCENT, &named),
                 days_min: settings(&HISTORY_DAYS_MIN, &named),
+                cores_min: settings(&CPU_REQUEST_MIN_MILLICORES, &named) / 1000.0,
+                bytes_min: settings(&MEMORY_REQUEST_MIN_MIB, &named) * MIB,
             },
             now,
         };
-        let mut advice = subject.advise();
+        let mut advice = subject.advise(&mut promised);
         let needed = [
             workload.kind,
             Kind::Pod,
@@ -149,23 +187,23 @@ pub fn advise(
             .into_iter()
             .find_map(|kind| objects.why_unknown(kind));
         advice.obstacle = advice.obstacle.take().or(unknown);
-        all.push(advice);
+        all.push((subject, advice));
     }
     all
 }
 
 /// A workload's namespace, kind and name.
-type Key<'a> = (&'a str, &'a str, &'a str);
+pub(crate) type Key<'a> = (&'a str, &'a str, &'a str);
 
 /// The pods of one operator's object are one workload.
-fn key_of(workload: &Object) -> Key<'_> {
+pub(crate) fn key_of(workload: &Object) -> Key<'_> {
     let owner =
         controller_of(workload).filter(|(kind, _)| workload.kind == Kind::Pod && *kind != "Node");
     let (kind, name) = owner.unwrap_or((workload.kind.as_str(), &workload.name));
     (workload.namespace.as_str(), kind, name)
 }
 
-fn controller_of(object: &Object) -> Option<(&str, &str)> {
+pub(crate) fn controller_of(object: &Object) -> Option<(&str, &str)> {
     let mut owners = array_at(&object.fields, "/metadata/ownerReferences").iter();
     let owner = owners.find(|owner| owner["controller"] == true)?;
     str_at(owner, "/kind").zip(str_at(owner, "/name"))

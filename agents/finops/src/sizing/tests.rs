@@ -254,3 +254,118 @@ fn a_target_moves_in_the_owner_of_the_autoscaler() {
         assert_eq!(changes_trigger, has_patch.then_some(true), "{kind}");
     }
 }
+
+fn millicores_and_mib(advice: &WorkloadAdvice) -> [f64; 2] {
+    let app = &advice.containers[0];
+    [
+        app.cpu.advised.unwrap() * 1000.0,
+        app.memory.advised.unwrap() / MIB,
+    ]
+    .map(f64::round)
+}
+
+#[test]
+fn advice_stays_within_limit_ranges() {
+    let mut app = container("app");
+    app["resources"]["limits"] = json!({"memory": "2Gi"});
+    let small = steady(336, 0.02, 200.0);
+    for (entry, history, expected) in [
+        (
+            json!({"type": "Container", "min": {"cpu": "100m", "memory": "128Mi"}, "maxLimitRequestRatio": {"memory": "4"}}),
+            &small,
+            [100.0, 512.0],
+        ),
+        (
+            json!({"type": "Container", "default": {"cpu": "2"}, "maxLimitRequestRatio": {"cpu": "5"}}),
+            &small,
+            [400.0, 230.0],
+        ),
+        (
+            json!({"type": "Pod", "min": {"cpu": "300m"}}),
+            &small,
+            [300.0, 230.0],
+        ),
+        (
+            json!({"type": "Container", "max": {"cpu": "2"}}),
+            &steady(336, 3.0, 200.0),
+            [2000.0, 230.0],
+        ),
+    ] {
+        let range = object("LimitRange", &json!({"limits": [entry]}));
+        let advice = advice_for(&[deployment(&app), range], history);
+        assert_eq!(millicores_and_mib(&advice), expected, "{entry}");
+        assert!(advice.containers[0].cpu.why.contains("LimitRange cart"));
+    }
+}
+
+#[test]
+fn a_quota_holds_back_a_raise_and_a_rollout() {
+    let advice = |cores: f32, hard: &str, scopes: Value| {
+        let mut quota = object(
+            "ResourceQuota",
+            &json!({"hard": {"requests.cpu": hard}, "scopes": scopes}),
+        );
+        quota["status"] = json!({"used": {"requests.cpu": "2"}});
+        let advice = advice_for(
+            &[deployment(&container("app")), quota],
+            &steady(336, cores, 200.0),
+        );
+        (millicores_and_mib(&advice)[0], advice.obstacle.is_some())
+    };
+    assert_eq!(advice(2.0, "5", json!([])), (2000.0, false));
+    assert_eq!(advice(2.0, "4", json!([])), (1000.0, true));
+    assert_eq!(advice(2.0, "4", json!(["Terminating"])), (2000.0, false));
+    assert_eq!(advice(0.5, "2.5", json!([])), (500.0, false));
+    assert_eq!(advice(0.5, "2", json!([])), (500.0, true));
+}
+
+#[test]
+fn autopilot_sets_floors_and_a_ratio() {
+    let side = |cpu| json!({"containers": [{"name": "app", "requests": {"cpu": cpu}}]});
+    for (written, raised, mib, expected) in [
+        ("10m", "250m", 20.0, [250.0, 256.0]),
+        ("1", "1", 2000.0, [346.0, 2300.0]),
+    ] {
+        let record = json!({"input": side(written), "output": side(raised)}).to_string();
+        let mut cart = deployment(&container("app"));
+        cart["metadata"]["annotations"] = json!({"autopilot.gke.io/resource-adjustment": record});
+        assert_eq!(
+            millicores_and_mib(&advice_for(&[cart], &steady(336, 0.02, mib))),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_step_lowers_only_what_the_autoscaler_certainly_ignores() {
+    let id = ServiceId::of_workload("east", "shop", "Deployment", "cart");
+    let history = WorkloadHistory {
+        workload: id.clone(),
+        until: NOW,
+        containers: [("app".to_owned(), usual())].into(),
+    };
+    let histories = BTreeMap::from([(id, history)]);
+    let memory = "memory of app from 1Gi to 512Mi";
+    let cpu = "CPU of app from 1 to 500m";
+    for (metrics, expected) in [
+        (json!([]), vec![memory]),
+        (json!([{"resource": {"name": "memory"}}]), vec![cpu]),
+        (
+            json!([{"containerResource": {"name": "cpu", "container": "proxy"}}]),
+            vec![cpu, memory],
+        ),
+        (
+            json!([{"resource": {"name": "cpu"}}, {"external": {}}]),
+            vec![],
+        ),
+    ] {
+        let mut autoscaler = hpa(50);
+        autoscaler["spec"]["metrics"] = metrics;
+        let objects = ClusterObjects::of_manifests(&[deployment(&container("app")), autoscaler]);
+        let prices = crate::price::Prices::default();
+        let step = next_steps(&objects, &histories, |spec, _| spec.default, NOW, &prices).remove(0);
+        let changes: Vec<_> = step.changes.iter().map(ToString::to_string).collect();
+        assert_eq!(changes, expected);
+        assert_eq!(step.obstacle.is_some(), expected.is_empty());
+    }
+}

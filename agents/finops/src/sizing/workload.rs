@@ -1,5 +1,6 @@
 //! Combines the advice for a workload's containers, and finds what keeps Picket from applying it.
 
+use super::admission::PromisedQuota;
 use super::container::is_same;
 use super::{LASTING_KINDS, Resource, Subject, autoscaler, controller_of};
 use picket_core::advice::{ContainerAdvice, RequestAdvice, WHOLE_POD, WorkloadAdvice};
@@ -13,8 +14,8 @@ fn lasting_containers(object: &Object) -> impl Iterator<Item = ContainerSpec<'_>
     all.filter(|spec| matches!(spec.role, ContainerRole::Regular | ContainerRole::Sidecar))
 }
 
-impl Subject<'_> {
-    pub(super) fn advise(&self) -> WorkloadAdvice {
+impl<'a> Subject<'a> {
+    pub(super) fn advise(&self, promised: &mut PromisedQuota<'a>) -> WorkloadAdvice {
         let declared = lasting_containers(self.template);
         let mut containers: Vec<_> = declared.map(|spec| self.advise_container(spec)).collect();
         for spec in self.pods.iter().flat_map(|pod| lasting_containers(pod)) {
@@ -27,6 +28,7 @@ impl Subject<'_> {
         }
         let of_pod = self.move_to_pod_level(&mut containers);
         containers.extend(of_pod);
+        let refusal = self.fit_to_cluster(&mut containers, promised);
         let targets = (self.hpa).map(|hpa| autoscaler::move_targets(hpa, &mut containers));
         let mut advice = WorkloadAdvice {
             workload: [self.key.0, self.key.1, self.key.2].join("/"),
@@ -36,7 +38,7 @@ impl Subject<'_> {
             obstacle: None,
             is_left_to_vpa: self.vpa.is_some(),
         };
-        advice.obstacle = self.obstacle(&advice);
+        advice.obstacle = self.obstacle(&advice).or(refusal);
         if let Some(why) = self.why_no_patch() {
             advice
                 .containers
@@ -62,7 +64,7 @@ impl Subject<'_> {
         }
     }
 
-    fn pod_count(&self) -> f64 {
+    pub(super) fn pod_count(&self) -> f64 {
         let fields = &self.workload.fields;
         let desired = match self.workload.kind {
             Kind::CronJob if fields["spec"]["suspend"] == true => Some(0),
@@ -118,6 +120,7 @@ impl Subject<'_> {
                 advised: needed.map(|sum| resource.round_up(sum)),
                 used: all().map(|one| one.used).sum(),
                 why: why.to_owned(),
+                raised_limit: None,
             };
             for one in containers.iter_mut().map(|one| resource.of_mut(one)) {
                 if one.advised.take().is_some() {
@@ -150,10 +153,6 @@ impl Subject<'_> {
             why.as_str()
         } else if self.workload.kind == Kind::CronJob {
             "a CronJob has no running pods that could prove the change"
-        } else if !advice.targets.is_empty() {
-            "the target of its autoscaler must change at the same time"
-        } else if self.hpa.is_some() {
-            "an autoscaler scales it"
         } else if (advice.containers.iter()).any(|one| one.container == WHOLE_POD) {
             "its pods have requests of their own"
         } else if self.template.containers().all(is_guaranteed) {
@@ -171,10 +170,7 @@ impl Subject<'_> {
         advice: &RequestAdvice,
     ) -> Option<String> {
         let (name, key) = (spec.name, resource.key());
-        if let Some((advised, limit)) = advice.advised.zip(resource.limit(spec.fields))
-            && advised > limit
-            && !is_same(advised, limit)
-        {
+        if let (Some(_), Some(limit)) = (advice.raised_limit, self.limit_of(name, resource)) {
             let limit = resource.format(limit);
             return Some(format!(
                 "the {key} limit of container {name} must rise above {limit} too"

@@ -214,6 +214,7 @@ impl<'a> Mesh<'a> {
         let index = InventoryIndex {
             at: self.now,
             kinds: [(kind.as_str().to_owned(), coverage)].into(),
+            has_all_namespaces: true,
         };
         let (topic, index) = (published::index_topic(&cluster), serde_json::to_vec(&index));
         self.bus.put(&topic, index.unwrap()).await.unwrap();

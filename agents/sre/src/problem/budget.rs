@@ -8,7 +8,7 @@ use picket_core::owner_reference::Owner;
 use picket_core::workload::NodeDrain;
 use picket_inventory::fields::{array_at, selects, string_map_at};
 use picket_inventory::{Kind, Object, ProblemSubject, pluralise};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
 
 pub fn find_blocking_budgets(relations: &Relations<'_>) -> Vec<IndirectSymptom> {
@@ -20,14 +20,6 @@ pub fn find_blocking_budgets(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
         .collect()
 }
 
-/// Reads a number of pods, or a percentage of `total`, which Kubernetes rounds up.
-fn pod_count(value: &Value, total: u64) -> Option<u64> {
-    let percent = || value.as_str()?.strip_suffix('%')?.parse::<u64>().ok();
-    value
-        .as_u64()
-        .or_else(|| Some(percent()?.saturating_mul(total).div_ceil(100)))
-}
-
 fn symptom(
     relations: &Relations<'_>,
     budget: &Object,
@@ -37,16 +29,7 @@ fn symptom(
     let field = ["maxUnavailable", "minAvailable"]
         .into_iter()
         .find(|field| !spec[field].is_null())?;
-    let blocks = |total: u64| {
-        let count = pod_count(&spec[field], total);
-        count.is_some_and(|count| {
-            if field == "minAvailable" {
-                count >= total
-            } else {
-                count == 0
-            }
-        })
-    };
+    let blocks = |total: u64| budget.allows_no_eviction(total);
     // Many charts protect a single replica, and operators close their budgets for a while. Both
     // matter only to a drain.
     let is_owned = !array_at(&budget.fields, "/metadata/ownerReferences").is_empty();

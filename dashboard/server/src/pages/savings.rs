@@ -10,7 +10,7 @@ use picket_core::finding_record::FindingRecord;
 use picket_core::requests::Requested;
 use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve};
 use picket_core::usage_history::DAY_MS;
-use picket_dashboard_api::agents::{Amounts, Saving, Savings};
+use picket_dashboard_api::agents::{Amounts, NodeSaving, Saving, Savings};
 use picket_dashboard_api::incidents::{Curve, Point, Unit};
 use picket_dashboard_api::list::ListQuery;
 
@@ -67,6 +67,21 @@ fn to_saving((record, amounts): (&FindingRecord, SavingAmounts)) -> Saving {
     }
 }
 
+fn to_node_saving(record: &FindingRecord) -> NodeSaving {
+    let finding = &record.finding;
+    NodeSaving {
+        cluster: record.cluster.to_string(),
+        node: finding
+            .subject
+            .strip_prefix("Node/")
+            .unwrap_or_default()
+            .to_owned(),
+        summary: finding.summary.clone(),
+        evidence: finding.evidence.clone(),
+        fix: finding.fix.clone().unwrap_or_default(),
+    }
+}
+
 pub async fn show(
     caller: Caller,
     Path(name): Path<String>,
@@ -78,7 +93,17 @@ pub async fn show(
         let target = record.target();
         record.finding.agent == agent && view.access.sees(&target) && filters.fits(&target)
     });
-    let report = SavingsReport::of(records, view.now);
+    let records: Vec<_> = records.collect();
+    let is_about_nodes =
+        |record: &&FindingRecord| record.finding.check == "spare-nodes" && record.gone_at.is_none();
+    let mut nodes: Vec<_> = records
+        .iter()
+        .copied()
+        .filter(is_about_nodes)
+        .map(to_node_saving)
+        .collect();
+    nodes.sort_by(|a, b| (&a.cluster, &a.node).cmp(&(&b.cluster, &b.node)));
+    let report = SavingsReport::of(records.into_iter(), view.now);
     let mut page = lists::slice(report.rows, &list.after, filters.max, |row| {
         Some(to_saving(row))
     })?;
@@ -86,6 +111,7 @@ pub async fn show(
         page.notice = "The bus has not answered, so savings may be missing.".to_owned();
     }
     Ok(Json(Savings {
+        nodes,
         totals: report.totals.into_iter().map(to_amounts).collect(),
         page,
         not_measured: measured::describe_gaps(&view, &filters, &[agent]),

@@ -157,6 +157,16 @@ async fn savings_have_their_amounts_and_curves_and_follow_the_filter() {
     let points = curve.points.iter().map(|point| (point.at_ms, point.value));
     assert_eq!(Vec::from_iter(points), [(0, 0.5), (2 * 86_400_000, 0.25)]);
     assert_eq!(curve.limit, Some(2.0));
+    let nodes = ["Node/a", "Cluster/east"].map(|subject| {
+        json!({
+            "id": format!("f-{}", subject.len()), "agent": "finops", "check": "spare-nodes", "controls": [],
+            "subject": subject, "severity": "low", "summary": "could go", "cluster": "east", "first_seen": 0, "updated_at": 0,
+        })
+    });
+    publish(&running, "finding.east.finops.1", &nodes).await;
+    let text = wait_for(&running, "", "/api/agents/finops/savings", "could go").await;
+    let savings: picket_dashboard_api::agents::Savings = serde_json::from_str(&text).unwrap();
+    assert!(savings.nodes.iter().map(|entry| &entry.node).eq(["", "a"]));
     running.shut_down().await;
 }
 

@@ -5,13 +5,13 @@ use crate::app::app;
 use crate::chart::{chart, time_scale};
 use crate::filters::{list_query, namespace_filter, page_end};
 use crate::remote::{Refresh, remote_rows};
-use crate::table::{Row, by_text, number_cell, sortable, text_cell};
+use crate::table::{Row, by_text, number_cell, sortable, table, text_cell};
 use crate::time::day;
 use crate::widgets::{
     block, bullets, captioned, details, link, live, panel, paragraph, span, title,
 };
 use leptos::prelude::*;
-use picket_dashboard_api::agents::{Amounts, Saving, Savings};
+use picket_dashboard_api::agents::{Amounts, NodeSaving, Saving, Savings};
 use picket_dashboard_api::list::{ITEMS_PER_PAGE_MAX, ListQuery};
 use picket_dashboard_api::routes;
 use picket_dashboard_presentation::address::Page;
@@ -79,6 +79,32 @@ fn tiles(total: &Amounts) -> AnyView {
     block("columns", tiles)
 }
 
+/// Takes the entry of a cluster, and then those of its nodes.
+fn nodes_panel(entries: &[NodeSaving]) -> AnyView {
+    let (cluster, kept) = (&entries[0], &entries[1..]);
+    let mut parts = vec![
+        paragraph("strong", &cluster.summary),
+        bullets(&cluster.evidence),
+        paragraph("small quiet", &cluster.fix),
+    ];
+    if !kept.is_empty() {
+        let row = |node: &NodeSaving| {
+            vec![
+                span("strong nowrap", &node.node),
+                span("", &node.summary),
+                span("", &node.fix),
+            ]
+        };
+        let rows = table(
+            &["Node", "Cost and blocker", "Fix"],
+            kept.iter().map(row).collect(),
+            "",
+        );
+        parts.push(details("What keeps further nodes", vec![rows]));
+    }
+    panel(&format!("Nodes of {}", cluster.cluster), parts)
+}
+
 fn results(savings: Savings) -> AnyView {
     let empty =
         "The agent has found no saving. Oversized requests and unused resources appear here.";
@@ -87,7 +113,13 @@ fn results(savings: Savings) -> AnyView {
         "Object", "Cluster", "Advice", "Found", "Applied", "Realised", "Change",
     ];
     let rows = savings.page.items.iter().map(saving_row).collect();
-    let mut parts: Vec<AnyView> = savings.totals.iter().map(tiles).collect();
+    let clusters = savings.nodes.chunk_by(|a, b| a.cluster == b.cluster);
+    let mut parts: Vec<AnyView> = clusters.map(nodes_panel).collect();
+    if parts.is_empty() {
+        let why = "Picket names no node that could go. It looks only in clusters where it and you see all namespaces.";
+        parts.push(paragraph("quiet", why));
+    }
+    parts.extend(savings.totals.iter().map(tiles));
     if !savings.page.items.is_empty() {
         parts.push(paragraph("note asks", &savings.not_measured));
     }

@@ -75,7 +75,7 @@ rules:
   # The inputs of the history of changes and of the agents' checks. Without a rule, changes of that kind
   # and the results of those checks are unknown.
   - apiGroups: [""]
-    resources: ["namespaces", "limitranges", "serviceaccounts", "replicationcontrollers"]
+    resources: ["namespaces", "limitranges", "serviceaccounts", "replicationcontrollers", "persistentvolumes"]
     verbs: ["list", "watch"]
   - apiGroups: ["networking.k8s.io"]
     resources: ["ingresses", "networkpolicies"]

@@ -10,9 +10,16 @@
 {{- $parts := include (ternary "picket.natsParts" "picket.picketParts" $isNats) . | fromYaml -}}
 {{- with $parts.Error }}{{ fail . }}{{ end -}}
 {{- $image := ternary $.Values.nats.image $.Values.image $isNats -}}
+{{- /* The Cluster Autoscaler keeps a node for each emptyDir that is not listed. The observer's has its history. */}}
+{{- $disposable := list -}}
+{{- range $volume, $at := $parts.mounts }}
+{{- if and (hasKey $at "emptyDir") (not (and (eq $name "observer") (eq $volume "data"))) }}{{ $disposable = append $disposable $volume }}{{ end }}
+{{- end }}
+{{- $annotations := merge (dict "checksum/config" $parts.checksum) $own.annotations -}}
+{{- with $disposable }}{{ $annotations = merge $annotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" (join "," .)) }}{{ end -}}
 metadata:
   labels: {{- merge (include "picket.labels" . | fromYaml) $own.labels | toYaml | nindent 4 }}
-  annotations: {{- merge (dict "checksum/config" $parts.checksum) $own.annotations | toYaml | nindent 4 }}
+  annotations: {{- $annotations | toYaml | nindent 4 }}
 spec:
   {{- /* With the observer's account, `picket doctor` can check what the observer reads. */}}
   serviceAccountName: {{ $full }}-{{ $name | replace "admin" "observer" }}

@@ -20,9 +20,10 @@ const OPEN_REPORTS: &str = "openreports.io";
 const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 55] = [
+pub(super) const RESOURCES: [Resource; 56] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
+    Resource::cluster_scoped("", "v1", "persistentvolumes", "PersistentVolume"),
     Resource::namespaced("", "v1", "pods", "Pod"),
     Resource::namespaced("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim"),
     Resource::namespaced("", "v1", "resourcequotas", "ResourceQuota"),

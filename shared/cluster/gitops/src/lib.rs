@@ -12,6 +12,7 @@ mod forge;
 mod git;
 mod http;
 mod local;
+mod local_patch;
 mod owners;
 mod plan;
 mod planner;
@@ -37,6 +38,7 @@ pub use delivery::{
 };
 pub use executor::{GitOpsError, GitOpsExecutor};
 pub use local::{LocalChange, LocalDiff};
+pub use local_patch::LocalPatch;
 pub use previewer::Previewer;
 pub use render::{FolderRenderer, Renderable};
 pub use routed::RoutingExecutor;

@@ -1,15 +1,17 @@
 //! `picket gitops preview`: finds the edit in a folder on this machine, without a cluster.
 
 use crate::git::{GitCredentialEnv, GitRunner};
-use crate::plan::{self, Found, LiveTarget, Locator};
+use crate::plan::{self, Found, LiveTarget, Locator, Plan};
 use crate::render::{Key, Workspace, join, shown};
 use crate::settings::{GitOpsSettings, Repository};
 use crate::sources::Sources;
 use crate::yaml::EditResult;
 use picket_core::action::{Action, Remediation};
+use picket_core::autoscaler::may_measure;
 use picket_core::ids::ServiceId;
 use picket_core::ports::PortError;
 use picket_core::proposal::Work;
+use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -46,6 +48,24 @@ impl LocalChange {
     /// # Errors
     /// Returns why there is no edit that makes exactly this change.
     pub async fn preview(self) -> Result<LocalDiff, String> {
+        self.in_copy(|change, workspace| {
+            let found = change.locate(workspace, &Value::Null);
+            let plan = found.and_then(|found| change.plan(workspace, found));
+            let plan = explain(plan, workspace)?;
+            Ok(LocalDiff {
+                diff: plan.diff,
+                files: plan.changes.into_iter().map(|change| change.path).collect(),
+                notes: plan.notes,
+            })
+        })
+        .await
+    }
+
+    /// Works on a copy of the repository, in a thread that may block.
+    pub(crate) async fn in_copy<T: Send + 'static>(
+        self,
+        work: impl FnOnce(&Self, &mut Workspace) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
         let run = move || {
             let state = tempfile::tempdir().map_err(|e| e.to_string())?;
             let sources = public_sources(&self.allowed_sources, state.path());
@@ -59,8 +79,7 @@ impl LocalChange {
                     prefix,
                 )
             });
-            let found = self.find(&mut workspace);
-            explain(found, &mut workspace)
+            work(&self, &mut workspace)
         };
         tokio::task::spawn_blocking(run)
             .await
@@ -85,13 +104,20 @@ impl LocalChange {
         found.ok_or_else(|| format!("{} has no {}", self.repository.display(), path.display()))
     }
 
-    fn locate(&self, workspace: &mut Workspace) -> EditResult<Found> {
+    /// Returns the workspace's paths of the deployed folder and of the values files.
+    pub(crate) fn paths(&self, workspace: &Workspace) -> EditResult<(String, Vec<String>)> {
         let folder = self.resolve(workspace, &["0"], &self.path)?;
         let values = self
             .value_files
             .iter()
             .map(|file| self.resolve(workspace, &[&folder, "0"], file));
         let values = values.collect::<EditResult<Vec<_>>>()?;
+        Ok((folder, values))
+    }
+
+    /// `live` is the workload as the cluster has it, or `null`.
+    pub(crate) fn locate(&self, workspace: &mut Workspace, live: &Value) -> EditResult<Found> {
+        let (folder, values) = self.paths(workspace)?;
         let is_chart = workspace.is_chart(&folder)
             && (!values.is_empty() || workspace.kustomization_in(&folder).is_none());
         let (kind, name) = self.name.rsplit_once('/').unwrap_or(("", &self.name));
@@ -118,7 +144,7 @@ impl LocalChange {
         }
         let mut locator = Locator::new(workspace, keys);
         let found = if is_chart {
-            locator.in_chart(&folder, &values)?
+            locator.in_chart(&folder, &values, live)?
         } else {
             locator.below(&folder)?
         };
@@ -137,8 +163,7 @@ impl LocalChange {
         })
     }
 
-    fn find(&self, workspace: &mut Workspace) -> EditResult<LocalDiff> {
-        let found = self.locate(workspace)?;
+    pub(crate) fn plan(&self, workspace: &mut Workspace, found: Found) -> EditResult<Plan> {
         let (key, objects) = (&found.key, &found.levels[found.levels.len() - 1].objects);
         let (object, mut remediation) = (objects[key].as_ref().clone(), self.remediation.clone());
         match &mut remediation {
@@ -159,6 +184,25 @@ impl LocalChange {
                     .and_then(|n| n.try_into().ok())
                     .unwrap_or(1);
             }
+            // The repository may be ahead of the cluster.
+            Remediation::SetRequests { changes } => {
+                let measures = |spec: &Value| {
+                    spec["scaleTargetRef"]["name"] == *key.name
+                        && spec["scaleTargetRef"]["kind"]
+                            .as_str()
+                            .is_none_or(|kind| kind == key.kind)
+                        && changes
+                            .iter()
+                            .any(|change| may_measure(spec, &change.container, change.resource))
+                };
+                if let Some((autoscaler, _)) = objects.iter().find(|(other, object)| {
+                    other.namespace == key.namespace && measures(&object["spec"])
+                }) {
+                    return Err(format!(
+                        "{autoscaler} in the repository may measure these requests"
+                    ));
+                }
+            }
             Remediation::Rollback { .. } if workspace.local_git.is_none() => {
                 return Err(format!(
                     "a rollback needs the history, and {} is not a git repository",
@@ -176,7 +220,7 @@ impl LocalChange {
             object: Some(object),
             revision: None,
         };
-        let plan = plan::plan(
+        plan::plan(
             workspace,
             found,
             &Work::Do {
@@ -186,13 +230,7 @@ impl LocalChange {
                 },
             },
             &live,
-        )?;
-        let files = plan.changes.into_iter().map(|change| change.path).collect();
-        Ok(LocalDiff {
-            diff: plan.diff,
-            files,
-            notes: plan.notes,
-        })
+        )
     }
 }
 

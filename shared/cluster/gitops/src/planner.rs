@@ -120,9 +120,11 @@ impl Task {
             (_, Some(file), Some(chart))
                 if name_of(file) == "values.yaml" && folder_of(file) == chart =>
             {
-                locator.in_chart(chart, &[])?
+                locator.in_chart(chart, &[], &Value::Null)?
             }
-            (_, Some(file), Some(chart)) => locator.in_chart(chart, std::slice::from_ref(file))?,
+            (_, Some(file), Some(chart)) => {
+                locator.in_chart(chart, std::slice::from_ref(file), &Value::Null)?
+            }
             (_, Some(file), None) => locator.among(vec![Part::File(file.clone())])?,
             (Some(home), ..) => locator.below(home)?,
             (None, ..) => None,

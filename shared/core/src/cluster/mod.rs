@@ -1,5 +1,7 @@
 //! What a cluster's API shows about its workloads.
 
+pub mod autopilot;
+pub mod autoscaler;
 pub mod change;
 pub mod cluster_problem;
 pub mod facts;

@@ -54,6 +54,9 @@ pub struct RequestAdvice {
     pub now: Option<f64>,
     /// `None` if there is no advice.
     pub advised: Option<f64>,
+    /// The limit that the advised request needs, if today's is lower.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raised_limit: Option<f64>,
     /// The percentile of CPU use, or the peak of memory use.
     pub used: Option<f64>,
     /// What the advice rests on, or why there is none.

@@ -7,8 +7,9 @@ use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
 use crate::mitigation::MITIGATION;
 use crate::policy::{
-    CPU_PERCENTILE, DETECTION_SENSITIVITY, HARDENING_LEVEL, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
-    MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec,
+    CPU_PERCENTILE, CPU_REQUEST_MIN_MILLICORES, DETECTION_SENSITIVITY, HARDENING_LEVEL,
+    HEADROOM_FACTOR, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, MEMORY_REQUEST_MIN_MIB, SETTINGS_MAX,
+    SettingSpec,
 };
 use crate::rules::RULES_BYTES_MAX;
 use schemars::JsonSchema;
@@ -109,6 +110,8 @@ impl AgentManifest {
                 CPU_PERCENTILE,
                 MEMORY_MARGIN_PERCENT,
                 HISTORY_DAYS_MIN,
+                CPU_REQUEST_MIN_MILLICORES,
+                MEMORY_REQUEST_MIN_MIB,
             ],
             AgentKind::SecOps => vec![HARDENING_LEVEL],
             AgentKind::Named(_) => Vec::new(),

@@ -25,8 +25,9 @@ pub use problems::{POLICY_BYTES_MAX, PolicyProblem, TextPosition};
 pub use promotion::AgentPromotion;
 pub use restriction::{Restriction, RestrictionRule};
 pub use settings::{
-    CPU_PERCENTILE, DETECTION_SENSITIVITY, HARDENING_LEVEL, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
-    MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec, SettingValue, SettingValues,
+    CPU_PERCENTILE, CPU_REQUEST_MIN_MILLICORES, DETECTION_SENSITIVITY, HARDENING_LEVEL,
+    HEADROOM_FACTOR, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, MEMORY_REQUEST_MIN_MIB, SETTINGS_MAX,
+    SettingSpec, SettingValue, SettingValues,
 };
 pub use versions::{COMMENT_BYTES_MAX, PolicyVersion, SaveError};
 pub use view::PolicyView;

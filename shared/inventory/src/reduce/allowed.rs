@@ -55,12 +55,15 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         ],
         Kind::PersistentVolumeClaim => CLAIM,
         Kind::HorizontalPodAutoscaler => AUTOSCALER,
-        Kind::Ingress
-        | Kind::VerticalPodAutoscaler
-        | Kind::NetworkPolicy
-        | Kind::PodDisruptionBudget
-        | Kind::LimitRange
-        | Kind::ResourceQuota => &[METADATA, Whole("spec")],
+        Kind::Ingress | Kind::VerticalPodAutoscaler | Kind::NetworkPolicy | Kind::LimitRange => {
+            &[METADATA, Whole("spec")]
+        }
+        Kind::PodDisruptionBudget => &[METADATA, Whole("spec"), Derived("isUsedUp", is_used_up)],
+        Kind::ResourceQuota => &[METADATA, Whole("spec"), Part("status", &[Whole("used")])],
+        Kind::PersistentVolume => &[
+            METADATA,
+            Part("spec", &[Whole("nodeAffinity"), Part("hostPath", &[])]),
+        ],
         Kind::ServiceAccount => &[METADATA, Whole("automountServiceAccountToken")],
         Kind::Role | Kind::ClusterRole => &[METADATA, Whole("rules"), Whole("aggregationRule")],
         Kind::RoleBinding | Kind::ClusterRoleBinding => {
@@ -86,7 +89,7 @@ const METADATA: Field = Part(
 const ANNOTATIONS: Field = Derived("annotations", known_annotations);
 
 /// The beginnings of the names of annotations with a known meaning, which is not confidential.
-const KNOWN_ANNOTATIONS: [&str; 13] = [
+const KNOWN_ANNOTATIONS: [&str; 18] = [
     "container.apparmor.security.beta.kubernetes.io/",
     "container.seccomp.security.alpha.kubernetes.io/",
     "seccomp.security.alpha.kubernetes.io/pod",
@@ -101,6 +104,13 @@ const KNOWN_ANNOTATIONS: [&str; 13] = [
     "service.beta.kubernetes.io/azure-load-balancer-internal",
     "networking.gke.io/load-balancer-type",
     "cloud.google.com/load-balancer-type",
+    // What keeps a node autoscaler from removing a node.
+    "cluster-autoscaler.kubernetes.io/safe-to-evict",
+    "cluster-autoscaler.kubernetes.io/scale-down-disabled",
+    "karpenter.sh/do-not-",
+    // The size of a pod that a provider enforces and bills.
+    "CapacityProvisioned",
+    picket_core::autopilot::ADJUSTMENT_ANNOTATION,
 ];
 
 fn known_annotations(metadata: &Value) -> Option<Value> {
@@ -110,6 +120,13 @@ fn known_annotations(metadata: &Value) -> Option<Value> {
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect();
     (!known.is_empty()).then(|| known.into())
+}
+
+/// Whether a disruption budget allows no eviction at present.
+fn is_used_up(budget: &Value) -> Option<Value> {
+    let status = &budget["status"];
+    (status["observedGeneration"].is_number() && status["disruptionsAllowed"] == 0)
+        .then_some(Value::Bool(true))
 }
 
 const OWNER: Fields = &[
@@ -162,19 +179,28 @@ const CRON_JOB: Fields = &[
 const POD: Fields = &[METADATA, Part("spec", POD_SPEC), POD_STATUS];
 
 /// What the workload's template cannot tell: where the pod runs, its claims, its debugging
-/// containers, its size after a resize, and the size and privilege of an injected sidecar.
+/// containers, its size after a resize, and what admission has added: a sidecar's size and
+/// privilege, volumes, and rules for its placement.
 const POD_OF_WORKLOAD: Fields = &[
     METADATA,
     Part(
         "spec",
         &[
-            Whole("nodeName"),
+            AllOf(PLACEMENT),
             Whole("resources"),
             Whole("overhead"),
             Part("containers", CONTAINER_OF_WORKLOAD),
             Part("initContainers", CONTAINER_OF_WORKLOAD),
             Part("ephemeralContainers", CONTAINER),
-            Part("volumes", &[Whole("persistentVolumeClaim")]),
+            Part(
+                "volumes",
+                &[
+                    Whole("name"),
+                    Whole("persistentVolumeClaim"),
+                    Part("emptyDir", &[Whole("medium")]),
+                    Part("hostPath", &[]),
+                ],
+            ),
         ],
     ),
     POD_STATUS,
@@ -220,12 +246,17 @@ const AUTOSCALER: Fields = &[
     ),
 ];
 
-const POD_SPEC: Fields = &[
+const PLACEMENT: Fields = &[
     Whole("nodeName"),
     Whole("nodeSelector"),
     Whole("affinity"),
     Whole("tolerations"),
     Whole("topologySpreadConstraints"),
+    Part("resourceClaims", &[]),
+];
+
+const POD_SPEC: Fields = &[
+    AllOf(PLACEMENT),
     Whole("priorityClassName"),
     Whole("runtimeClassName"),
     Whole("restartPolicy"),

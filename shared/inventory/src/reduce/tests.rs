@@ -62,7 +62,7 @@ fn pod_keeps_its_spec_unless_checks_can_read_its_template() {
     let small = json!({
         "nodeName": "n1",
         "containers": [{"name": "app", "resources": resources, "securityContext": {"privileged": true}}],
-        "volumes": [{}],
+        "volumes": [{"name": "share"}],
     });
     assert_eq!(spec_under("apps/v1"), (true, small));
     let whole = json!({

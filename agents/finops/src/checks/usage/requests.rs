@@ -102,7 +102,9 @@ fn find_waste(usage: &WorkloadUsage<'_>, advice: &WorkloadAdvice) -> Option<Foun
 
 fn find_shortage(usage: &WorkloadUsage<'_>, advice: &WorkloadAdvice) -> Option<Found> {
     let is_short = |request: &RequestAdvice| {
-        amounts(request).is_some_and(|(now, advised, _)| advised > now * DIFFERENCE_FACTOR_MIN)
+        // A quota may hold the advice below the use.
+        amounts(request)
+            .is_some_and(|(now, advised, used)| advised.max(used) > now * DIFFERENCE_FACTOR_MIN)
     };
     let lacks_memory = |one: &ContainerAdvice| {
         is_short(&one.memory) || amounts(&one.memory).is_some_and(|(now, _, used)| used > now)
@@ -163,10 +165,13 @@ fn describe(
     }
     changes.extend(advice.targets.iter().map(ToString::to_string));
     let mut fix = format!("Set {}", changes.join(", "));
-    if let Some(why) = &advice.obstacle {
+    if changes.is_empty() {
+        fix =
+            "Raise the namespace's ResourceQuota or LimitRange that the evidence names".to_owned();
+    } else if let Some(why) = &advice.obstacle {
         fix = format!("{fix}. Picket does not apply this, because {why}");
     }
-    if let Some(commands) = patch_commands(advice)
+    if let Some(commands) = patch_commands(advice).filter(|_| !changes.is_empty())
         && fix.len() + commands.len() <= FIX_BYTES_MAX
     {
         fix = format!("{fix}. The patch: {commands}");

@@ -266,6 +266,7 @@ fn advice_decides_which_finding_a_workload_gets() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut results = |cores: Option<f64>| {
         let request = |now: f64, advised: Option<f64>| RequestAdvice {
+            raised_limit: None,
             now: Some(now),
             advised,
             used: advised,

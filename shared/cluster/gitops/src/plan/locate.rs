@@ -1,5 +1,6 @@
 //! Finds the application that renders an object, if no owner in the cluster names it.
 
+use crate::http::array_at;
 use crate::render::{App, Chart, Key, Level, Objects, Part, Release, Root, Workspace};
 use crate::render::{folder_of, is_kustomization, is_owner, is_yaml, name_of, shown};
 use crate::yaml::EditResult;
@@ -17,6 +18,28 @@ pub(crate) struct Found {
     pub app: App,
     pub levels: Vec<Level>,
     pub key: Key,
+}
+
+impl Found {
+    pub(crate) fn object(&self) -> &Value {
+        super::search::object_in(&self.levels, &self.key)
+    }
+}
+
+/// Compares what a release does not change: the selector, and the names of the images.
+fn resembles(rendered: &Value, live: &Value) -> bool {
+    let images = |workload: &Value| -> BTreeSet<String> {
+        let containers = array_at(workload, "/spec/template/spec/containers").iter();
+        let names = containers.filter_map(|container| {
+            name_of(container["image"].as_str()?)
+                .split([':', '@'])
+                .next()
+        });
+        names.map(str::to_owned).collect()
+    };
+    let selector = &live["spec"]["selector"];
+    (selector.is_null() || *selector == rendered["spec"]["selector"])
+        && images(live).is_subset(&images(rendered))
 }
 
 /// Returns true if an application reaches the root of another through further owners. Two overlays of
@@ -175,11 +198,13 @@ impl<'a> Locator<'a> {
         Ok(found.pop())
     }
 
-    /// Tries the release names from which a chart may have made the object's name.
+    /// Tries the release names from which a chart may have made the object's name. Many charts render
+    /// any name, so the result must also resemble `live`, unless that is `null`.
     pub(crate) fn in_chart(
         &mut self,
         chart: &str,
         value_files: &[String],
+        live: &Value,
     ) -> EditResult<Option<Found>> {
         let Key {
             namespace, name, ..
@@ -194,6 +219,8 @@ impl<'a> Locator<'a> {
                 .map(|(at, _)| name[at + 1..].to_owned()),
         );
         names.extend([name_of(chart).to_owned(), namespace.clone()]);
+        let release = &live["spec"]["selector"]["matchLabels"]["app.kubernetes.io/instance"];
+        names.splice(..0, release.as_str().map(str::to_owned));
         for name in names {
             let release = Release::new(
                 Chart::Local(chart.to_owned()),
@@ -201,7 +228,9 @@ impl<'a> Locator<'a> {
                 &namespace,
                 value_files.to_vec(),
             );
-            if let Some(found) = self.among(vec![Part::Helm(release)])? {
+            if let Some(found) = self.among(vec![Part::Helm(release)])?
+                && resembles(found.object(), live)
+            {
                 return Ok(Some(found));
             }
         }

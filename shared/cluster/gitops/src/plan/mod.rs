@@ -18,6 +18,7 @@ mod warnings;
 pub(crate) use difference::differing_fields;
 pub(crate) use fields::{fields_for_action, rfc3339};
 pub(crate) use locate::{Found, Locator};
+pub(crate) use patch_text::applicable_diff;
 
 use crate::git::FileChange;
 use crate::pointer::{FieldsByPointer, value_at, values_at};
@@ -26,6 +27,7 @@ use crate::settings::HelmValues;
 use crate::yaml::{self, EditResult};
 use masked_diff::HarmlessValues;
 use picket_core::action::{Action, Digest, Remediation, Reversibility};
+use picket_core::autopilot::Adjustment;
 use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef, Receipt};
 use picket_core::ports::TargetSnapshot;
 use picket_core::proposal::Work;
@@ -180,15 +182,16 @@ fn check_against_live(
     fields: &FieldsByPointer,
     live: &LiveTarget,
 ) -> EditResult<()> {
-    let or_default = |object, pointer: &str| match value_at(object, pointer) {
+    let or_default = |object: &Value, pointer: &str| match value_at(object, pointer) {
         Value::Null if pointer.ends_with("eplicas") => json!(1),
         value => value.clone(),
     };
+    let as_written = live.object.as_ref().map(Adjustment::taken_back);
     for (pointer, new) in fields {
         let (in_git, amount) = (or_default(object, pointer), quantity::parse_json_field);
         match (
             remediation,
-            live.object.as_ref().map(|live| or_default(live, pointer)),
+            as_written.as_ref().map(|live| or_default(live, pointer)),
         ) {
             // A revert checks its own values, and a restart's time is rarely in git.
             (Remediation::RolloutRestart | Remediation::RevertChange { .. }, _) => {}

@@ -112,6 +112,23 @@ impl Secrets {
     }
 }
 
+/// Returns a diff that `git apply` accepts. That needs a line of context, even if it has a secret.
+pub(crate) fn applicable_diff(path: &str, old: Option<&str>, new: &str) -> String {
+    let mut secrets = Secrets(BTreeSet::new());
+    yaml::documents(new)
+        .iter()
+        .flatten()
+        .for_each(|object| secrets.add(object));
+    let mut lines = new.lines().zip(std::iter::once("").chain(new.lines()));
+    let has_secret = lines.any(|(line, previous)| secrets.is_in(line, previous));
+    let from = old.map_or("/dev/null".to_owned(), |_| format!("a/{path}"));
+    TextDiff::from_lines(old.unwrap_or_default(), new)
+        .unified_diff()
+        .context_radius(if has_secret { 1 } else { 3 })
+        .header(&from, &format!("b/{path}"))
+        .to_string()
+}
+
 fn changed_lines(old: &str, new: &str) -> String {
     let diff = TextDiff::from_lines(old, new)
         .unified_diff()

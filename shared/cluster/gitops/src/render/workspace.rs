@@ -440,6 +440,20 @@ impl Workspace {
         written.map_err(|e| format!("{}: {e}", shown(path)))
     }
 
+    /// Makes an edit part of the files that later searches read.
+    pub(crate) fn keep(&mut self, path: &str, text: &str) -> EditResult<()> {
+        self.write(path, Some(text))?;
+        self.replaced.clear();
+        self.declared = Vec::new().into();
+        self.searched_checkouts = 0;
+        Ok(())
+    }
+
+    /// Gives the next search its own time.
+    pub(crate) fn restart_clock(&mut self) {
+        self.deadline = Instant::now() + SEARCH_TIME_MAX;
+    }
+
     pub(super) fn link(&mut self, path: &str, target: &str) -> EditResult<()> {
         let target = self.root.join(target);
         let linked = self

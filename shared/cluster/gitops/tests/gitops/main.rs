@@ -10,6 +10,7 @@ mod delivery;
 mod forges;
 mod helm;
 mod layouts;
+mod local_patch;
 mod repository;
 mod reverts;
 mod routes;

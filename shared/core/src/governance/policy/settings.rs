@@ -49,6 +49,24 @@ pub const MEMORY_MARGIN_PERCENT: SettingSpec = SettingSpec::new(
     400.0,
 );
 
+/// A setting of the FinOps agent, for a provider that raises smaller requests.
+pub const CPU_REQUEST_MIN_MILLICORES: SettingSpec = SettingSpec::new(
+    "cpu_request_min_millicores",
+    "No container is advised to request less CPU.",
+    10.0,
+    1.0,
+    4_000.0,
+);
+
+/// A setting of the FinOps agent, for a provider that raises smaller requests.
+pub const MEMORY_REQUEST_MIN_MIB: SettingSpec = SettingSpec::new(
+    "memory_request_min_mib",
+    "No container is advised to request less memory.",
+    16.0,
+    16.0,
+    16_384.0,
+);
+
 /// A setting of the FinOps agent. The default includes a weekly peak.
 pub const HISTORY_DAYS_MIN: SettingSpec = SettingSpec::new(
     "history_days_min",

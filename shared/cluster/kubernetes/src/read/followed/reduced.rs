@@ -224,6 +224,10 @@ impl ObjectSource for WatchedObjects {
         }
         self.reduced.objects(kind)
     }
+
+    fn has_all_namespaces(&self) -> bool {
+        self.reduced.namespaces.is_empty()
+    }
 }
 
 impl std::fmt::Debug for WatchedObjects {

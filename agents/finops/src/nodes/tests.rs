@@ -1,0 +1,231 @@
+use super::*;
+use picket_core::advice::{ContainerAdvice, RequestAdvice};
+use serde_json::{Value, json};
+
+fn node(name: &str) -> Value {
+    let size = json!({"cpu": 10, "memory": "16Gi", "pods": 110});
+    json!({"kind": "Node", "metadata": {"name": name, "labels": {"host": name}}, "status": {"allocatable": size}})
+}
+
+fn pod(workload: &str, node: &str, cores: f64) -> Value {
+    let owner = json!({"kind": "StatefulSet", "name": workload, "controller": true});
+    json!({"kind": "Pod",
+        "metadata": {"namespace": "shop", "name": format!("{workload}-{node}"), "labels": {"app": workload}, "ownerReferences": [owner]},
+        "spec": {"nodeName": node, "containers": [{"name": "app", "resources": {"requests": {"cpu": cores}}}]}})
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    json!({"kind": kind, "metadata": {"namespace": "shop", "name": name}, "spec": spec})
+}
+
+/// Each of these nodes runs a pod of `web` that requests `cores`.
+fn cluster(nodes: &[&str], cores: f64) -> Vec<Value> {
+    nodes
+        .iter()
+        .flat_map(|name| [node(name), pod("web", name, cores)])
+        .collect()
+}
+
+fn find(manifests: &[Value], advice: &[WorkloadAdvice]) -> RemovableNodes {
+    let objects = ClusterObjects::of_manifests(manifests);
+    RemovableNodes::find(&objects, advice.iter(), &Prices::default()).unwrap()
+}
+
+fn advice(cores: f64) -> [WorkloadAdvice; 1] {
+    let request = |advised| RequestAdvice {
+        advised,
+        used: Some(1.0),
+        ..RequestAdvice::default()
+    };
+    let app = ContainerAdvice {
+        container: "app".into(),
+        cpu: request(Some(cores)),
+        memory: request(None),
+        ..ContainerAdvice::default()
+    };
+    [WorkloadAdvice {
+        workload: "shop/StatefulSet/web".into(),
+        containers: vec![app],
+        ..WorkloadAdvice::default()
+    }]
+}
+
+#[test]
+fn advice_frees_nodes_or_takes_them_and_missing_usage_frees_none() {
+    let counts = |now, advice: &[WorkloadAdvice]| {
+        let found = find(&cluster(&["a", "b", "c", "d", "e", "f"], now), advice);
+        [
+            found.now.len(),
+            found.after_advice.len(),
+            found.unmeasured.len(),
+        ]
+    };
+    assert_eq!(counts(6.0, &advice(2.0)), [0, 4, 0]);
+    assert_eq!(counts(4.0, &advice(6.0)), [3, 0, 0]);
+    assert_eq!(counts(6.0, &[]), [0, 0, 1]);
+    assert_eq!(counts(0.0, &[]), [0, 0, 1]);
+}
+
+#[test]
+fn a_partial_view_names_no_node() {
+    let whole = ClusterObjects::of_manifests(&cluster(&["a", "b", "c"], 1.0));
+    let (mut some, mut refused) = (whole.clone(), whole);
+    some.has_all_namespaces = false;
+    refused.set_coverage(Kind::PodDisruptionBudget, Err("refused".into()));
+    for objects in [some, refused] {
+        assert!(RemovableNodes::find(&objects, [].iter(), &Prices::default()).is_err());
+    }
+}
+
+/// Returns what keeps the node `x`, whose small pod `job` gets these fields.
+fn blockers_of(fields: &[(&str, Value)], more: &[Value]) -> Vec<BlockerKind> {
+    let mut job = pod("job", "x", 0.1);
+    for (path, value) in fields {
+        *path
+            .split('.')
+            .fold(&mut job, |object, key| &mut object[key]) = value.clone();
+    }
+    let mut small = node("x");
+    small["status"]["allocatable"]["cpu"] = 1.into();
+    let found = find(
+        &[&cluster(&["a", "b"], 5.0), &[small, job][..], more].concat(),
+        &[],
+    );
+    let kept = found.kept.iter().find(|node| node.name == "x");
+    assert_eq!(found.now == ["x"], kept.is_none(), "{fields:?}");
+    assert!(kept.is_none_or(|node| node.could_go), "{fields:?}");
+    kept.iter()
+        .flat_map(|node| &node.blockers)
+        .map(|blocker| blocker.kind)
+        .collect()
+}
+
+#[test]
+fn fields_of_a_pod_keep_its_node() {
+    use BlockerKind::*;
+    let term = |app| json!({"topologyKey": "host", "labelSelector": {"matchLabels": {"app": app}}});
+    let required = |app| json!({"requiredDuringSchedulingIgnoredDuringExecution": [term(app)]});
+    let spread = |skew| json!([{"topologyKey": "host", "labelSelector": {}, "maxSkew": skew, "whenUnsatisfiable": "DoNotSchedule"}]);
+    let scratch = ("spec.volumes", json!([{"name": "tmp", "emptyDir": {}}]));
+    let annotated = |name: &str, value| ("metadata.annotations", json!({name: value}));
+    for (fields, expected) in [
+        (vec![], None),
+        (
+            vec![annotated("karpenter.sh/do-not-disrupt", "true")],
+            Some(Annotation),
+        ),
+        (
+            vec![annotated(
+                "cluster-autoscaler.kubernetes.io/safe-to-evict",
+                "false",
+            )],
+            Some(Annotation),
+        ),
+        (vec![scratch.clone()], Some(LocalStorage)),
+        (
+            vec![
+                scratch,
+                annotated(
+                    "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes",
+                    "a,tmp",
+                ),
+            ],
+            None,
+        ),
+        (
+            vec![("spec.volumes", json!([{"emptyDir": {"medium": "Memory"}}]))],
+            None,
+        ),
+        (
+            vec![("metadata.ownerReferences", json!([]))],
+            Some(NoController),
+        ),
+        (
+            vec![("spec.nodeSelector", json!({"host": "x"}))],
+            Some(NodeSelector),
+        ),
+        (
+            vec![("spec.affinity.podAntiAffinity", required("web"))],
+            Some(AntiAffinity),
+        ),
+        (
+            vec![("spec.affinity.podAntiAffinity", required("job"))],
+            None,
+        ),
+        (vec![("spec.affinity.podAffinity", required("web"))], None),
+        (
+            vec![("spec.affinity.podAffinity", required("job"))],
+            Some(Affinity),
+        ),
+        // The drained node counts as an empty place.
+        (
+            vec![("spec.topologySpreadConstraints", spread(1))],
+            Some(TopologySpread),
+        ),
+        (vec![("spec.topologySpreadConstraints", spread(2))], None),
+    ] {
+        assert_eq!(blockers_of(&fields, &[]), expected.as_slice(), "{fields:?}");
+    }
+}
+
+#[test]
+fn budgets_and_volumes_keep_a_node() {
+    use BlockerKind::*;
+    let budget = |name, field: &str, pods: Value| {
+        object(
+            "PodDisruptionBudget",
+            name,
+            &json!({"selector": {"matchLabels": {"app": "job"}}, field: pods}),
+        )
+    };
+    let open = |name| budget(name, "maxUnavailable", json!("10%"));
+    let mut used_up = open("a");
+    used_up["status"] = json!({"observedGeneration": 1, "disruptionsAllowed": 0});
+    assert_eq!(blockers_of(&[], &[open("a")]), []);
+    assert_eq!(blockers_of(&[], &[open("a"), open("b")]), [SeveralBudgets]);
+    for closed in [used_up, budget("a", "minAvailable", json!(1))] {
+        assert_eq!(blockers_of(&[], &[closed]), [DisruptionBudget]);
+    }
+    let mount = [(
+        "spec.volumes",
+        json!([{"persistentVolumeClaim": {"claimName": "data"}}]),
+    )];
+    let claim = object(
+        "PersistentVolumeClaim",
+        "data",
+        &json!({"volumeName": "disk"}),
+    );
+    let bound = |hosts: &[&str]| {
+        let term =
+            json!({"matchExpressions": [{"key": "host", "operator": "In", "values": hosts}]});
+        [
+            claim.clone(),
+            object(
+                "PersistentVolume",
+                "disk",
+                &json!({"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}),
+            ),
+        ]
+    };
+    assert_eq!(blockers_of(&mount, &bound(&["x", "a"])), []);
+    assert_eq!(blockers_of(&mount, &bound(&["x"])), [BoundVolume]);
+    assert_eq!(blockers_of(&mount, &[]), [UnknownVolume]);
+}
+
+#[test]
+fn a_node_stays_if_small_pods_may_take_the_room_of_a_large_one() {
+    let mut manifests = [
+        cluster(&["a"], 2.0),
+        cluster(&["b", "c"], 5.5),
+        cluster(&["x"], 6.0),
+    ]
+    .concat();
+    // `a` is the only node with room for the large pod, and also the emptiest.
+    manifests[0]["metadata"]["annotations"] = json!({"karpenter.sh/do-not-disrupt": "true"});
+    for at in [2, 4] {
+        manifests[at]["metadata"]["annotations"] = manifests[0]["metadata"]["annotations"].clone();
+    }
+    assert_eq!(find(&manifests, &[]).now, ["x"]);
+    manifests.extend([pod("small", "x", 1.0), pod("other", "x", 1.0)]);
+    assert_eq!(find(&manifests, &[]).now, [""; 0]);
+}

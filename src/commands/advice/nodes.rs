@@ -1,0 +1,67 @@
+//! Prints the nodes that could go, and what keeps further ones.
+
+use crate::commands::scan::printable;
+use crate::commands::table;
+use picket_agent_finops::nodes::{
+    Blocker, HOW_TO_REMOVE, KEPT_SHOWN_MAX, KeptNode, RemovableNodes,
+};
+use serde_json::{Value, json};
+
+pub(super) fn to_json(nodes: &Result<RemovableNodes, String>) -> Value {
+    let blocker = |blocker: &Blocker| json!({"kind": blocker.kind, "subject": blocker.subject, "why": blocker.to_string(), "fix": blocker.kind.fix()});
+    let kept = |node: &KeptNode| {
+        let blockers: Value = node.blockers.iter().map(blocker).collect();
+        json!({"node": node.name, "monthly_cost": node.cost.value(), "could_go": node.could_go, "blockers": blockers})
+    };
+    match nodes {
+        Ok(nodes) => json!({
+            "now": nodes.now,
+            "after_advice": nodes.after_advice,
+            "total": nodes.total,
+            "monthly_saving_now": nodes.saving_now.value(),
+            "monthly_saving_after_advice": nodes.saving_after_advice.value(),
+            "kept": nodes.kept.iter().map(kept).collect::<Value>(),
+            "unmeasured": nodes.unmeasured,
+        }),
+        Err(why) => json!({"now": [], "after_advice": [], "unknown": why}),
+    }
+}
+
+pub(super) fn print(nodes: &Result<RemovableNodes, String>) {
+    let nodes = match nodes {
+        Ok(nodes) => nodes,
+        Err(why) => {
+            return println!(
+                "Picket cannot tell which nodes could go: {}.\n",
+                printable(why)
+            );
+        }
+    };
+    for line in std::iter::once(nodes.headline()).chain(nodes.details()) {
+        println!("{}.", printable(&line));
+    }
+    if !nodes.after_advice.is_empty() || !nodes.now.is_empty() {
+        println!("{HOW_TO_REMOVE}.");
+    }
+    println!();
+    let row = |node: &KeptNode| {
+        let room = if node.could_go { "yes" } else { "no" };
+        let cells = [
+            node.name.clone(),
+            format!("{:.2}", node.cost.value()),
+            room.to_owned(),
+            format!("{}. {}", node.reasons(), node.fixes()),
+        ];
+        cells.map(|cell| printable(&cell))
+    };
+    let rows: Vec<_> = nodes.kept.iter().take(KEPT_SHOWN_MAX).map(row).collect();
+    if !rows.is_empty() {
+        let cost = format!("{}/MONTH", nodes.saving_now.currency);
+        table::print(
+            ["KEPT NODE", &cost, "ROOM ELSEWHERE", "BLOCKER AND FIX"],
+            &rows,
+            "",
+        );
+        println!();
+    }
+}
