@@ -1,4 +1,4 @@
-"""Tests of Picket as Helm installs it (docs/internals/real-cluster.md). Each starts its own clusters."""
+"""Tests of Picket as Helm installs it (README.md). Each starts its own clusters."""
 
 import argparse
 import contextlib

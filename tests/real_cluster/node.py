@@ -1,4 +1,4 @@
-"""Starts and stops a sealed Kubernetes cluster of one node (docs/internals/real-cluster.md)."""
+"""Starts and stops a sealed Kubernetes cluster of one node (README.md)."""
 
 import argparse
 import contextlib

@@ -1,4 +1,4 @@
-"""Tests Picket on real pods (docs/internals/real-cluster.md). PICKET_BINARY names the program to test."""
+"""Tests Picket on real pods (README.md). PICKET_BINARY names the program to test."""
 
 import argparse
 import contextlib

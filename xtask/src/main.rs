@@ -45,7 +45,7 @@ enum Command {
         /// Run only the unit tests, which need nothing but Rust.
         #[arg(long, conflicts_with_all = ["thorough", "real_cluster", "scenarios"])]
         unit: bool,
-        /// Run only the tests on real pods (docs/internals/real-cluster.md). If
+        /// Run only the tests on real pods (tests/real_cluster/README.md). If
         /// PICKET_TEST_KUBECONFIG names the kubeconfig of a disposable cluster, test Picket's
         /// requests to it instead.
         #[arg(long, conflicts_with = "thorough")]

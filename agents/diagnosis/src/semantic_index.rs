@@ -7,7 +7,7 @@ use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use std::sync::Arc;
 
 /// Number of top documents whose passages are compared with the query token by token. Values from 8
-/// to 64 give nearly the same benchmark results (docs/internals/evaluation.md).
+/// to 64 give nearly the same benchmark results (loadtest/evaluation/README.md).
 const CANDIDATE_DOCUMENTS_MAX: usize = 16;
 /// Number of passages compared per document, the most similar ones first. This limits the time per
 /// query, however long a document is.

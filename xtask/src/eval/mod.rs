@@ -176,11 +176,10 @@ mod tests {
 
     #[test]
     fn document_has_markers_for_every_section() {
-        let document = std::fs::read_to_string(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../docs/internals/evaluation.md"
-        ))
-        .unwrap();
+        let document = concat!(
+            include_str!("../../../docs/internals/evaluation.md"),
+            include_str!("../../../loadtest/evaluation/README.md")
+        );
         for section in all_sections(&EvalInputs {
             data: None,
             seeds: 1,

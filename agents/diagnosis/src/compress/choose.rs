@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 // The weights below are relative to the relevance of the best match, which is 1.
 // `RANK_BONUS` and `COMMAND_BONUS` are the best of seven pairs that were tried on the public
-// runbooks (docs/internals/evaluation.md): they keep the most commands without making the right
+// runbooks (loadtest/evaluation/README.md): they keep the most commands without making the right
 // runbook harder to recognise.
 
 /// Score bonus for the sentences of a passage, divided by the passage's search rank. The rank
