@@ -139,10 +139,31 @@ impl<'a> Search<'a> {
         self.app.links[difference.level..].contains(&difference.key)
     }
 
+    /// Returns true for a ConfigMap from which only the workload's own release takes values. A
+    /// generator renames it with each edit, so either rendering may refer to it.
+    fn is_in_own_values(&mut self, difference: &Difference, renderings: [&[Level]; 2]) -> bool {
+        let Difference {
+            level,
+            key,
+            pointer,
+        } = difference;
+        let is_read = renderings.iter().any(|levels| {
+            let links = self.app.links[*level..].iter();
+            links
+                .filter_map(|link| levels[*level].objects.get(link))
+                .any(|release| may_refer_to(release, key))
+        });
+        key.kind == "ConfigMap"
+            && (pointer.is_empty() || pointer.starts_with("/data/"))
+            && is_read
+            && self.is_own_source(difference)
+    }
+
     /// Returns the differences that are neither random nor in what the workload's owners render it from.
     pub(super) fn real_differences(&mut self, one: &[Level], other: &[Level]) -> Vec<Difference> {
         let mut found = differences(one, other);
         found.retain(|one| !self.is_in_owner(one) || !is_rendered(&one.pointer));
+        found.retain(|difference| !self.is_in_own_values(difference, [one, other]));
         let is_real = |random: &BTreeSet<_>, one: &Difference| {
             !random.contains(&one.clone().without_random_name())
         };

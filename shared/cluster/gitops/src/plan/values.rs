@@ -2,9 +2,10 @@
 
 use super::candidates::{PLACES_WITHOUT_PROBE_MAX, edit_of, marker, plain, prefer_marked};
 use super::search::{Search, object_in};
-use crate::http::text_at;
+use crate::http::{array_at, text_at};
 use crate::pointer::{FieldsByPointer, join_steps, set_at_pointer, split_pointer, value_at};
 use crate::render::{App, Chart, Edits, Key, Part, Release, Root, join};
+use crate::render::{folder_of, is_kustomization, name_of, text_or};
 use crate::yaml;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -190,6 +191,56 @@ impl Search<'_> {
         }
     }
 
+    /// Returns the files from which the level's generators may make this entry of a ConfigMap.
+    fn generator_files(&self, level: usize, config_map: &str, entry: &str) -> Vec<String> {
+        let mut found = Vec::new();
+        let files = &self.levels[level].files;
+        for file in files.iter().filter(|file| is_kustomization(file)) {
+            let kustomization = self.workspace.document(file);
+            // Kustomize may add a prefix, a suffix and a hash to the name.
+            let sources = array_at(&kustomization, "/configMapGenerator")
+                .iter()
+                .filter(|generator| config_map.contains(text_at(generator, "/name")))
+                .flat_map(|generator| array_at(generator, "/files"))
+                .filter_map(Value::as_str);
+            for source in sources {
+                let (name, path) = source.split_once('=').unwrap_or((name_of(source), source));
+                if name == entry {
+                    found.extend(self.workspace.resolve(&join(folder_of(file), path)));
+                }
+            }
+        }
+        found
+    }
+
+    /// Sets a key in each ConfigMap of a HelmRelease's `valuesFrom`. The last comes first, because
+    /// it overrides the others.
+    fn in_values_from(&self, level: usize, release: &Key, at: &str, value: &Value) -> Vec<Edits> {
+        let mut found = Vec::new();
+        let references = array_at(
+            object_in(&self.levels[..=level], release),
+            "/spec/valuesFrom",
+        );
+        for reference in references.iter().rev() {
+            if reference["kind"] != "ConfigMap" || reference["targetPath"].is_string() {
+                continue;
+            }
+            let entry = text_or(&reference["valuesKey"], "values.yaml");
+            let config_map = Key {
+                kind: "ConfigMap".to_owned(),
+                namespace: release.namespace.clone(),
+                name: text_at(reference, "/name").to_owned(),
+            };
+            for file in self.generator_files(level, &config_map.name, entry) {
+                let edited = yaml::set_field(&self.text(&file).unwrap_or_default(), 0, at, value);
+                found.extend(edited.map(|text| edit_of(&file, text)));
+            }
+            let pointer = format!("/data/{entry}{at}");
+            found.extend(self.in_manifests(level, &config_map, &pointer, value));
+        }
+        found
+    }
+
     /// Sets a key of the values, in the place that only this release reads.
     pub(super) fn in_values(&mut self, key: &Key, pointer: &str, value: &Value) -> Vec<Edits> {
         let (last, mut found) = (self.levels.len() - 1, Vec::new());
@@ -202,8 +253,10 @@ impl Search<'_> {
             for (at, value) in self.likely_values(&release, key, pointer, value) {
                 let (mut edits, mut in_owner) = (Vec::new(), None);
                 if let Some(link) = self.app.links.last() {
+                    // A value in the owner would hide later edits of these.
+                    edits = self.in_values_from(last - 1, link, &at, &value);
                     let at = format!("{}{at}", release.values_pointer);
-                    edits = self.in_manifests(last - 1, link, &at, &value);
+                    edits.extend(self.in_manifests(last - 1, link, &at, &value));
                     let fields = FieldsByPointer::from([(at, value.clone())]);
                     edits.extend(self.patches(last - 1, link, &fields).into_iter().take(1));
                     in_owner = self

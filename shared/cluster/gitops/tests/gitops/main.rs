@@ -8,6 +8,7 @@ mod conformance;
 mod controllers;
 mod delivery;
 mod forges;
+mod generators;
 mod helm;
 mod layouts;
 mod local_patch;
