@@ -28,6 +28,7 @@ pub async fn check_gitops(wiring: &Wiring, cluster: &Cluster) -> Vec<CheckResult
         "correct the address or the credentials in the GitOps file (docs/guides/gitops.md)";
     let Survey {
         servers,
+        objections,
         workloads,
         unchecked,
     } = match survey(wiring, cluster).await {
@@ -45,6 +46,13 @@ pub async fn check_gitops(wiring: &Wiring, cluster: &Cluster) -> Vec<CheckResult
         Err(error) => CheckResult::failed(name(&server), format!("{error}"), advice),
     };
     let mut checks: Vec<_> = servers.into_iter().map(server).collect();
+    let advice = "set `author_email` to a verified address of Picket's account on the forge, and \
+                  `signing_key_file` to a key of that account if commits must be signed";
+    checks.extend(
+        objections
+            .into_iter()
+            .map(|(branch, why)| CheckResult::warning(name(&branch), why, advice)),
+    );
     let repairable = workloads.iter().filter(|(_, why)| why.is_none()).count();
     let mut found = format!(
         "Picket could repair {repairable} of {} workloads",

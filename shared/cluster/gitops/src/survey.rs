@@ -20,6 +20,8 @@ use std::time::Instant;
 pub struct Survey {
     /// Each server, with the error of its check.
     pub servers: Vec<(String, PortResult<()>)>,
+    /// Each forge that may refuse Picket's commits, with the reason.
+    pub objections: Vec<(String, String)>,
     /// Each workload that git deploys, with the reason if Picket could not repair it.
     pub workloads: Vec<(String, Option<String>)>,
     /// The number of workloads for which no time was left.
@@ -111,10 +113,16 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
             };
             survey.servers.push((name, pushed));
             if let Some(forge) = &branch.forge {
-                survey.servers.push((
-                    format!("forge of {}", branch.repository.url),
-                    forge.check_access().await,
-                ));
+                let name = format!("forge of {}", branch.repository.url);
+                let access = forge.check_access().await;
+                if access.is_ok()
+                    && let Some(why) = forge.objection_to(&branch.author, &branch.name).await
+                {
+                    survey
+                        .objections
+                        .push((format!("commits to {}", branch.mirror.display_name()), why));
+                }
+                survey.servers.push((name, access));
             }
         }
         let controllers = self

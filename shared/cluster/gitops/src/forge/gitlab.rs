@@ -1,4 +1,4 @@
-//! A client for GitLab's REST API v4 (docs.gitlab.com/api: merge_requests, pipelines).
+//! A client for GitLab's REST API v4 (docs.gitlab.com/api: merge_requests, pipelines, commits).
 
 use super::{CheckStatus, NewPullRequest, PullRequest, PullRequestState};
 use crate::http::{JsonClient, array_at, text_at};
@@ -87,6 +87,7 @@ pub(super) async fn pipeline_status(
     api: &JsonClient,
     project: &str,
     commit: &str,
+    request: &PullRequest,
 ) -> PortResult<CheckStatus> {
     let mut url = api.url_for(&["projects", project, "pipelines"])?;
     url.query_pairs_mut()
@@ -99,7 +100,39 @@ pub(super) async fn pipeline_status(
     let newest = array_at(&answer, "")
         .iter()
         .filter(|pipeline| seen.insert(text_at(pipeline, "/ref")));
-    Ok(CheckStatus::combine(newest.map(pipeline_outcome)))
+    let mut outcomes: Vec<_> = newest.map(pipeline_outcome).collect();
+    outcomes.extend(merged_result_status(api, project, commit, request).await?);
+    Ok(CheckStatus::combine(outcomes.into_iter()))
+}
+
+/// A pipeline for merged results runs on a merge commit of GitLab's, so only the request shows it.
+async fn merged_result_status(
+    api: &JsonClient,
+    project: &str,
+    commit: &str,
+    request: &PullRequest,
+) -> PortResult<Option<CheckStatus>> {
+    let number = request.number.to_string();
+    let url = api.url_for(&["projects", project, "merge_requests", &number])?;
+    let merge = api.get(url, &[]).await?;
+    let pipeline = &merge["head_pipeline"];
+    if text_at(pipeline, "/ref") != format!("refs/merge-requests/{number}/merge") {
+        return Ok(None);
+    }
+    let tested = text_at(pipeline, "/sha");
+    let url = api.url_for(&["projects", project, "repository", "commits", tested])?;
+    let tested = api.get(url, &[]).await?;
+    // After a push, the request keeps its old pipeline until the next one exists.
+    Ok(Some(
+        if array_at(&tested, "/parent_ids").contains(&json!(commit)) {
+            pipeline_outcome(pipeline)
+        } else {
+            CheckStatus::Pending(format!(
+                "pipeline {} has tested an earlier commit",
+                pipeline["id"]
+            ))
+        },
+    ))
 }
 
 fn pipeline_outcome(pipeline: &Value) -> CheckStatus {

@@ -1,5 +1,6 @@
 //! Pull requests and merge requests, and their checks.
 
+mod commit_rules;
 mod gitea;
 mod github;
 mod github_checks;
@@ -180,7 +181,9 @@ impl ForgeClient {
         match self.kind {
             _ if !self.require_checks => Ok(CheckStatus::Passed),
             ForgeKind::Gitea => gitea::commit_status(api, project, change.commit).await,
-            ForgeKind::GitLab => gitlab::pipeline_status(api, project, change.commit).await,
+            ForgeKind::GitLab => {
+                gitlab::pipeline_status(api, project, change.commit, request).await
+            }
             _ => {
                 github_checks::GitHubRepository { api, project }
                     .fetch_check_status(change, request)

@@ -2,11 +2,13 @@
 
 use crate::forges::MockForge;
 use crate::repository::{NOW, scale_action};
+use crate::routes::MockClusterExecutor;
 use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_gitops::{ForgeKind, GitOpsExecutor};
+use picket_gitops::{ForgeKind, GitOpsExecutor, RoutingExecutor};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 async fn assert_mergeable(forge: &MockForge) {
     forge.executor().prepare(&scale_action(5)).await.unwrap();
@@ -104,6 +106,73 @@ async fn waits_for_both_branch_and_merge_request_pipelines() {
         .await;
     forge.override_response("/pipelines", 200, pipelines("success"));
     assert_mergeable(&forge).await;
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn a_pipeline_for_merged_results_counts_if_it_has_tested_the_commit() {
+    let (forge, work) = (MockForge::new(ForgeKind::GitLab).await, scale_action(5));
+    forge.assert_pending(&work, "none has begun").await;
+    let commit = forge
+        .repository
+        .git_bare(&["rev-parse", &forge.request_branch_name(&work)]);
+    let show = |status: &str, parent: &str| {
+        let pipeline =
+            json!({"id": 7, "ref": "refs/merge-requests/1/merge", "sha": "abc", "status": status});
+        forge.override_response("/merge_requests/1", 200, json!({"head_pipeline": pipeline}));
+        forge.override_response("/commits/abc", 200, json!({"parent_ids": ["base", parent]}));
+    };
+    show("success", "replaced");
+    forge.assert_pending(&work, "an earlier commit").await;
+    show("running", &commit);
+    forge.assert_pending(&work, "pipeline 7: running").await;
+    show("success", &commit);
+    assert_mergeable(&forge).await;
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn the_doctor_names_rules_that_would_refuse_the_first_commit() {
+    use ForgeKind::{GitHub, GitLab};
+    let (default, own) = ("picket@localhost", "picket@example.com");
+    for (kind, status, rules, email, words) in [
+        (
+            GitLab,
+            200,
+            json!({"member_check": true}),
+            default,
+            Some(default),
+        ),
+        (GitLab, 200, json!({"member_check": true}), own, None),
+        (GitLab, 403, json!({}), default, Some("cannot be read")),
+        (GitLab, 404, json!({}), default, None),
+        (
+            GitHub,
+            200,
+            json!([{"type": "required_signatures"}]),
+            own,
+            Some("signing_key_file"),
+        ),
+    ] {
+        let forge = MockForge::new(kind).await;
+        forge.override_response("deploy", 200, json!({}));
+        for path in ["/push_rule", "/rules/branches/main"] {
+            forge.override_response(path, status, rules.clone());
+        }
+        let mut settings = forge.settings();
+        settings.author_email = email.into();
+        let git = forge.repository.executor_with(&settings, "state");
+        let executor = RoutingExecutor::new(MockClusterExecutor::new(Ok(Value::Null)), git);
+        let survey = executor
+            .survey(&"east".into(), Instant::now())
+            .await
+            .unwrap();
+        match (words, &survey.objections[..]) {
+            (Some(words), [(_, why)]) => assert!(why.contains(words), "{why}"),
+            (None, []) => {}
+            _ => panic!("{rules}: {survey:?}"),
+        }
+    }
 }
 
 #[tokio::test]

@@ -118,6 +118,9 @@ fn handle_gitlab_request(
 ) -> (u16, Value) {
     assert_eq!(asked.header("private-token"), "t0ken");
     let requests = "/api/v4/projects/team%2Fdeploy/merge_requests";
+    if asked.method == "GET" && asked.path.starts_with(&format!("{requests}/")) {
+        return (200, json!(project.requests.last()));
+    }
     if asked.matches("GET", requests) {
         assert!(
             asked.query.contains("source_branch=picket%2F")
