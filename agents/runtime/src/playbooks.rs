@@ -5,9 +5,10 @@ use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::facts::ClusterFacts;
+use picket_core::harm::WORK_UNDONE;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::playbook::{PlaybookRecord, PlaybookRef, RunResult, Trigger};
+use picket_core::playbook::{PlaybookRecord, PlaybookRef, Playbooks, RunResult, Trigger};
 use picket_core::time::Timestamp;
 use picket_core::trigger::is_harm;
 use std::collections::BTreeMap;
@@ -42,6 +43,8 @@ pub(crate) struct Matches {
     pub notes: Vec<String>,
     /// Describes a suspension that began during the incident.
     pub suspension: Option<String>,
+    /// Says which labels keep one of the incident's alerts from its playbook.
+    pub missing_labels: Option<String>,
 }
 
 pub(crate) fn describe_suspension(record: &PlaybookRecord) -> Option<String> {
@@ -51,6 +54,39 @@ pub(crate) fn describe_suspension(record: &PlaybookRecord) -> Option<String> {
         record.playbook,
         record.service.workload_name()
     ))
+}
+
+/// An alert on an exporter's series names the exporter. Picket does not guess another workload,
+/// because the sender of an alert could then start actions where its labels do not reach.
+fn describe_missing_labels(incident: &Incident, playbooks: &Playbooks) -> Option<String> {
+    incident.anomalies.iter().find_map(|anomaly| {
+        let (alert, named) = (anomaly.alert_name()?, &anomaly.service);
+        let mut awaiting = playbooks
+            .listed
+            .iter()
+            .map(|listed| &listed.playbook)
+            .filter(|playbook| {
+                playbook.trigger.matches_alert(alert)
+                    && playbook.selector.reaches_cluster(&named.cluster)
+            });
+        let first = awaiting.clone().next()?;
+        // Harm at the named workload shows that the labels are right, but an exporter's queues are
+        // those of other workloads.
+        let confirms = |other: &Anomaly| {
+            other.service == *named && is_harm(other) && !WORK_UNDONE.contains(&other.symptom)
+        };
+        let is_placed = awaiting.any(|playbook| playbook.selector.matches(named))
+            || incident.anomalies.iter().any(confirms);
+        // The readers of this incident may have no right to know the playbook's workloads.
+        (!is_placed).then(|| {
+            format!(
+                "The playbook {} waits for {alert}, but this alert's labels name none of its \
+                 workloads. If it is about one, name that in the rule's labels `namespace` and \
+                 `deployment` (or `statefulset`, `daemonset`)",
+                first.name
+            )
+        })
+    })
 }
 
 pub(crate) fn match_playbooks(
@@ -156,6 +192,7 @@ pub(crate) fn match_playbooks(
         }
     }
     found.notes.dedup();
+    found.missing_labels = describe_missing_labels(incident, &status.playbooks);
     candidates.retain(|one| one.action.is_some() || one.is_unattended);
     found.next = candidates
         .into_iter()

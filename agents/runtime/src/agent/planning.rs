@@ -76,13 +76,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 event.last_seen = event.last_seen.max(context.now);
             }
         }
-        let notes = self.add_playbook(case, &mut context, now);
+        let mut notes = self.add_playbook(case, &mut context, now);
         let started = (self.settings.stopwatch)();
         let mut diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
         if diagnosis.details.playbook.is_none() {
             add_costs(&mut diagnosis, &context);
+        }
+        // A cause that Picket has found says more than a doubt about the labels.
+        if matches!(diagnosis.verdict, Verdict::Abstained { .. }) {
+            notes.extend(case.playbooks.matches.missing_labels.clone());
         }
         add_playbook_notes(&mut diagnosis, notes, &incident);
         add_figures(&mut diagnosis, &incident, &context);

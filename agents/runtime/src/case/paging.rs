@@ -266,6 +266,12 @@ impl IncidentCase {
         if let Some(text) = &self.playbooks.matches.suspension {
             lines.status = format!("{text}. {}", lines.status).trim_end().to_owned();
         }
+        // An offer has it among its warnings.
+        if let Some(text) = &self.playbooks.matches.missing_labels
+            && !lines.cost.contains(text)
+        {
+            lines.status = format!("{} {text}.", lines.status).trim_start().to_owned();
+        }
         lines.also.clone_from(&self.paging.other_offers);
         (lines, next)
     }

@@ -12,6 +12,7 @@ use picket_core::playbook::{
 use picket_core::playbook_draft::draft_playbook;
 use picket_core::selector::Selector;
 use picket_core::signal::LogRecord;
+use std::collections::BTreeMap;
 
 fn playbook() -> Playbook {
     Playbook {
@@ -50,13 +51,22 @@ async fn stall(recorder: &Recorder, is_approved: bool) -> Mesh<'_, EvidenceEngin
             ..PlaybookRecord::default()
         }];
     }
+    fire(recorder, &[("alertname".into(), "Stalled".into())].into()).await
+}
+
+/// Lets an alert about `shop/api` fire for five minutes.
+async fn fire<'a>(
+    recorder: &'a Recorder,
+    labels: &BTreeMap<String, String>,
+) -> Mesh<'a, EvidenceEngine> {
     let mut mesh = Mesh::new(recorder);
     (mesh.facts.desired, mesh.facts.total, mesh.facts.ready) = (2, 2, 2);
-    let attributes = [
-        (STATUS_ATTRIBUTE, "firing"),
-        (FINGERPRINT_ATTRIBUTE, "1"),
-        ("alert.label.alertname", "Stalled"),
-    ];
+    let mut attributes: BTreeMap<_, _> = labels
+        .iter()
+        .map(|(name, value)| (format!("alert.label.{name}"), value.clone()))
+        .collect();
+    attributes.insert(STATUS_ATTRIBUTE.into(), "firing".into());
+    attributes.insert(FINGERPRINT_ATTRIBUTE.into(), "1".into());
     let alert = LogRecord {
         resource: Resource {
             service: api(),
@@ -65,9 +75,7 @@ async fn stall(recorder: &Recorder, is_approved: bool) -> Mesh<'_, EvidenceEngin
         at: CHANGED_AT,
         severity: Level::Warning.severity_number(),
         body: String::new(),
-        attributes: attributes
-            .map(|(key, value)| (key.to_owned(), value.to_owned()))
-            .into(),
+        attributes: attributes.into(),
     };
     let batch = SignalBatch {
         cluster: "east".into(),
@@ -109,11 +117,38 @@ async fn offers_an_attested_playbook_with_its_costs() {
     let recorder = deciding(Decision::AwaitingApproval);
     let mut mesh = stall(&recorder, false).await;
     assert_eq!(pages(&recorder).len(), 1);
+    assert!(!pages(&recorder)[0].contains("labels"));
     attest(&mut mesh, &recorder).await;
     let offer = recorder.coordinator.proposals().remove(0);
     assert_eq!((offer.cause, offer.severity), (PLAYBOOK, Severity::Three));
     for part in ["playbook restart-worker", "This erases"] {
         assert!(offer.sentence.contains(part), "{}", offer.sentence);
+    }
+}
+
+#[tokio::test]
+async fn names_the_labels_that_an_exporters_alert_lacks_for_its_playbook() {
+    let alerts = include_str!(
+        "../../../../../../tests/fixtures/cases/62-lag-alert-from-the-exporter/alerts.json"
+    );
+    let alerts: BTreeMap<String, BTreeMap<String, String>> = serde_json::from_str(alerts).unwrap();
+    // Here the exporter is `shop/api`.
+    let mut labels = alerts["as the exporter labels it"].clone();
+    labels.insert("namespace".into(), "shop".into());
+    let mut playbook = playbook();
+    playbook.selector.workloads = vec!["indexer".into()];
+    playbook.trigger = Trigger::Alert {
+        name: "IndexerLag".into(),
+    };
+    let recorder = deciding(Decision::AwaitingApproval);
+    recorder.coordinator.lock().status.playbooks.listed = vec![playbook.into()];
+    let mut mesh = fire(&recorder, &labels).await;
+    let record = mesh.run_until(305, &Readings::default()).await.unwrap();
+    let diagnosis = serde_json::to_string(&record.diagnosis).unwrap();
+    for text in [&pages(&recorder)[0], &diagnosis] {
+        for part in ["playbook restart-worker", "`namespace` and `deployment`"] {
+            assert!(text.contains(part), "{text}");
+        }
     }
 }
 
