@@ -18,8 +18,8 @@ pub struct Controller {
     pub paused: bool,
     /// The write that scaled it to zero or paused it.
     pub switched_off_by: Option<FieldWrite>,
-    /// The target revision of a StatefulSet with an ordered, unpartitioned rolling update. Such a
-    /// rollout stalls while any pod is not ready.
+    /// The target revision of a StatefulSet whose unpartitioned rolling update is ordered or has a
+    /// `maxUnavailable`. Such a rollout stalls at pods that are not ready.
     pub ordered_revision: Option<String>,
     pub progressing: Condition,
     /// Whether the minimum number of pods is available, by the controller's own update strategy.
@@ -37,7 +37,12 @@ impl Record for Controller {
         // A DaemonSet has one pod for each suitable node.
         let desired = u32_at(object, "/status/desiredNumberScheduled")
             .or_else(|| u32_at(object, "/spec/replicas"));
-        let is_ordered = str_at(object, "/spec/podManagementPolicy") != Some("Parallel")
+        // Kubernetes 1.35.0 to 1.35.3 set this field by default, and count broken pods against it.
+        let has_budget = object
+            .pointer("/spec/updateStrategy/rollingUpdate/maxUnavailable")
+            .is_some();
+        let is_ordered = (has_budget
+            || str_at(object, "/spec/podManagementPolicy") != Some("Parallel"))
             && str_at(object, "/spec/updateStrategy/type") != Some("OnDelete")
             && u32_at(object, "/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0) == 0;
         let paused = bool_at(object, "/spec/paused");

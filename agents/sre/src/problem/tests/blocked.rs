@@ -16,15 +16,16 @@ fn owned_object(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Val
 
 #[test]
 fn suggests_deleting_stuck_pod_only_after_template_changed() {
-    for (revision, policy, is_stuck) in [
-        ("db-good", "OrderedReady", true),
-        ("db-bad", "OrderedReady", false),
-        ("db-good", "Parallel", false),
+    for (revision, policy, rolling, is_stuck) in [
+        ("db-good", "OrderedReady", json!({}), true),
+        ("db-bad", "OrderedReady", json!({}), false),
+        ("db-good", "Parallel", json!({}), false),
+        ("db-good", "Parallel", json!({"maxUnavailable": 1}), true),
     ] {
         let mut cluster = TestCluster::new();
         let set = json!({
             "metadata": {"namespace": "shop", "name": "db"},
-            "spec": {"replicas": 1, "podManagementPolicy": policy},
+            "spec": {"replicas": 1, "podManagementPolicy": policy, "updateStrategy": {"rollingUpdate": rolling}},
             "status": {"updateRevision": revision},
         });
         cluster.put(Kind::StatefulSet, &set);
