@@ -5,6 +5,7 @@ use super::Detector;
 use crate::attribution::directory::{UnattributedReason, is_non_workload_object, sender_name};
 use crate::detector::limits::Limit;
 use crate::intake::keys::{KeyMap, key_of};
+use crate::intake::measure::BURN_RATE_METRIC;
 use crate::service::ServiceState;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{Resource, Signal};
@@ -106,7 +107,16 @@ impl Detector {
             Ok(service) => self.find_or_add_service(&service, at)?,
             // Metrics of other Kubernetes objects often belong to no workload, so do not count them
             // as unattributed.
-            Err(_) if is_other && matches!(signal, Signal::Metric(_)) => return None,
+            Err(_) if is_other && let Signal::Metric(point) = signal => {
+                if point.name == BURN_RATE_METRIC {
+                    self.limits.record(
+                        Limit::Objectives,
+                        self.closed.unwrap_or(at),
+                        &resource.service.name,
+                    );
+                }
+                return None;
+            }
             Err(reason) => {
                 let sender = sender_name(signal, resource);
                 self.lost.count_signal(sender, reason, at);

@@ -19,6 +19,7 @@ pub(crate) enum Limit {
     Graph,
     RemoteWrite,
     Unreadable,
+    Objectives,
 }
 
 impl Limit {
@@ -87,6 +88,11 @@ impl Limit {
                 "Some telemetry on the bus cannot be read",
                 "Upgrade all of Picket's components to one release.",
             ],
+            Self::Objectives => [
+                "unmatched_objectives",
+                "An error budget belongs to no workload or Service that Picket knows, so it does not count",
+                "Name the workload in Sloth's `service`, or in the labels pyrra.dev/service and pyrra.dev/namespace of Pyrra's objective.",
+            ],
         }
     }
 }
@@ -112,8 +118,8 @@ impl ReachedLimits {
                 _ => format!("{lost} ({example})."),
             };
             BlindSpot {
-                // Most exporters have that many, and they open no incident.
-                is_notice: *limit == Limit::Gauges,
+                // Most exporters have that many gauges, and an objective may be a whole team's.
+                is_notice: matches!(limit, Limit::Gauges | Limit::Objectives),
                 ..BlindSpot::new(kind, what, fix)
             }
         });

@@ -118,7 +118,10 @@ impl Member {
             return self.has(F::ConnectionAlarm);
         };
         let with_free = self.sum(F::FreeConnections).map(|free| used + free);
-        let limit = self.sum(F::ConnectionLimit).or(with_free)?;
+        let limit = self
+            .sum(F::ConnectionLimit)
+            .or(self.sum(F::RepeatedConnectionLimit))
+            .or(with_free)?;
         Some(limit > 0.0 && used >= (FULL_SHARE * limit).min(limit - RESERVED_CONNECTIONS))
     }
 

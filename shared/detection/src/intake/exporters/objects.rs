@@ -6,6 +6,7 @@ use super::sample::Sample;
 use crate::attribution::directory::OTHER_OBJECT_KIND_ATTRIBUTE;
 use crate::detector::{SECRET_ATTRIBUTE, SECRET_CHANGED_METRIC};
 use crate::intake::keys::key_of;
+use crate::intake::measure::BURN_RATE_METRIC;
 use crate::intake::measure::{read_queue, read_store};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, Resource};
@@ -267,6 +268,7 @@ impl ObjectMetricConverter {
         // rules.
         let is_whole =
             failed_at == total_at && total_at == sample.at && total > 0.0 && target < 1.0;
+        // Pyrra sets only `slo` itself, and copies the objective's labels that begin with `pyrra.dev/`.
         let service = sample
             .label("service")
             .or_else(|| sample.label("job"))
@@ -299,7 +301,7 @@ fn burn_rate_point(
         sample.label("namespace").unwrap_or_default(),
         service,
     );
-    let mut point = sample.gauge(resource, "slo.burn_rate", "", value);
+    let mut point = sample.gauge(resource, BURN_RATE_METRIC, "", value);
     point
         .attributes
         .extend(slo.map(|slo| ("slo".to_owned(), slo.to_owned())));

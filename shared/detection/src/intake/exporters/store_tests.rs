@@ -181,6 +181,17 @@ fn connections_add_up_within_a_pod() {
 }
 
 #[test]
+fn redis_has_its_limit_in_either_series_or_in_both() {
+    let series = [
+        "redis_connected_clients: 5 100",
+        "redis_max_clients: 100",
+        "redis_config_maxclients: 100",
+    ];
+    shows(T::OutOfConnections, &series[..2]);
+    shows(T::OutOfConnections, &series);
+}
+
+#[test]
 fn a_store_is_full_only_if_it_refuses_writes() {
     let (used, limit) = (
         "redis_memory_used_bytes: 10 100",

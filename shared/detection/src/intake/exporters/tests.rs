@@ -580,4 +580,9 @@ fn slo_burn_rate_is_attributed_to_the_named_workload() {
     assert_eq!(detector.burn_rate(&cart, Timestamp(1_270_000)), Some(14.0));
     assert_eq!(detector.services().collect::<Vec<_>>(), [&cart]);
     assert_eq!(detector.unattributed_signals().count(), 0);
+    let spots = detector.blind_spots();
+    assert!(
+        matches!(&spots[..], [spot] if spot.is_notice && spot.what.contains("a-team")),
+        "{spots:?}"
+    );
 }

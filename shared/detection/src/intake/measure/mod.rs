@@ -26,6 +26,9 @@ pub(crate) use stores::{STORE_SERIES, StoreFact, read_store};
 
 use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
+/// How fast an objective's error budget is spent, whichever tool reports it.
+pub(crate) const BURN_RATE_METRIC: &str = "slo.burn_rate";
+
 /// The quantity that a metric point measures, whatever name its sender uses for it.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Measure {

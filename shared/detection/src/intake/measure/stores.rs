@@ -17,6 +17,8 @@ pub(crate) enum StoreFact {
     Connections,
     FreeConnections,
     ConnectionLimit,
+    /// The same limit in a second series, which must not be added to the first.
+    RepeatedConnectionLimit,
     ConnectionAlarm,
     Memory,
     MemoryLimit,
@@ -95,6 +97,8 @@ pub(crate) static STORE_SERIES: &[StoreSeries] = &[
     ),
     ("redis_connected_clients", None, F::Connections),
     ("redis_config_maxclients", None, F::ConnectionLimit),
+    // The exporter has this one even if the server forbids the command `CONFIG`.
+    ("redis_max_clients", None, F::RepeatedConnectionLimit),
     ("redis_memory_used_bytes", None, F::Memory),
     ("redis_memory_max_bytes", None, F::MemoryLimit),
     ("redis_errors_total", Some(("err", "OOM")), F::RefusedWrites),

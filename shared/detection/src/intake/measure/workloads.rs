@@ -44,7 +44,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
                 Some(first_attribute(point, &["system.filesystem.mountpoint"])?),
             ))
         }
-        "slo.burn_rate" => Some(MetricMapping::Measure(
+        super::BURN_RATE_METRIC => Some(MetricMapping::Measure(
             M::BurnRate,
             first_attribute(point, &["slo"]),
         )),
