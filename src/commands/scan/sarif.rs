@@ -2,6 +2,7 @@
 
 use super::files::{canonical, repository_of};
 use super::report::{PlacedFinding, ScanReport};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use picket_agent_runtime::AgentProfile;
 use picket_core::finding::{FindingSeverity, title_of};
 use picket_core::ids::AgentKind;
@@ -174,6 +175,14 @@ fn to_result(
     })
 }
 
+/// All but `/` and the characters that RFC 3986 calls unreserved.
+const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
 /// Code hosts resolve a path from the root of the repository.
 fn to_uri(path: &str) -> String {
     let real = canonical(Path::new(path));
@@ -181,14 +190,7 @@ fn to_uri(path: &str) -> String {
         .filter(|_| real.is_absolute())
         .and_then(|root| real.strip_prefix(root).ok()?.to_str());
     let path = inside.unwrap_or(path.trim_matches(['<', '>']));
-    let encode = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
     let scheme = if path.starts_with('/') { "file://" } else { "" };
-    let encoded: String = path.trim_start_matches("./").bytes().map(encode).collect();
+    let encoded = utf8_percent_encode(path.trim_start_matches("./"), ESCAPED_IN_PATH);
     format!("{scheme}{encoded}")
 }

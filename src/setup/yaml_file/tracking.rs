@@ -41,7 +41,7 @@ impl Progress {
         }
         let distances = known
             .iter()
-            .map(|known| (edit_distance(name, known), known));
+            .map(|known| (strsim::levenshtein(name, known), known));
         let advice = match distances
             .min()
             .filter(|(distance, _)| *distance <= (name.len() / 3).max(2))
@@ -307,20 +307,4 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Items<'_, A> {
             list.next_element::<IgnoredAny>()?;
         }
     }
-}
-
-/// Returns the Levenshtein distance.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[b.len()]
 }

@@ -1,11 +1,13 @@
 //! Maps scopes to lock keys. Each scope has a unique key, and no key is nested under another.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use picket_core::scope::Scope;
 use sha2::{Digest as _, Sha256};
-use std::fmt::Write as _;
 
 /// A part of a key that is longer than this is replaced with its hash.
 const KEY_PART_BYTES_MAX: usize = 200;
+/// Releases that run side by side must agree on each key, so this set cannot change.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
 /// Returns the lock key of a scope: `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or
 /// `PREFIX/ext/SYSTEM/ID`. Every byte of a name that is not a letter, a digit, `-`, `.` or `_` is
@@ -27,15 +29,7 @@ pub fn scope_key(prefix: &str, scope: &Scope) -> String {
 }
 
 fn encode_key_part(part: &str) -> String {
-    let mut out = String::with_capacity(part.len());
-    for byte in part.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_') {
-            out.push(byte.into());
-        } else {
-            // Writing to a String cannot fail.
-            let _ = write!(out, "%{byte:02X}");
-        }
-    }
+    let out = utf8_percent_encode(part, ESCAPED).to_string();
     // Encoded names never contain a colon, so a hashed name cannot collide with an encoded one.
     if out.len() > KEY_PART_BYTES_MAX {
         format!("sha256:{}", hex::encode(Sha256::digest(part)))

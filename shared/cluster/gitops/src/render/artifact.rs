@@ -1,6 +1,6 @@
 //! Follows a Flux ExternalArtifact to the folder in git from which its ArtifactGenerator copies it.
 
-use super::patterns::{is_pattern, matches_glob};
+use super::patterns::{glob, is_pattern};
 use super::{Key, Objects, Workspace, folder_of, join, name_of, shown, text_or};
 use crate::http::{array_at, text_at};
 use crate::yaml::EditResult;
@@ -84,12 +84,13 @@ impl Workspace {
                 } else {
                     vec![found.clone()]
                 };
+                let excluded: Vec<_> = array_at(copy, "/exclude")
+                    .iter()
+                    .map(|pattern| text_at(pattern, "").trim_start_matches("**/"))
+                    .map(|pattern| glob(&format!("*/{pattern}")))
+                    .collect();
                 for file in copied {
-                    let is_excluded = array_at(copy, "/exclude").iter().any(|one| {
-                        let pattern = text_at(one, "").trim_start_matches("**/");
-                        matches_glob(&format!("*/{pattern}"), &file)
-                    });
-                    if !is_excluded {
+                    if !excluded.iter().any(|matches| matches(&file)) {
                         files.insert(moved(&file, &found, &place), file);
                     }
                 }

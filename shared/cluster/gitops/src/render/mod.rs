@@ -22,7 +22,7 @@ pub(crate) use workspace::{Edits, Workspace, folder_of, is_yaml, join, name_of, 
 
 use crate::http::text_at;
 use crate::yaml::EditResult;
-use patterns::matches_glob;
+use patterns::glob;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -247,14 +247,16 @@ impl Workspace {
         } else {
             self.children(folder)
         };
+        let is_included = glob(text_or(&options["include"], "*"));
+        let is_excluded = glob(text_at(options, "/exclude"));
         files.retain(|path| {
             let relative = path
                 .strip_prefix(folder)
                 .unwrap_or(path)
                 .trim_start_matches('/');
             (is_yaml(path) || path.ends_with(".json"))
-                && matches_glob(text_or(&options["include"], "*"), relative)
-                && !matches_glob(text_at(options, "/exclude"), relative)
+                && is_included(relative)
+                && !is_excluded(relative)
         });
         files
     }

@@ -1,71 +1,30 @@
 //! Patterns of file names, with `*`, `?`, `[a-z]` and `{a,b}`.
 
 use super::{Workspace, join};
+use globset::{GlobBuilder, GlobSet};
 use std::collections::BTreeSet;
-
-/// Each group in braces multiplies the work. Further groups are plain text.
-const GROUPS_MAX: usize = 3;
 
 pub(super) fn is_pattern(path: &str) -> bool {
     path.contains(['*', '?', '['])
 }
 
-/// Here `*` also matches `/`, as in the `directory` options of Argo CD.
-pub(super) fn matches_glob(pattern: &str, path: &str) -> bool {
-    matches_choices(pattern, path, GROUPS_MAX)
-}
-
-fn matches_choices(pattern: &str, path: &str, groups_left: usize) -> bool {
-    if groups_left > 0
-        && let Some((head, rest)) = pattern.split_once('{')
-        && let Some((choices, tail)) = rest.split_once('}')
-    {
-        return choices
-            .split(',')
-            .any(|one| matches_choices(&format!("{head}{one}{tail}"), path, groups_left - 1));
-    }
-    let path: Vec<char> = path.chars().collect();
-    // The lengths of the beginnings of the path that match so far.
-    let (mut ends, mut signs) = (vec![0], pattern.chars());
-    while let (Some(sign), Some(shortest)) = (signs.next(), ends.first().copied()) {
-        let class: Vec<char> = match sign {
-            '*' => {
-                ends = (shortest..=path.len()).collect();
-                continue;
-            }
-            '[' => signs.by_ref().take_while(|c| *c != ']').collect(),
-            _ => Vec::new(),
-        };
-        let fits = |c: &char| match (sign, class.as_slice()) {
-            ('[', ['!' | '^', rest @ ..]) => !is_in_class(rest, *c),
-            ('[', all) => is_in_class(all, *c),
-            _ => sign == '?' || sign == *c,
-        };
-        let fitting = ends
-            .into_iter()
-            .filter(|end: &usize| path.get(*end).is_some_and(fits));
-        ends = fitting.map(|end| end + 1).collect();
-    }
-    ends.contains(&path.len())
-}
-
-fn is_in_class(mut class: &[char], c: char) -> bool {
-    loop {
-        let (range, rest) = match class {
-            [] => return false,
-            [low, '-', high, rest @ ..] => (*low..=*high, rest),
-            [one, rest @ ..] => (*one..=*one, rest),
-        };
-        if range.contains(&c) {
-            return true;
-        }
-        class = rest;
-    }
+/// Compiles a pattern into a test of paths. Here `*` also matches `/`, as in the `directory` options
+/// of Argo CD. A malformed pattern matches nothing.
+pub(super) fn glob(pattern: &str) -> impl Fn(&str) -> bool + use<> {
+    // globset lets `**/` match no folder at all. For Argo CD, it is `*/`.
+    let pattern = pattern.replace("**", "*");
+    let glob = GlobBuilder::new(&pattern).empty_alternates(true).build();
+    // A set reports a pattern that is too large to compile, where a single matcher would panic.
+    let set = glob
+        .and_then(|glob| GlobSet::new([glob]))
+        .unwrap_or_default();
+    move |path| set.is_match(path)
 }
 
 impl Workspace {
     /// Unlike [`Self::children`], this returns a link under its own name.
     fn entries_like(&self, folder: &str, pattern: &str) -> BTreeSet<String> {
+        let matches = glob(pattern);
         let listed = self
             .resolve(folder)
             .and_then(|real| self.root.join(real).read_dir().ok());
@@ -73,7 +32,7 @@ impl Workspace {
             .into_iter()
             .flatten()
             .filter_map(|one| one.ok()?.file_name().into_string().ok())
-            .filter(|name| matches_glob(pattern, name))
+            .filter(|name| matches(name))
             .map(|name| join(folder, &name))
             .collect()
     }
@@ -120,10 +79,11 @@ mod tests {
             ("*.yaml", "a/b.yaml", "a.yaml.old"),
             ("{a,b}-?.{yml,yaml}", "b-1.yml", "b-12.yml"),
             ("[0-9][!a]*", "1b", "1a"),
+            ("**/a{,b}", "c/d/a", "a"),
             ("", "", "a"),
         ] {
-            assert!(matches_glob(pattern, fitting), "{pattern}");
-            assert!(!matches_glob(pattern, other), "{pattern}");
+            assert!(glob(pattern)(fitting), "{pattern}");
+            assert!(!glob(pattern)(other), "{pattern}");
         }
     }
 }

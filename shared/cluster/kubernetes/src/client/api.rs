@@ -10,6 +10,7 @@ use axum::http::header::{AUTHORIZATION, HeaderValue};
 use axum::http::{Request, StatusCode};
 use futures::Stream;
 use kube::core::WatchEvent;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::retry::Backoff;
@@ -527,15 +528,13 @@ impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
 
 /// Percent-encodes a query value.
 pub(crate) fn percent_encode(text: &str) -> String {
-    text.bytes()
-        .map(|b| {
-            if b.is_ascii_alphanumeric() || b"-._~".contains(&b) {
-                char::from(b).to_string()
-            } else {
-                format!("%{b:02X}")
-            }
-        })
-        .collect()
+    /// All but the characters that RFC 3986 calls unreserved.
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]
