@@ -81,6 +81,7 @@ async fn publish_records_of_two_teams(run: &SignedInRun) {
                 chain: Vec::new(),
                 is_system: false,
                 part_of: None,
+                brief_fix: None,
                 exception: None,
             },
             cluster: "east".into(),

@@ -92,6 +92,7 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     };
     let change = ChangeEvent {

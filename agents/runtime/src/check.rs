@@ -97,6 +97,8 @@ pub struct Found {
     pub severity: FindingSeverity,
     pub summary: String,
     pub fix: Option<String>,
+    /// See [`Finding::brief_fix`].
+    pub brief_fix: Option<String>,
     pub evidence: Vec<String>,
     pub monthly_saving_usd: Option<f64>,
     /// This and the next six fields are those of [`Finding`].
@@ -124,6 +126,7 @@ impl Found {
             severity,
             summary,
             fix: None,
+            brief_fix: None,
             evidence: Vec::new(),
             monthly_saving_usd: None,
             paths: Vec::new(),
@@ -291,6 +294,7 @@ impl Found {
             severity: self.severity,
             summary: self.summary,
             fix: self.fix,
+            brief_fix: self.brief_fix,
             evidence: self.evidence,
             monthly_saving_usd: self.monthly_saving_usd,
             paths: self.paths,

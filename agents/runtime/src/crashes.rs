@@ -64,6 +64,7 @@ pub(crate) fn crash_anomalies(
             peer: None,
             object: None,
             alert: None,
+            fault: None,
             harm: None,
         })
     };

@@ -94,6 +94,7 @@ mod tests {
                 peer: None,
                 object: None,
                 alert: None,
+                fault: None,
                 harm: None,
             };
             degraded.observe(&[anomaly], at, |_| Some(reports_every_s * 1000));

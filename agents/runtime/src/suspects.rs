@@ -94,6 +94,7 @@ pub(crate) fn problem_anomaly(
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     })
 }

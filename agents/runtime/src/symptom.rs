@@ -69,6 +69,7 @@ impl Found {
             peer: None,
             object: self.container.clone(),
             alert: None,
+            fault: None,
             harm: None,
         })
     }

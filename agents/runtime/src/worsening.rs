@@ -113,6 +113,7 @@ mod tests {
             peer: None,
             object: None,
             alert: None,
+            fault: None,
             harm: None,
         };
         let mut levels = Worsenings::default();

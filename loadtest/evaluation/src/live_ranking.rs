@@ -137,6 +137,7 @@ fn anomaly_from_deviation(node: &str, kind: MetricKind, deviation: &Deviation) -
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     })
 }

@@ -419,6 +419,7 @@ fn incident_for_problem(
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     };
     let texts = std::iter::once(&problem.reason).chain(&problem.evidence);

@@ -59,6 +59,7 @@ mod tests {
             peer: None,
             object: Some(object.to_owned()),
             alert: None,
+            fault: None,
             harm: None,
         };
         let event = |rule, at| anomaly(Symptom::SecurityFinding, rule, at);

@@ -186,6 +186,11 @@ pub(crate) fn hide_others(record: &IncidentRecord, access: &Access) -> IncidentR
             harm.route = harm.route.as_deref().map(|text| mask.apply(text));
         }
         anomaly.series = mask.apply(&anomaly.series);
+        if let Some(fault) = &mut anomaly.fault {
+            for text in [&mut fault.present, &mut fault.past, &mut fault.detail] {
+                *text = mask.apply(text);
+            }
+        }
         anomaly.object = anomaly.object.as_deref().map(|text| mask.apply(text));
     }
     restrict_suspects(&mut shown, &mask);

@@ -69,11 +69,7 @@ pub fn describe_groups(all: &[Listed<'_>]) -> Vec<String> {
                 .take(usize::from(is_short))
                 .map(|path| format!("       at {path}")),
         );
-        // The advice on requests has its commands in the text.
-        let fix = worst
-            .fix
-            .iter()
-            .filter_map(|fix| fix.split(". The patch: ").next());
+        let fix = worst.brief_fix.as_ref().or(worst.fix.as_ref());
         lines.extend(fix.map(|fix| format!("       -> {fix}")));
         lines.extend(
             patch_command(worst)

@@ -142,6 +142,7 @@ impl IncidentScene {
             peer: None,
             object: None,
             alert: None,
+            fault: None,
             harm: None,
         });
         self

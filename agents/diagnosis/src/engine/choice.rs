@@ -109,15 +109,19 @@ impl Inquiry<'_> {
             let decision = self.decide(&candidate)?;
             tracing::debug!(incident = %self.incident.id, action = ?candidate.action, ?decision, "Judged a candidate");
             match (&candidate.source, decision) {
-                (Source::Model(_), Err(why) | Ok(Decision::Wait(why))) => {
+                (Source::Model(_), Err(veto)) => choice.objection_to_model = Some(veto.into_text()),
+                (Source::Model(_), Ok(Decision::Wait(why))) => {
                     choice.objection_to_model = Some(why);
                 }
-                (Source::Mitigation(..), Err(why)) => {
-                    let step = candidate.action.as_ref().zip(self.facts.as_ref());
-                    let why = step.map(|(action, facts)| describe_veto(action, why, facts));
+                (Source::Mitigation(..), Err(veto)) => {
+                    let why = candidate
+                        .action
+                        .as_ref()
+                        .map(|action| describe_veto(action, veto));
                     rejected.extend(why.filter(|why| !rejected.contains(why)));
                 }
-                (_, Err(why)) => {
+                (_, Err(veto)) => {
+                    let why = veto.into_text();
                     choice.candidate = Candidate::no_cause(Abstention::Contradicted { why });
                 }
                 (Source::Mitigation(..), Ok(decision)) => {
@@ -149,7 +153,7 @@ impl Inquiry<'_> {
     }
 
     /// Returns what the strongest objection leaves of a candidate, or else the veto.
-    fn decide(&self, candidate: &Candidate) -> PortResult<Result<Decision, String>> {
+    fn decide(&self, candidate: &Candidate) -> PortResult<Result<Decision, Objection>> {
         let mut objections = candidate.objections.clone();
         match (&candidate.source, &candidate.action) {
             (Source::NoCause(Abstention::SelfHealing { why }), _) => {
@@ -175,7 +179,7 @@ impl Inquiry<'_> {
         let mut doubts = Vec::new();
         for objection in objections {
             match objection {
-                Objection::Veto(why) => return Ok(Err(why)),
+                Objection::Veto(_) | Objection::Advice(_) => return Ok(Err(objection)),
                 Objection::Wait(why) => return Ok(Ok(Decision::Wait(why))),
                 Objection::Doubt(why) => doubts.push(why),
             }

@@ -1,5 +1,6 @@
 //! Words for what is known about a fault, what an action costs, and why another is not offered.
 
+use super::Objection;
 use super::facts::{Facts, describe_trouble};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::change::{FieldChange, PathStep};
@@ -12,11 +13,10 @@ use picket_core::ports::{DiagnosisContext, Readings};
 const SAVED_PATTERNS_MAX: (usize, usize) = (5, 15);
 const NAMES_MAX: usize = 3;
 
-pub(crate) fn describe_veto(action: &Action, why: String, facts: &Facts<'_>) -> String {
-    // The runbook's advice is a whole sentence.
-    if facts.kind().is_some_and(|kind| kind.does_not_help == why) {
-        return why;
-    }
+pub(crate) fn describe_veto(action: &Action, veto: Objection) -> String {
+    let Objection::Veto(why) = veto else {
+        return veto.into_text();
+    };
     let what = match action.kind() {
         RemediationKind::RolloutRestart => "restart of",
         RemediationKind::Rollback => "rollback of",

@@ -201,7 +201,7 @@ pub(crate) fn objections_as_advice(action: &Action, facts: &Facts<'_>) -> Vec<St
     let candidate = Candidate::on_ground(own.map_or(Ground::Guess, |own| own.ground), action);
     objections_to(&candidate, facts)
         .into_iter()
-        .map(|(Objection::Veto(why) | Objection::Wait(why) | Objection::Doubt(why))| why)
+        .map(Objection::into_text)
         .collect()
 }
 

@@ -49,6 +49,7 @@ fn anomaly(symptom: Symptom, last_seen_s: i64) -> Anomaly {
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     }
 }

@@ -335,7 +335,9 @@ fn encode_page(records: &[&FindingRecord]) -> serde_json::Result<Vec<u8>> {
         if serde_json::to_vec(&*record)?.len() >= PAGE_BYTES_MAX / records.len() {
             let finding = &mut record.finding;
             finding.evidence = vec!["The details do not fit; run `picket scan`.".to_owned()];
-            (finding.fix, finding.patch) = (None, None);
+            finding.fix = None;
+            finding.brief_fix = None;
+            finding.patch = None;
             finding.paths.clear();
             // Its chain marks a finding as an attack path.
             finding.chain.truncate(1);
@@ -357,7 +359,7 @@ fn shorten_texts(finding: &mut Finding) {
         }
     };
     shorten(&mut finding.summary, SUMMARY_BYTES_MAX);
-    if let Some(fix) = &mut finding.fix {
+    for fix in finding.fix.iter_mut().chain(&mut finding.brief_fix) {
         shorten(fix, FIX_BYTES_MAX);
     }
     finding.evidence.truncate(EVIDENCE_LINES_MAX);

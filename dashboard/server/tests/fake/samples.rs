@@ -67,6 +67,7 @@ fn sample_anomaly(
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     }
 }

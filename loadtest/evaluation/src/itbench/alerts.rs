@@ -80,6 +80,7 @@ pub(super) fn convert_alerts(truth: &GroundTruth, at: Timestamp) -> ConvertedAle
             peer: None,
             object: None,
             alert: None,
+            fault: None,
             harm: None,
         }
     });

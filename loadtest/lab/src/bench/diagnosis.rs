@@ -178,6 +178,7 @@ fn generate_incident(
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     };
     let own: &[Symptom] = match number % 4 {

@@ -73,6 +73,9 @@ pub struct Finding {
     pub summary: String,
     /// What a person can do about it.
     pub fix: Option<String>,
+    /// `fix` without its commands, for lists. `None` if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brief_fix: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
 //! Recovers the facts from the sentences of earlier releases: stored records, and those of older
 //! agents and observers. What it does not recognise is left out. It never follows a new wording.
 
-use crate::anomaly::Anomaly;
+use crate::anomaly::{Anomaly, SharedFault};
 use crate::case_decision::CaseDecision;
 use crate::cluster_problem::{Advice, ApiFacts, PodFacts};
 use crate::details::{BlamedChange, Details, Hang, Measurement, Obstacle, Release};
@@ -72,6 +72,19 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
         add_warnings(rest.unwrap_or_default(), &mut details);
     }
     details
+}
+
+pub(crate) fn shared_fault(series: &str) -> SharedFault {
+    let (what, detail) = split_at_first(series, &[", and ", ", so ", ": ", ". "]);
+    SharedFault {
+        present: what.to_owned(),
+        past: what
+            .replace(" is ", " was ")
+            .replace(" does ", " did ")
+            .replace(" get ", " got ")
+            .replace(" degrade ", " degraded "),
+        detail: detail.to_owned(),
+    }
 }
 
 fn add_warnings(text: &str, details: &mut Details) {

@@ -71,6 +71,17 @@ open_names! {
 /// suffer from it. The anomaly's `series` says what is wrong.
 pub const SHARED_FAULT: Symptom = Symptom::named("shared_fault");
 
+/// What is wrong with something that unrelated workloads share.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedFault {
+    /// Such as `Node a is short of CPU`.
+    pub present: String,
+    /// The same, once it is over.
+    pub past: String,
+    /// What else is known. May be empty.
+    pub detail: String,
+}
+
 /// Users notice requests that take this much longer than usual.
 pub const NOTICEABLE_DELAY_MS: f64 = 200.0;
 /// If many workloads slow by this much, some of their calls and probes time out.
@@ -134,6 +145,9 @@ pub struct Anomaly {
     /// The name of the alert that `series` describes, if the anomaly comes from an alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alert: Option<String>,
+    /// The parts of `series`, if the symptom is [`SHARED_FAULT`]. Earlier releases did not set it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<Box<SharedFault>>,
     /// `None` if the anomaly is not about an amount of work, such as a crash or an alert, and in
     /// the records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]

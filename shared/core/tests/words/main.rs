@@ -1,5 +1,6 @@
 //! Holds the words of every cause, and of incidents without one, in `expected.txt`.
 
+use picket_core::anomaly::{SHARED_FAULT, SharedFault};
 use picket_core::cause::Cause;
 use picket_core::details::Details;
 use picket_core::diagnosis::{Abstention, Verdict};
@@ -222,6 +223,20 @@ fn words_follow_the_fields_and_not_the_stored_sentence() {
         }
         assert_eq!(render(&sample), before);
     }
+}
+
+#[test]
+fn shared_fault_is_told_from_its_parts() {
+    let name = "shared cause, DNS";
+    let mut sample = samples().find(|sample| sample.name == name).unwrap();
+    let mut anomalies = sample.record.incident.anomalies.iter_mut();
+    let shared = anomalies.find(|anomaly| anomaly.symptom == SHARED_FAULT);
+    shared.unwrap().fault = Some(Box::new(SharedFault {
+        present: "The resolver, and its cache, fails".to_owned(),
+        past: "The resolver, and its cache, failed".to_owned(),
+        detail: String::new(),
+    }));
+    assert!(render(&sample).contains("The resolver, and its cache, fail"));
 }
 
 /// Returns a failing workload whose fault lies in `batch`, which has no symptom.

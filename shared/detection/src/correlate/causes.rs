@@ -329,12 +329,13 @@ fn find_causes(
 }
 
 fn shared_fault(cause: &SharedCause, seen: Timestamp) -> Option<Anomaly> {
+    let what = cause.what.clone()?;
     Some(Anomaly {
         service: cause.root.clone(),
         pod: None,
         symptom: SHARED_FAULT,
         detector: DetectorKind::Direct,
-        series: cause.what.clone()?,
+        series: what.sentence,
         score: 10.0,
         direction: Direction::Up,
         value: cause.victims.len() as f64,
@@ -344,6 +345,7 @@ fn shared_fault(cause: &SharedCause, seen: Timestamp) -> Option<Anomaly> {
         peer: None,
         object: None,
         alert: None,
+        fault: Some(Box::new(what.parts)),
         harm: None,
     })
 }

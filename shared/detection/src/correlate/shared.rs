@@ -4,7 +4,7 @@ use super::failure::{Failure, OwnFault, Surroundings};
 use super::symptoms::holds_incident_open;
 use crate::detector::NodeLoad;
 use crate::service::PodUsage;
-use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, STARVED_DELAY_MS};
+use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, STARVED_DELAY_MS, SharedFault};
 use picket_core::clues::{ErrorKind, SeenError};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -38,7 +38,7 @@ const STARVED_OUTLIER_FACTOR: f64 = 15.0;
 pub(super) struct SharedCause {
     pub root: ServiceId,
     /// What is wrong with the root. `None` if it is a workload whose own state says that.
-    pub what: Option<String>,
+    pub what: Option<Description>,
     /// False if only the victims show that there is a shared cause.
     pub is_named: bool,
     pub crowd: Crowd,
@@ -51,6 +51,33 @@ pub(super) struct SharedCause {
 impl SharedCause {
     pub fn has_victim(&self, failure: &Failure<'_>) -> bool {
         (failure.services().iter()).any(|one| self.victims.contains(*one))
+    }
+}
+
+/// A shared fault as one sentence, and in the parts that a page needs.
+#[derive(Clone, Debug)]
+pub(super) struct Description {
+    pub sentence: String,
+    pub parts: SharedFault,
+}
+
+impl Description {
+    fn new(subject: &str, present: &str, past: &str) -> Self {
+        let parts = SharedFault {
+            present: format!("{subject} {present}"),
+            past: format!("{subject} {past}"),
+            detail: String::new(),
+        };
+        Self {
+            sentence: parts.present.clone(),
+            parts,
+        }
+    }
+
+    fn with_detail(mut self, link: &str, detail: &str) -> Self {
+        self.sentence = format!("{}{link}{detail}", self.sentence);
+        detail.clone_into(&mut self.parts.detail);
+        self
     }
 }
 
@@ -142,7 +169,7 @@ impl<'a> Search<'a> {
     /// Takes the failures that fit out of the search. Returns `None` if there are none.
     pub fn take(
         &mut self,
-        (root, what): (ServiceId, Option<String>),
+        (root, what): (ServiceId, Option<Description>),
         is_named: bool,
         fits: impl Fn(&Failure<'a>) -> bool,
     ) -> Option<SharedCause> {
@@ -196,7 +223,8 @@ impl<'a> Search<'a> {
         // A slow server delays requests before the first lookup fails.
         let began = median(witnesses.iter().map(|one| one.onset))?.plus_ms(-2 * self.together_ms);
         let root = dns.cloned().unwrap_or_else(|| self.whole_cluster());
-        let what = format!("The cluster's DNS does not answer: {why}");
+        let what = Description::new("The cluster's DNS", "does not answer", "did not answer")
+            .with_detail(": ", why);
         let errors = self.around.clues.values().flat_map(|clues| &clues.errors);
         let failed_at = (errors.filter(|e| e.kind == ErrorKind::Lookup)).map(|e| e.last_at);
         let last_at = failed_at.max().max(down_until);
@@ -222,8 +250,11 @@ impl<'a> Search<'a> {
     pub fn named_node(&mut self, name: &str, load: &NodeLoad) -> Option<SharedCause> {
         let Some((what, taker, victims_min)) = shortage(name, load) else {
             let is_here = |one: &Failure<'_>| one.only_bad_node().is_some_and(|bad| bad == name);
-            let what =
-                format!("Pods on node {name} do badly, while their siblings elsewhere are well");
+            let what = Description::new(
+                &format!("Pods on node {name}"),
+                "do badly, while their siblings elsewhere are well",
+                "did badly, while their siblings elsewhere were well",
+            );
             let is_shared = self.are_unrelated(&self.select(is_here), 2);
             return is_shared.then(|| self.take((self.node(name), Some(what)), true, is_here))?;
         };
@@ -353,9 +384,10 @@ impl<'a> Search<'a> {
         let hint = busiest.map_or(String::new(), |(_, pod, usage)| {
             format!(". Its busiest is {pod}, with {:.1} cores", usage.cores)
         });
-        let what = format!(
-            "Unrelated workloads on node {name} degrade together, and Picket cannot see what the \
-             node lacks{hint}"
+        let subject = format!("Unrelated workloads on node {name}");
+        let what = Description::new(&subject, "degrade together", "degraded together").with_detail(
+            ", and ",
+            &format!("Picket cannot see what the node lacks{hint}"),
         );
         self.take((self.node(name), Some(what)), false, |one| {
             one.runs_on(name) && fits(one)
@@ -373,13 +405,25 @@ impl<'a> Search<'a> {
         let victims = self.select(fits);
         let is_lost = |one: &&&Failure<'_>| one.is_between_pods() && !one.is_only_slow();
         let what = if 2 * victims.iter().filter(is_lost).count() > victims.len() {
-            "Calls between unrelated pods get lost on their way, so the network or the DNS is the \
-             likely cause"
+            Description::new(
+                "Calls between unrelated pods",
+                "get lost on their way",
+                "got lost on their way",
+            )
+            .with_detail(", so ", "the network or the DNS is the likely cause")
         } else {
-            "Unrelated workloads degrade together, so they share a cause that Picket cannot see: \
-             a dependency, the DNS, the network or their nodes"
+            Description::new(
+                "Unrelated workloads",
+                "degrade together",
+                "degraded together",
+            )
+            .with_detail(
+                ", so ",
+                "they share a cause that Picket cannot see: a dependency, the DNS, the network or \
+                 their nodes",
+            )
         };
-        self.take((self.whole_cluster(), Some(what.to_owned())), false, fits)
+        self.take((self.whole_cluster(), Some(what)), false, fits)
     }
 
     /// If these failures cover half of `population` services, returns the test for their victims.
@@ -499,29 +543,35 @@ fn largest(load: &NodeLoad, of: fn(&PodUsage) -> f64) -> Option<(&ServiceId, Str
 }
 
 /// Says what a node lacks and which workload takes it, with the number of victims that confirms it.
-fn shortage<'a>(name: &str, load: &'a NodeLoad) -> Option<(String, Option<&'a ServiceId>, usize)> {
+fn shortage<'a>(
+    name: &str,
+    load: &'a NodeLoad,
+) -> Option<(Description, Option<&'a ServiceId>, usize)> {
+    let node = format!("Node {name}");
     if let Some(trouble) = &load.state.trouble {
         let of: fn(&PodUsage) -> f64 = match trouble.as_str() {
             "MemoryPressure" => |pod| pod.memory_bytes,
             "DiskPressure" => |pod| pod.disk_bytes,
             _ => |_| 0.0,
         };
-        let taker = largest(load, of).map_or(String::new(), |(_, pod, usage)| {
-            format!(
-                ", and {pod} takes the most, {:.0} MiB",
-                of(usage) / 1_048_576.0
-            )
-        });
-        return Some((format!("Node {name} reports {trouble}{taker}"), None, 2));
+        let mut what = Description::new(
+            &node,
+            &format!("reports {trouble}"),
+            &format!("reported {trouble}"),
+        );
+        if let Some((_, pod, usage)) = largest(load, of) {
+            let taker = format!("{pod} takes the most, {:.0} MiB", of(usage) / 1_048_576.0);
+            what = what.with_detail(", and ", &taker);
+        }
+        return Some((what, None, 2));
     }
     let cores = Some(load.state.millicores as f64 / 1000.0).filter(|cores| *cores > 0.0)?;
     let (service, pod, usage) = largest(load, |pod| pod.cores)?;
     let is_full = load.pods.iter().map(|(_, pod)| pod.cores).sum::<f64>() >= NODE_LOAD_MIN * cores;
     let is_hog = usage.cores >= (HOG_SHARE * cores).max(usage.requested_cores);
-    let what = format!(
-        "Node {name} is short of CPU, and {pod} takes the most, {:.1} of {cores} cores",
-        usage.cores
-    );
+    let taker = format!("{pod} takes the most, {:.1} of {cores} cores", usage.cores);
+    let what = Description::new(&node, "is short of CPU", "was short of CPU")
+        .with_detail(", and ", &taker);
     let victims_min = if is_full && is_hog { 1 } else { 2 };
     (is_full || is_hog).then_some((what, Some(service).filter(|_| is_hog), victims_min))
 }

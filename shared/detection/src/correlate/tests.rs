@@ -53,6 +53,7 @@ fn anomaly(service: &str, symptom: Symptom, onset_s: i64) -> Anomaly {
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     }
 }

@@ -202,6 +202,7 @@ impl Detector {
                     peer: (is_proxy_at_fault && id != proxy_id).then(|| proxy_id.clone()),
                     object: None,
                     alert: None,
+                    fault: None,
                     harm: None,
                 })
             }));

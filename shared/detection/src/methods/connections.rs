@@ -186,6 +186,7 @@ impl Link {
             peer: Some(target.0.clone()),
             object: Some(format!("port {}", target.1)),
             alert: None,
+            fault: None,
             harm: None,
         })
     }

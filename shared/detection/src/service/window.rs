@@ -474,6 +474,7 @@ impl ServiceState {
             peer: None,
             object: None,
             alert: None,
+            fault: None,
             harm: None,
         };
         DetectedAnomaly {

@@ -80,6 +80,7 @@ fn anomaly_of_front(symptom: Symptom, later_ms: i64, peer: Option<&str>) -> Anom
         peer: peer.map(id),
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     }
 }

@@ -242,6 +242,7 @@ async fn telemetry_is_no_proof_of_harm() {
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     }];
     assert_eq!(

@@ -36,6 +36,7 @@ pub fn sample_finding(number: u32) -> FindingRecord {
             chain: Vec::new(),
             is_system: false,
             part_of: None,
+            brief_fix: None,
             exception: None,
         },
         cluster: "east".into(),

@@ -1,6 +1,6 @@
 //! What speaks against more replicas.
 
-use super::Objection::{Veto, Wait};
+use super::Objection::{Advice, Veto, Wait};
 use super::{Candidate, Facts, Rule, awaits_result, is_catalogued};
 use crate::self_healing::reason_to_wait_for_load_to_fall;
 use picket_core::error_runbook::Step;
@@ -9,6 +9,7 @@ use picket_core::ids::ServiceId;
 pub(super) const RULES: &[Rule] = &[
     (Veto, would_load_a_dependency),
     (Veto, would_not_share_the_load),
+    (Advice, runbook_advises_against),
     (Wait, load_may_fall),
 ];
 
@@ -26,14 +27,15 @@ fn would_load_a_dependency(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
 }
 
 fn would_not_share_the_load(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let one = &candidate.action.service;
-    if is_catalogued(candidate) {
-        None
-    } else if facts.scene.is_stateful(one) {
-        Some("a new replica would not have its data".to_owned())
-    } else {
-        facts.advice_against(Step::AddCapacity, one)
-    }
+    (!is_catalogued(candidate) && facts.scene.is_stateful(&candidate.action.service))
+        .then(|| "a new replica would not have its data".to_owned())
+}
+
+fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let service = &candidate.action.service;
+    facts
+        .advice_against(Step::AddCapacity, service)
+        .filter(|_| !is_catalogued(candidate) && !facts.scene.is_stateful(service))
 }
 
 /// A known surge needs replicas along its whole path, so its steps do not wait for each other.

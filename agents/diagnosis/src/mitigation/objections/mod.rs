@@ -36,11 +36,13 @@ const RESULT_MS: i64 = 60_000;
 /// For this time after a frequent error has stopped, the metrics may be about to recover.
 const ERROR_PAUSE_MS: std::ops::Range<i64> = 20_000..180_000;
 
-/// Each text is a clause.
+/// Each text is a clause, except that of a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Objection {
     /// The action would not help, or would do harm.
     Veto(String),
+    /// A veto by the runbook of the error, in its own sentence.
+    Advice(String),
     /// It is too early to tell.
     Wait(String),
     /// Picket cannot rule this out, so a person decides.
@@ -48,9 +50,14 @@ pub(crate) enum Objection {
 }
 
 impl Objection {
+    pub fn into_text(self) -> String {
+        let (Self::Veto(why) | Self::Advice(why) | Self::Wait(why) | Self::Doubt(why)) = self;
+        why
+    }
+
     pub const fn rank(&self) -> u8 {
         match self {
-            Self::Veto(_) => 0,
+            Self::Veto(_) | Self::Advice(_) => 0,
             Self::Wait(_) => 1,
             Self::Doubt(_) => 2,
         }

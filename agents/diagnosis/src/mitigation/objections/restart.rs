@@ -1,6 +1,6 @@
 //! What speaks against a restart.
 
-use super::Objection::{Doubt, Veto, Wait};
+use super::Objection::{Advice, Doubt, Veto, Wait};
 use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
 use crate::circumstances::may_stop_all_pods;
 use crate::mitigation::facts::describe_trouble;
@@ -21,7 +21,7 @@ const STILL_ANSWERING_MS: i64 = 60_000;
 const NEARLY_ALL: f64 = 0.9;
 
 pub(super) const RULES: &[Rule] = &[
-    (Veto, |f, c| unless_leaking(f, c, runbook_advises_against)),
+    (Advice, |f, c| unless_leaking(f, c, runbook_advises_against)),
     (Veto, |f, c| unless_leaking(f, c, fresh_pods_fail_too)),
     (Veto, |f, c| unless_leaking(f, c, lies_outside)),
     (Veto, |f, c| unless_leaking(f, c, lies_at_other_end)),

@@ -1,6 +1,6 @@
 //! What speaks against a rollback.
 
-use super::Objection::{Doubt, Veto, Wait};
+use super::Objection::{Advice, Doubt, Veto, Wait};
 use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
 use crate::mitigation::facts::describe_trouble;
 use crate::self_healing::{
@@ -13,6 +13,7 @@ use picket_core::error_runbook::{End, Step};
 use picket_core::incident::Incident;
 
 pub(super) const RULES: &[Rule] = &[
+    (Advice, runbook_advises_against),
     (Veto, something_else_happened),
     (Veto, trend_is_unknown),
     (Veto, would_undo_a_repair),
@@ -70,11 +71,19 @@ fn served_well(facts: &Facts<'_>, candidate: &Candidate) -> bool {
     })
 }
 
+fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    facts
+        .advice_against(Step::RollBack, &candidate.action.service)
+        .filter(|_| candidate.ground == Ground::Guess || served_well(facts, candidate))
+}
+
 /// A release that began well is blamed only if nothing else explains the harm.
 fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, place, one) = (facts.scene, &facts.place, &candidate.action.service);
     let is_guess = candidate.ground == Ground::Guess;
-    if !(is_guess || served_well(facts, candidate)) {
+    if !(is_guess || served_well(facts, candidate))
+        || runbook_advises_against(facts, candidate).is_some()
+    {
         return None;
     }
     let elsewhere = match facts.end_of(one) {
@@ -85,7 +94,6 @@ fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
     let is_recommended = facts.kind().is_some();
     let is_shared = scene.clues(one).is_some_and(|c| c.is_amid_shared_fault);
     let why = match elsewhere {
-        _ if let Some(advice) = facts.advice_against(Step::RollBack, one) => return Some(advice),
         Some(other) if !is_recommended || scene.is_down(other) => {
             format!("the failure begins at {}", other.workload_name())
         }

@@ -171,14 +171,17 @@ fn describe(
     } else if let Some(why) = &advice.obstacle {
         fix = format!("{fix}. Picket does not apply this, because {why}");
     }
+    let mut brief_fix = None;
     if let Some(commands) = patch_commands(advice).filter(|_| !changes.is_empty())
         && fix.len() + commands.len() <= FIX_BYTES_MAX
     {
+        brief_fix = Some(fix.clone());
         fix = format!("{fix}. The patch: {commands}");
     }
     let (days, compared) = (days_of(advice), compared.join(", and "));
     let summary = format!("over {days:.0} days, each pod {compared}");
     let mut found = Found::new(usage.subject(), severity, summary).with_fix(fix);
+    found.brief_fix = brief_fix;
     found.evidence = evidence;
     found
 }

@@ -2,15 +2,16 @@
 
 use super::advice::NO_REPAIR;
 use super::figures::{count, format_percent, format_size};
+use super::quote;
 use super::reading::Reading;
-use super::{quote, split_at_first};
 use crate::action::Remediation;
-use crate::anomaly::{Anomaly, Symptom};
+use crate::anomaly::{Anomaly, SharedFault, Symptom};
 use crate::cause::Cause;
 use crate::change::ChangeType;
 use crate::details::Hang;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::evidence::EvidenceSource;
+use crate::legacy;
 use crate::mitigation::Assessment;
 use crate::revert::BAD_CHANGE;
 
@@ -69,17 +70,17 @@ impl Reading<'_> {
     }
 
     fn tell_shared_fault(&self, fault: &Anomaly) -> Told {
-        let (what, detail) = split_at_first(&fault.series, &[", and ", ", so ", ": ", ". "]);
+        let parts = fault.fault.as_deref().cloned();
+        let SharedFault {
+            present,
+            past,
+            detail,
+        } = parts.unwrap_or_else(|| legacy::shared_fault(&fault.series));
         let others = self.incident.services.len().saturating_sub(1) as i64;
-        let title = match self.is_over {
-            true => (what.replace(" is ", " was ").replace(" does ", " did "))
-                .replace(" get ", " got ")
-                .replace(" degrade ", " degraded "),
-            false => what.to_owned(),
-        };
-        let title = format!("{title}; {} affected", count(others, "workload"));
+        let what = if self.is_over { past } else { present };
+        let title = format!("{what}; {} affected", count(others, "workload"));
         let own = self.cause.map(|cause| self.tell_cause(cause).0);
-        let detail = (!detail.is_empty()).then(|| detail.to_owned());
+        let detail = (!detail.is_empty()).then_some(detail);
         let first = Vec::from_iter(detail.into_iter().chain(self.victims())).join(". ");
         (title, vec![(!first.is_empty()).then_some(first), own])
     }

@@ -339,6 +339,7 @@ fn anomaly_from_alert(alert: &FiringAlert, now: Timestamp) -> Anomaly {
         peer: alert.taken_down_by.clone(),
         object: alert.object.clone(),
         alert: Some(alert.name.clone()),
+        fault: None,
         harm: None,
     }
 }
@@ -395,6 +396,7 @@ fn missing_heartbeat_anomaly(
         peer: None,
         object: Some(name.to_owned()),
         alert: Some(name.to_owned()),
+        fault: None,
         harm: None,
     })
 }
