@@ -178,6 +178,14 @@ mod tests {
     use ring::signature::{Ed25519KeyPair, KeyPair as _};
     use serde_json::json;
 
+    const EXPECTED: Expected<'static> = Expected {
+        issuer: "https://id.example",
+        client_id: "picket",
+        nonce: "n",
+        signed_in_since: Some(Timestamp(980_000)),
+        now: Timestamp(1_000_000),
+    };
+
     fn key(seed: u8) -> Ed25519KeyPair {
         Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
     }
@@ -198,14 +206,26 @@ mod tests {
         let token = format!("{signed}.{}", encode(key(seed).sign(signed.as_bytes())));
         let public = encode(key(1).public_key());
         let keys = json!({ "keys": [{ "kty": "OKP", "kid": "a", "x": public }] });
-        let expected = Expected {
-            issuer: "https://id.example",
-            client_id: "picket",
-            nonce: "n",
-            signed_in_since: Some(Timestamp(980_000)),
-            now: Timestamp(1_000_000),
-        };
-        verify(&token, &keys, &expected)
+        verify(&token, &keys, &EXPECTED)
+    }
+
+    /// OpenSSL made these keys and tokens, so the test does not compare `ring` with itself.
+    #[test]
+    fn each_algorithm_accepts_its_token_and_refuses_a_tampered_one() {
+        let signed: Value =
+            serde_json::from_str(include_str!("../../tests/fixtures/id_tokens.json")).unwrap();
+        for algorithm in "RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 EdDSA Ed25519".split(' ')
+        {
+            let token = signed["tokens"][algorithm].as_str().unwrap();
+            let mut claims = verify(token, &signed, &EXPECTED).expect(algorithm);
+            claims["sub"] = "2".into();
+            let forged = token.replace(
+                token.split('.').nth(1).unwrap(),
+                &encode(claims.to_string()),
+            );
+            let why = verify(&forged, &signed, &EXPECTED).expect_err(algorithm);
+            assert!(why.contains("none of the provider's keys"), "{why}");
+        }
     }
 
     #[test]
