@@ -50,6 +50,13 @@ pub enum ReplayError {
     },
 }
 
+/// What spreadsheets and data tools write for a missing measurement.
+const GAPS: [&str; 6] = ["", "n/a", "#n/a", "na", "nan", "null"];
+
+fn is_gap(cell: &str) -> bool {
+    GAPS.iter().any(|gap| cell.trim().eq_ignore_ascii_case(gap))
+}
+
 fn read_text_file(path: &Path) -> Result<String, ReplayError> {
     picket_files::read_text_up_to(path, picket_files::table::TABLE_BYTES_MAX).map_err(|error| {
         ReplayError::Io {

@@ -1,8 +1,8 @@
 //! Reads tables with the columns `timestamp` and `value`, one file per series, in the format of the
 //! Numenta Anomaly Benchmark.
 
-use super::ReplayError;
 use super::recording::Point;
+use super::{ReplayError, is_gap};
 use picket_core::time::Timestamp;
 use picket_files::table::{Row, Table};
 use std::collections::BTreeMap;
@@ -61,6 +61,9 @@ pub(super) fn parse_points(
         else {
             return Err(malformed("the row is shorter than the header".to_owned()));
         };
+        if is_gap(value) {
+            continue;
+        }
         let at = parse_time(at.trim()).ok_or_else(|| {
             malformed(format!(
                 "`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS"

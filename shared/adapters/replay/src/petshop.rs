@@ -1,8 +1,8 @@
 //! Reads PetShop tables, which have three header rows (service, metric, statistic) and one row per
 //! five minutes.
 
-use super::ReplayError;
 use super::recording::Point;
+use super::{ReplayError, is_gap};
 use picket_core::time::Timestamp;
 use picket_files::table::Table;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub(super) fn has_petshop_header(table: &Table) -> bool {
         .is_some_and(|row| row.column_index(HEADER_ROW_LABELS[0]) == Some(0))
 }
 
-/// Returns the points of one table. Skips empty cells, because they contain no measurement.
+/// Returns the points of one table.
 pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, ReplayError> {
     let malformed = |line: usize, why: String| ReplayError::Malformed {
         path: path.to_owned(),
@@ -60,7 +60,7 @@ pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, Rep
             .iter()
             .enumerate()
             .skip(1)
-            .filter(|(_, cell)| !cell.is_empty())
+            .filter(|(_, cell)| !is_gap(cell))
         {
             let value = table
                 .parse_number(cell)

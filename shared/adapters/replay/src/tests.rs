@@ -30,6 +30,19 @@ fn gauges(recording: &Recording, start: Timestamp) -> Vec<Vec<(i64, f64)>> {
 }
 
 #[test]
+fn cell_without_a_measurement_is_a_gap() {
+    let dir = tempfile::tempdir().unwrap();
+    for gap in ["", " ", "n/a", "#N/A", "NaN"] {
+        write_file(dir.path(), "a.csv", &NAB_CSV.replace("3.06", gap));
+        write_file(dir.path(), "metrics.csv", &PETSHOP_CSV.replace("0.5", gap));
+        let recordings = open_recordings(dir.path(), dir.path()).unwrap();
+        let points = recordings.iter().flat_map(|recording| &recording.points);
+        let values: Vec<_> = points.map(|point| point.value).collect();
+        assert_eq!(values, [6.44, 0.02, 0.7, 12.0], "{gap}");
+    }
+}
+
+#[test]
 fn finds_and_reads_nab_and_petshop_files() {
     let dir = tempfile::tempdir().unwrap();
     write_file(dir.path(), "data/realTraffic/occupancy.csv", NAB_CSV);
