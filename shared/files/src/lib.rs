@@ -5,6 +5,7 @@
 //! before each use. The file is checked at most once a second, and read only if it has changed or
 //! its token was refused.
 
+pub mod spaces;
 pub mod table;
 pub mod text;
 

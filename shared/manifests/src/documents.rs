@@ -264,7 +264,7 @@ fn merge(fields: &mut Map<String, Value>, source: Value) {
 }
 
 /// Returns `None` for text. Kubernetes reads YAML 1.1, in which `yes` and `on` are true.
-fn typed_scalar(text: &str) -> Option<Value> {
+pub fn typed_scalar(text: &str) -> Option<Value> {
     Some(match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "true" | "True" | "TRUE" | "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" => {

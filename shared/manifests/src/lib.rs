@@ -9,6 +9,7 @@ mod keda;
 mod origins;
 #[cfg(test)]
 mod tests;
+mod typed;
 mod unread;
 pub mod values;
 
@@ -17,6 +18,7 @@ pub use origins::FindSource;
 pub use unread::Pointer;
 
 use origins::Origins;
+use picket_files::spaces::SuspectLines;
 use picket_inventory::fields::str_at;
 use picket_inventory::{ClusterObjects, Kind, Object, reduce};
 use serde::Serialize;
@@ -179,13 +181,27 @@ impl Manifests {
         let mut origins = find.map(|find| Origins::new(text, find));
         let may_be_manifest = unread::may_be_manifest(text);
         let is_template = text.contains("{{");
+        let suspects = SuspectLines::find(text);
         let mut add = |line, document: Result<Value, String>| {
             let origin = (origins.as_mut()).and_then(|all| all.of(line, document.as_ref().ok()?));
             let place = origin.unwrap_or_else(|| Place::new(file, Some(line)));
             match document {
-                Ok(value) => self.add_document(&place, value),
+                Ok(value) => {
+                    // The document parses, but its fields are not where they seem to be.
+                    if may_be_manifest
+                        && let Some(why) = suspects.explain(line)
+                        && unread::has_stray_space(&value)
+                    {
+                        self.skip(Skipped::new(place.clone(), why));
+                    }
+                    self.add_document(&place, value);
+                }
                 Err(why) if may_be_manifest => {
-                    let advice = if is_template { RENDER_FIRST } else { "" };
+                    let advice = match suspects.explain(line) {
+                        Some(cause) => format!("; {cause}"),
+                        None if is_template => RENDER_FIRST.to_owned(),
+                        None => String::new(),
+                    };
                     self.skip(Skipped {
                         is_broken: true,
                         ..Skipped::new(place, format!("not valid YAML or JSON ({why}){advice}"))
@@ -283,7 +299,6 @@ impl Manifests {
         value["metadata"]["namespace"] = namespace.ok_or_else(|| missing("namespace"))?.into();
         // `reduce` leaves the pod's specification to the owner, which the input may not contain.
         let owners = value["metadata"]["ownerReferences"].take();
-        unquote(value);
         let Some(mut object) = reduce(kind, value) else {
             self.object_count += 1;
             return Ok(());
@@ -295,7 +310,17 @@ impl Manifests {
         if let Some(why) = unread::why_incomplete(&object, value) {
             return Err(format!("{} {why}{RENDER_FIRST}", object.subject()));
         }
-        self.keep(object, place)
+        let unknown = typed::resolve(&mut object.fields);
+        let subject = object.subject();
+        self.keep(object, place)?;
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "{subject} is checked without {}; write a plain value there, give the variable a \
+             default, or scan the rendered manifest",
+            unknown.join(", ")
+        ))
     }
 
     fn keep(&mut self, object: Object, place: &Place) -> Result<(), String> {
@@ -342,57 +367,6 @@ impl Manifests {
 
 const RENDER_FIRST: &str =
     "; if it is a template or a patch, scan the folder of its chart or overlay";
-
-/// Reads a quoted number or switch as its author means it. Templates often quote them.
-fn unquote(value: &mut Value) {
-    const TYPED: [&str; 21] = [
-        "replicas",
-        "minReplicas",
-        "maxReplicas",
-        "port",
-        "targetPort",
-        "containerPort",
-        "hostPort",
-        "endPort",
-        "runAsUser",
-        "runAsGroup",
-        "fsGroup",
-        "runAsNonRoot",
-        "privileged",
-        "readOnly",
-        "allowPrivilegeEscalation",
-        "readOnlyRootFilesystem",
-        "automountServiceAccountToken",
-        "hostNetwork",
-        "hostPID",
-        "hostIPC",
-        "hostUsers",
-    ];
-    const FREE: [&str; 6] = [
-        "labels",
-        "annotations",
-        "selector",
-        "matchLabels",
-        "data",
-        "nodeSelector",
-    ];
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(unquote),
-        Value::Object(fields) => {
-            for (name, field) in fields
-                .iter_mut()
-                .filter(|(name, _)| !FREE.contains(&name.as_str()))
-            {
-                let text = field.as_str().filter(|_| TYPED.contains(&name.as_str()));
-                match text.and_then(|text| serde_json::from_str(text).ok()) {
-                    Some(typed @ (Value::Bool(_) | Value::Number(_))) => *field = typed,
-                    _ => unquote(field),
-                }
-            }
-        }
-        _ => {}
-    }
-}
 
 fn memory_of(value: &Value) -> usize {
     match value {

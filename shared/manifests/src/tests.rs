@@ -209,3 +209,54 @@ fn reads_a_folder_once_and_only_the_wanted_namespaces() {
     let missing = found.read_path(&path("missing.yaml")).unwrap_err();
     assert!(missing.to_string().contains("missing.yaml: cannot be read"));
 }
+
+#[test]
+fn variable_counts_by_its_default_or_is_named() {
+    let with = |fields: &str| {
+        read(PLAIN.replace(
+            "{privileged: true, runAsUser: 0}",
+            &format!("\n      {fields}"),
+        ))
+        .unwrap()
+    };
+    let fields = |read: &Manifests| read.objects.workloads().next().unwrap().fields.clone();
+    for (written, meant) in [
+        ("privileged: ${PRIVILEGED:=true}", "privileged: true"),
+        ("runAsUser: '${UID:-0}'", "runAsUser: 0"),
+        (
+            "\n    resources: {limits: {memory: '${MB=64}Mi'}}",
+            "\n    resources: {limits: {memory: 64Mi}}",
+        ),
+    ] {
+        assert_eq!(fields(&with(written)), fields(&with(meant)));
+        assert_eq!(with(written).skipped, []);
+    }
+    for variable in ["${P}", "${P:=}", "$P", "$(P)", "'{{ p }}'", "{{ p }}"] {
+        let read = with(&format!("privileged: {variable}"));
+        assert_eq!(read.objects.workloads().count(), 2);
+        let why = &read.skipped[0].why;
+        assert!(
+            why.contains("`spec.containers[0].securityContext.privileged: "),
+            "{why}"
+        );
+    }
+}
+
+#[test]
+fn names_a_non_breaking_space_with_its_line() {
+    for (plain, pasted, line) in [
+        ("    securityContext", "~~~~securityContext", 7),
+        ("kind: Pod", "kind:~Pod", 2),
+        ("kind: Pod", "kind: Pod~", 2),
+        ("privileged: true", "privileged:~true", 7),
+    ] {
+        let text = PLAIN.replacen(plain, &pasted.replace('~', "\u{a0}"), 1);
+        let why = read(text).unwrap().skipped.remove(0).why;
+        assert!(
+            why.contains(&format!("line {line} has a non-breaking space")),
+            "{why}"
+        );
+    }
+    let error = values::parse("a: 1\nb:\u{a0}2\nc: 3").unwrap_err();
+    assert!(error.contains("line 2 has a non-breaking space"), "{error}");
+}

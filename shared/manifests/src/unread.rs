@@ -1,5 +1,6 @@
 //! Tells input that may hold a workload from input that plainly holds none.
 
+use picket_files::spaces::NON_BREAKING;
 use picket_inventory::fields::{array_at, str_at};
 use picket_inventory::{Kind, Object};
 use serde_json::Value;
@@ -205,6 +206,37 @@ pub(crate) fn why_incomplete(object: &Object, manifest: &Value) -> Option<&'stat
     } else {
         (needs_selector && manifest["spec"]["selector"].is_null() && !has_image)
             .then_some("has neither a selector nor an image")
+    }
+}
+
+/// Returns true if a non-breaking space has become a part of a key or of a value, where its author
+/// meant an indentation or a separator.
+pub(crate) fn has_stray_space(value: &Value) -> bool {
+    /// These hold any text.
+    const PROSE: [&str; 7] = [
+        "annotations",
+        "args",
+        "command",
+        "data",
+        "description",
+        "stringData",
+        "value",
+    ];
+    let is_stray = |text: &str| {
+        let mut words = text.split(NON_BREAKING);
+        text.ends_with(NON_BREAKING)
+            || words
+                .next()
+                .zip(words.next())
+                .is_some_and(|(first, _)| first.is_empty() || first == "-" || first.ends_with(':'))
+    };
+    match value {
+        Value::String(text) => is_stray(text),
+        Value::Array(items) => items.iter().any(has_stray_space),
+        Value::Object(fields) => fields.iter().any(|(key, field)| {
+            is_stray(key) || (!PROSE.contains(&key.as_str()) && has_stray_space(field))
+        }),
+        _ => false,
     }
 }
 

@@ -1,6 +1,7 @@
 //! Reads and combines the values of a chart as Helm does.
 
 use crate::{DEPTH_MAX, FILE_BYTES_MAX, documents};
+use picket_files::spaces::SuspectLines;
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -28,13 +29,19 @@ pub fn parse(text: &str) -> Result<Value, String> {
         match document {
             Ok(Value::Null) => {}
             Ok(one @ Value::Object(_)) => merge(&mut all, one),
-            Ok(_) => failure = Some("the values are no mapping".to_owned()),
-            Err(why) => failure = Some(format!("line {line} is not valid YAML ({why})")),
+            Ok(_) => failure = Some((line, "the values are no mapping".to_owned())),
+            Err(why) => failure = Some((line, format!("line {line} is not valid YAML ({why})"))),
         }
         Ok(())
     })
     .map_err(|(_, limit)| limit.to_string())?;
-    failure.map_or(Ok(all), Err)
+    let Some((line, why)) = failure else {
+        return Ok(all);
+    };
+    Err(match SuspectLines::find(text).explain(line) {
+        Some(cause) => format!("{why}; {cause}"),
+        None => why,
+    })
 }
 
 /// Keeps a `null`, because it deletes the chart's default.

@@ -2,6 +2,7 @@
 
 use super::EditResult;
 use granit_parser::{Event, Options, Parser, ScalarStyle, StructureStyle};
+use picket_files::spaces::SuspectLines;
 
 /// Maximum nesting. Manifests need less.
 const NESTING_MAX: usize = 64;
@@ -111,7 +112,10 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
     options.emit_comments = false;
     let (mut documents, mut open, mut nodes) = (Vec::new(), Vec::<OpenCollection>::new(), 0_usize);
     for event in Parser::new_from_str_with_options(source, options) {
-        let (event, span) = event.map_err(|e| e.to_string())?;
+        let (event, span) = event.map_err(|error| {
+            let cause = SuspectLines::find(source).explain(error.marker().line());
+            cause.map_or_else(|| error.to_string(), |cause| format!("{error}; {cause}"))
+        })?;
         let range = span.byte_range().ok_or("the parser reported no position")?;
         nodes += 1;
         if nodes > NODES_MAX {
