@@ -64,6 +64,7 @@ use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::ports::Coordinator as _;
 use picket_sign_in::api;
+use std::io::IsTerminal as _;
 
 /// Environment variable with the name of the user who runs the command.
 const USER_ENV_VAR: &str = "PICKET_AS";
@@ -135,6 +136,16 @@ fn confirmation_link(command: &Command) -> Option<String> {
 fn refusal_error(violations: &[Violation]) -> anyhow::Error {
     let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
     anyhow::anyhow!("refused: {}", reasons.join("; "))
+}
+
+/// Asks a question on the terminal. Without one, the answer is no.
+fn confirm(question: &str) -> std::io::Result<bool> {
+    let mut answer = String::new();
+    if std::io::stdin().is_terminal() {
+        eprint!("{question} [y/N] ");
+        std::io::stdin().read_line(&mut answer)?;
+    }
+    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Prints a value as JSON.

@@ -44,7 +44,8 @@ pub enum PolicyCommand {
     ///
     /// The policy applies immediately, including to actions that are permitted but not yet started.
     /// Start from the output of `picket policy show` and keep its `version`: the command fails if
-    /// the policy has changed since then. The dashboard then shows the policy as read-only.
+    /// the policy has changed since then. Keys that the file lacks get their defaults. The dashboard
+    /// then shows the policy as read-only.
     Set {
         /// Policy file in YAML or JSON.
         file: PathBuf,
@@ -58,6 +59,10 @@ pub enum PolicyCommand {
         /// freezes that have not ended stay, and an equal policy makes no new version.
         #[arg(long)]
         force: bool,
+        /// Do not ask before the default of a missing key loosens the policy. `--force` does not
+        /// imply this.
+        #[arg(long)]
+        yes: bool,
         /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
@@ -328,6 +333,7 @@ pub async fn run(
             let PolicyFile {
                 policy,
                 is_helm_values,
+                ..
             } = read(file)?;
             check_registered(coordinator, policy.agents().collect()).await?;
             let problems = if policy.agents.keys().all(AgentKind::is_built_in) {
@@ -361,6 +367,7 @@ pub async fn run(
             comment,
             editable,
             force,
+            yes,
             json,
         } => {
             let written = read_for_coordinator(coordinator, file).await?;
@@ -369,6 +376,8 @@ pub async fn run(
                 "{}: these are Helm's values; apply them with `helm upgrade`",
                 file.display()
             );
+            let in_force = coordinator()?.policy().await?;
+            written.confirm_loosening(&in_force, wall_clock(), *yes)?;
             let mut policy = written.policy;
             let name = file
                 .file_name()
@@ -376,7 +385,6 @@ pub async fn run(
                 .to_string_lossy();
             policy.file = (!editable).then(|| name.into_owned());
             if *force {
-                let in_force = coordinator()?.policy().await?;
                 policy = rebase(policy, &in_force, wall_clock());
                 if policy.file == in_force.file && policy.differences_from(&in_force).is_empty() {
                     if *json {
@@ -400,10 +408,12 @@ pub async fn run(
             json,
         } => {
             let written = read_for_coordinator(coordinator, file).await?;
+            let in_force = coordinator()?.policy().await?;
+            written.report_loosening(&in_force, wall_clock())?;
             let mut draft = written.policy;
             if written.is_helm_values {
                 // The chart applies it with `set --force`.
-                draft = rebase(draft, &coordinator()?.policy().await?, wall_clock());
+                draft = rebase(draft, &in_force, wall_clock());
             }
             policy_history::preview(&wiring()?, draft, *since, *from_ledger, *json).await
         }

@@ -6,6 +6,7 @@
 mod entries;
 mod helm;
 mod limits;
+mod omitted;
 mod playbook;
 mod schedule;
 
@@ -28,7 +29,9 @@ struct WrittenPolicy {
     /// Only Helm's values may lack it.
     #[serde(default)]
     version: u64,
+    #[serde(default)]
     limits: limits::WrittenLimits,
+    #[serde(default = "default_severities")]
     approval_severities: Vec<u8>,
     #[serde(default)]
     two_person_severities: Vec<u8>,
@@ -38,6 +41,7 @@ struct WrittenPolicy {
     allow_requests: bool,
     #[serde(default)]
     allow_suggestions: bool,
+    #[serde(default)]
     caps: Vec<WrittenCap>,
     #[serde(default)]
     freezes: Vec<WrittenFreeze>,
@@ -49,6 +53,10 @@ struct WrittenPolicy {
     file: Option<String>,
 }
 
+fn default_severities() -> Vec<u8> {
+    Policy::default().approval_severities
+}
+
 /// What there is to say about a file.
 struct Remarks {
     /// The line of each key, by path.
@@ -56,6 +64,7 @@ struct Remarks {
     mistakes: Vec<Mistake>,
     /// What the user may not have meant.
     notes: Vec<String>,
+    omitted: Vec<String>,
 }
 
 impl Remarks {
@@ -70,10 +79,15 @@ impl Remarks {
     }
 }
 
-/// A policy, and the kind of file that it comes from.
+/// A policy, and how its file was written.
+#[derive(Debug)]
 pub struct PolicyFile {
     pub policy: Policy,
     pub is_helm_values: bool,
+    /// What the user may not have meant.
+    notes: Vec<String>,
+    /// The general limits and lists that got their default, such as `limits.cooldown_ms`.
+    omitted: Vec<String>,
 }
 
 /// Reads a policy, and prints notes on what the user may not have meant. Rejects unknown keys,
@@ -84,26 +98,23 @@ pub struct PolicyFile {
 pub fn read(path: &Path) -> anyhow::Result<PolicyFile> {
     let name = path.display();
     let text = picket_files::read_text(path).with_context(|| format!("{name}: cannot be read"))?;
-    let in_values = helm::find_policy(&text).with_context(|| name.to_string())?;
-    let is_helm_values = in_values.is_some();
-    let checked = match in_values {
-        Some(parsed) => check(parsed, wall_clock()),
-        None => parse(&text, wall_clock()),
-    };
-    let (policy, notes) = checked.with_context(|| name.to_string())?;
-    for note in notes {
+    let file = parse(&text, wall_clock()).with_context(|| name.to_string())?;
+    for note in &file.notes {
         eprintln!("{name}: note: {note}");
     }
-    for warning in policy.warnings() {
+    for warning in file.policy.warnings() {
         eprintln!("{name}: warning: {}: {warning}", warning.key);
     }
-    Ok(PolicyFile {
-        policy,
-        is_helm_values,
-    })
+    Ok(file)
 }
 
-fn parse(text: &str, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
+fn parse(text: &str, now: Timestamp) -> anyhow::Result<PolicyFile> {
+    if let Some(parsed) = helm::find_policy(text)? {
+        return Ok(PolicyFile {
+            is_helm_values: true,
+            ..check(parsed, now)?
+        });
+    }
     let mut parsed = yaml_file::parse::<WrittenPolicy>(text, |_| None);
     if parsed.value.is_some() && !parsed.lines.contains_key("version") {
         parsed.mistakes.push(Mistake {
@@ -115,8 +126,13 @@ fn parse(text: &str, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
     check(parsed, now)
 }
 
-fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
+fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<PolicyFile> {
+    let lists = ["approval_severities", "caps"].map(str::to_owned);
     let mut remarks = Remarks {
+        omitted: lists
+            .into_iter()
+            .filter(|key| !parsed.lines.contains_key(key))
+            .collect(),
         lines: parsed.lines,
         mistakes: parsed.mistakes,
         notes: Vec::new(),
@@ -128,6 +144,7 @@ fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<(Polic
         value,
         mistakes: remarks.mistakes,
         lines: remarks.lines,
+        suspect: parsed.suspect,
     }
     .into_value()?;
     let Policy {
@@ -149,7 +166,12 @@ fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<(Polic
         ..Settings::default()
     }
     .validate()?;
-    Ok((policy, remarks.notes))
+    Ok(PolicyFile {
+        policy,
+        is_helm_values: false,
+        notes: remarks.notes,
+        omitted: remarks.omitted,
+    })
 }
 
 /// Converts the schedules and durations, and adds the mistakes that the types of the policy allow.
@@ -209,367 +231,4 @@ fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> P
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::Value;
-
-    /// 2026-11-27, 22:00 UTC.
-    const NOW: Timestamp = Timestamp(1_795_816_800_000);
-
-    pub(super) fn read_from_text(text: &str) -> anyhow::Result<Policy> {
-        parse(text, NOW).map(|(policy, _)| policy)
-    }
-
-    fn sample_policy() -> Value {
-        let policy = Policy {
-            version: 3,
-            ..Policy::default()
-        };
-        serde_json::to_value(policy).unwrap()
-    }
-
-    #[test]
-    fn set_accepts_output_of_show() {
-        let mut value = sample_policy();
-        value["caps"] = serde_json::json!([{ "namespace": "pay", "at_most": "observe" }]);
-        value["rules"] =
-            serde_json::json!({ "sre": picket_built_in_agents::default_rules(AgentKind::Sre) });
-        let policy = read_from_text(&value.to_string()).unwrap();
-        assert_eq!(policy, serde_json::from_value(value).unwrap());
-        assert_eq!((policy.version, policy.caps.len()), (3, 1));
-        assert_eq!(policy.caps[0].namespace.as_deref(), Some("pay"));
-    }
-
-    #[test]
-    fn rejects_unknown_key() {
-        for (pointer, key) in [
-            ("/caps/0", "caps.0.namespcae"),
-            ("", "namespcae"),
-            ("/limits", "limits.namespcae"),
-        ] {
-            let mut value = sample_policy();
-            value["caps"] = serde_json::json!([{ "at_most": "observe" }]);
-            value.pointer_mut(pointer).unwrap()["namespcae"] = "pay".into();
-            let error = read_from_text(&value.to_string()).unwrap_err().to_string();
-            assert!(error.contains(&format!("{key}: unknown key")), "{error}");
-        }
-    }
-
-    #[test]
-    fn rejects_invalid_policy() {
-        let mut value = sample_policy();
-        value["limits"]["max_fleet_restart_ratio"] = 0.9.into();
-        assert!(
-            format!("{:#}", read_from_text(&value.to_string()).unwrap_err())
-                .contains("max_fleet_restart_ratio")
-        );
-        assert!(read_from_text("version: [").is_err() && read_from_text("version: 1").is_err());
-    }
-
-    pub(super) const POLICY_YAML_PREFIX: &str = "version: 1
-limits: { max_fleet_restart_ratio: 0.1, cooldown_ms: 300000, blast_radius: service_namespace, min_confidence: 0.85, min_confidence_irreversible: 0.9, evidence_ttl_ms: 120000, facts_ttl_ms: 10000, max_open_actions: 8 }
-approval_severities: [1, 2]
-caps: []
-";
-
-    #[test]
-    fn rejects_ineffective_freeze_or_autonomy_limit_with_line() {
-        let freeze = |namespace: &str, when: &str| {
-            read_from_text(&format!(
-                "{POLICY_YAML_PREFIX}freezes:\n  - why: release night\n    namespace: {namespace}\n    when: {{ {when} }}\n"
-            ))
-        };
-        let weekly = "kind: weekly, days: [friday], from_minute: 1320, minutes: 480";
-        assert_eq!(freeze("shop", weekly).unwrap().freezes.len(), 1);
-        for (namespace, when, named) in [
-            ("\"\"", weekly, "line 7: `namespace` in `freezes` is empty"),
-            (
-                "shop",
-                "kind: weekly, days: [friday], from_minute: 1500, minutes: 480",
-                "line 8: `from_minute` must be 0 to 1439",
-            ),
-            (
-                "shop",
-                "kind: weekly, days: [], from_minute: 0, minutes: 480",
-                "line 8: `days` names no day",
-            ),
-        ] {
-            let message = freeze(namespace, when).unwrap_err().to_string();
-            assert!(message.contains(named), "{message}");
-        }
-        let capped = read_from_text(
-            &POLICY_YAML_PREFIX.replace("caps: []", "caps: [{ namespace: '', at_most: observe }]"),
-        )
-        .unwrap_err()
-        .to_string();
-        assert!(capped.contains("line 4: `namespace` in `caps`"), "{capped}");
-    }
-
-    fn read_schedule(when: &str) -> anyhow::Result<(FreezeTime, Vec<String>)> {
-        let text = format!("{POLICY_YAML_PREFIX}freezes:\n  - why: sale\n    when: {{ {when} }}\n");
-        parse(&text, NOW).map(|(mut policy, notes)| (policy.freezes.remove(0).when, notes))
-    }
-
-    #[test]
-    fn freeze_takes_dates_and_times_of_day() {
-        let expected = FreezeTime::Between {
-            from: Timestamp(1_893_456_000_000),
-            until: Timestamp(1_893_628_800_000),
-        };
-        for (from, until) in [
-            ("1893456000000", "1893628800000"),
-            ("'2030-01-01T00:00:00Z'", "2030-01-03T01:00:00+01:00"),
-            ("2030-01-01", "2030-01-02"),
-        ] {
-            let (when, _) =
-                read_schedule(&format!("kind: between, from: {from}, until: {until}")).unwrap();
-            assert_eq!(when, expected, "{from}");
-        }
-        let weekly = |times| {
-            read_schedule(&format!("kind: weekly, days: [friday], {times}"))
-                .unwrap()
-                .0
-        };
-        assert_eq!(
-            weekly("from_minute: 22:30, minutes: 8h"),
-            weekly("from_minute: 1350, minutes: 480")
-        );
-        let (_, notes) =
-            read_schedule("kind: between, from: 2020-01-01, until: 2020-01-02").unwrap();
-        assert!(
-            notes.concat().contains("ended at 2020-01-03T00:00:00Z"),
-            "{notes:?}"
-        );
-    }
-
-    #[test]
-    fn rejects_freeze_that_would_protect_nothing() {
-        for (when, named) in [
-            (
-                "between, from: 1893456000, until: 1893628800",
-                "write \"2030-01-01T00:00:00Z\"",
-            ),
-            (
-                "between, from: 1893456000000000, until: 1893628800000000",
-                "`from` must be a date",
-            ),
-            (
-                "between, from: 2030-01-05, until: 2030-01-02",
-                "`until` must be after `from`",
-            ),
-            (
-                "between, from: soon, until: 2030-01-02",
-                "`from` must be a date",
-            ),
-            ("between, from: 2030-01-05", "`until` is missing"),
-            (
-                "weekly, days: [friday], from_minute: 0, minutes: 0",
-                "`minutes` must be",
-            ),
-            (
-                "weekly, days: [fri], from_minute: 0, minutes: 1",
-                "`days` must be",
-            ),
-            ("daily", "`kind` must be"),
-            (
-                "weekly, days: [friday], from: '22:00', until: '6:00', timezone: Berlin",
-                "`timezone` must be the name of a time zone",
-            ),
-            (
-                "weekly, days: [friday], from: '22:00', from_minute: 0, minutes: 1",
-                "`from` does not belong here",
-            ),
-        ] {
-            let message = read_schedule(&format!("kind: {when}"))
-                .unwrap_err()
-                .to_string();
-            assert!(
-                message.starts_with("line 7: ") && message.contains(named),
-                "{message}"
-            );
-        }
-    }
-
-    #[test]
-    fn limits_take_durations_and_are_never_zero_by_omission() {
-        let with = |cooldown| POLICY_YAML_PREFIX.replace("300000", cooldown);
-        let (policy, notes) = parse(&with("0h5m0s"), NOW).unwrap();
-        assert_eq!(policy, read_from_text(POLICY_YAML_PREFIX).unwrap());
-        assert_eq!(policy.limits.warmup_ms, 300_000);
-        assert!(
-            notes.concat().contains("limits.warmup_ms is missing"),
-            "{notes:?}"
-        );
-        assert_eq!(
-            read_from_text(&with("5m, warmup_ms: 0"))
-                .unwrap()
-                .limits
-                .warmup_ms,
-            0
-        );
-        for wrong in ["-1", "null", "5 min"] {
-            let message = read_from_text(&with(wrong)).unwrap_err().to_string();
-            assert!(
-                message.starts_with("line 2: limits.cooldown_ms: ") && message.lines().count() == 1,
-                "{message}"
-            );
-        }
-    }
-
-    #[test]
-    fn freeze_in_a_time_zone_gets_intervals_that_set_accepts_again() {
-        let text = format!(
-            "{POLICY_YAML_PREFIX}freezes:\n  - why: nights\n    agent: finops\n    when: {{ days: [Friday], from: 22:30, until: '06:00', timezone: Europe/Berlin }}\n"
-        );
-        let policy = read_from_text(&text).unwrap();
-        let is_active = |minutes: i64| {
-            policy.freezes[0]
-                .when
-                .is_active(NOW.plus_ms(minutes * 60_000))
-        };
-        assert_eq!(
-            [-31, -30, 419, 420].map(is_active),
-            [false, true, true, false]
-        );
-        let shown = serde_json::to_string(&policy).unwrap();
-        assert_eq!(read_from_text(&shown).unwrap(), policy);
-    }
-
-    #[test]
-    fn durations_have_keys_without_a_unit() {
-        let plain = POLICY_YAML_PREFIX
-            .replace("cooldown_ms: 300000", "cooldown: 5m")
-            .replace("evidence_ttl_ms: 120000", "evidence_ttl: 2m")
-            .replace("facts_ttl_ms: 10000", "facts_ttl: 10s, warmup: 5m");
-        assert_eq!(
-            read_from_text(&plain).unwrap(),
-            read_from_text(POLICY_YAML_PREFIX).unwrap()
-        );
-        for (wrong, named) in [
-            ("cooldown: 300,", "line 2: limits.cooldown: "),
-            ("cooldown: 5m, cooldown_ms: 1m,", "remove one"),
-            ("", "add the key `cooldown`"),
-        ] {
-            let message = read_from_text(&plain.replace("cooldown: 5m,", wrong))
-                .unwrap_err()
-                .to_string();
-            assert!(
-                message.contains(named) && message.lines().count() == 1,
-                "{message}"
-            );
-        }
-    }
-
-    #[test]
-    fn section_of_an_agent_is_checked_line_by_line() {
-        let with = |limit: &str| {
-            read_from_text(&format!(
-                "{POLICY_YAML_PREFIX}agents:\n  finops:\n    limits:\n      {limit}\n    settings:\n      - {{ name: headroom_factor, namespace: pay, value: 4 }}\n    promotion: {{ episodes_min: 20 }}\n"
-            ))
-        };
-        let policy = with("cooldown: 1d").unwrap();
-        assert_eq!(
-            policy.limits_of(AgentKind::FinOps).cooldown_ms,
-            Some(86_400_000)
-        );
-        let promotion = policy.of_agent(AgentKind::FinOps).promotion;
-        assert_eq!(promotion.episodes_min, Some(20));
-        assert_eq!(with("cooldown_ms: 24h").unwrap(), policy);
-        let shown = serde_json::to_string(&policy).unwrap();
-        assert_eq!(read_from_text(&shown).unwrap(), policy);
-        for (limit, named) in [
-            ("cooldown: 1m", "looser than the mesh's 5m"),
-            ("min_confidence: 95", "must be between 0 and 1"),
-            (
-                "min_confidense: 0.95",
-                "the nearest known key is `min_confidence`",
-            ),
-        ] {
-            let message = with(limit).unwrap_err().to_string();
-            assert!(
-                message.starts_with("line 8: ") && message.contains(named),
-                "{message}"
-            );
-        }
-    }
-
-    #[test]
-    fn helm_values_need_no_version_and_keep_their_lines() {
-        let bare = POLICY_YAML_PREFIX.replace("version: 1", "");
-        assert!(read_from_text(&bare).is_err());
-        let indented = bare.trim_end().replace('\n', "\n  ");
-        let values = format!("writes: {{ enabled: true }}\npolicy:{indented}\npageUrl: ''\n");
-        let read = |text: &str| check(helm::find_policy(text)?.unwrap(), NOW);
-        assert_eq!(read(&values).unwrap().0.limits.cooldown_ms, 300_000);
-        for (cap, named) in [
-            ("namespcae: a", "line 5: caps.0.namespcae: unknown key"),
-            ("namespace: ''", "line 5: `namespace` in `caps`"),
-        ] {
-            let text = values.replace("[]", &format!("[{{ {cap}, at_most: assist }}]"));
-            let message = read(&text).unwrap_err().to_string();
-            assert!(message.contains(named), "{message}");
-        }
-        for text in ["policy: {}", "pageUrl: ''"] {
-            let message = read(text).unwrap_err().to_string();
-            assert!(message.contains("no policy"), "{message}");
-        }
-    }
-
-    #[test]
-    fn reports_line_of_wrong_type() {
-        let message = read_from_text(&format!("{POLICY_YAML_PREFIX}freezes: 7\n"))
-            .unwrap_err()
-            .to_string();
-        assert!(message.contains("line 5"), "{message}");
-    }
-
-    #[test]
-    fn namespace_is_a_pattern_or_gets_a_warning() {
-        let case =
-            include_str!("../../tests/fixtures/cases/60-namespaces-by-a-pattern/policy.yaml");
-        let service = picket_core::ids::ServiceId::new("main", "shop", "recommendations");
-        for (value, matches, warnings) in [
-            ("sh*", true, 0),
-            ("*", true, 0),
-            ("Shop", true, 0),
-            ("prod-*", false, 0),
-            ("shop,payments", false, 2),
-            ("shop/recommendations", false, 2),
-        ] {
-            let text = case.replace("sh*", value);
-            let policy = read_from_text(&text).unwrap();
-            assert_eq!(policy.caps[0].selects(&service), matches, "{value}");
-            assert_eq!(policy.freezes[0].selects(&service), matches, "{value}");
-            assert_eq!(policy.warnings().len(), warnings, "{value}");
-            let listed = read_from_text(&text.replace("namespace:", "namespaces:"));
-            assert_eq!(listed.is_ok(), warnings == 0, "{value}");
-        }
-    }
-
-    #[test]
-    fn places_and_settings_take_selectors_that_set_accepts_again() {
-        let text = format!(
-            "{POLICY_YAML_PREFIX}agents:
-  sre:
-    places:
-      - {{ cluster: east, namespaces: [pay-*, shop], limits: {{ cooldown: 1h }} }}
-    settings:
-      - {{ name: detection_sensitivity, workloads: reports, value: 0.5 }}
-"
-        );
-        let policy = read_from_text(&text).unwrap();
-        let own = policy.of_agent(AgentKind::Sre);
-        assert_eq!(
-            own.places[0].selector.to_string(),
-            "namespaces pay-*, shop in cluster east"
-        );
-        assert_eq!(own.places[0].limits.cooldown_ms, Some(3_600_000));
-        assert_eq!(own.settings.0[0].selector.workloads, ["reports"]);
-        let shown = serde_json::to_string(&policy).unwrap();
-        assert_eq!(read_from_text(&shown).unwrap(), policy);
-        for key in ["workloads", "namespaces"] {
-            let error = read_from_text(&text.replace(key, "service")).unwrap_err();
-            assert!(error.to_string().contains("unknown key"), "{error}");
-        }
-    }
-}
+mod tests;

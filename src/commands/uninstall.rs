@@ -6,7 +6,6 @@ use anyhow::{Context as _, bail, ensure};
 use picket_core::outcome::ObjectRef;
 use picket_inventory::pluralise;
 use picket_kubernetes::{ApiObjects, Kubeconfig, Leftover};
-use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -119,13 +118,12 @@ pub async fn run(options: &UninstallOptions) -> anyhow::Result<()> {
 }
 
 fn should_revert(options: &UninstallOptions, cluster: &str) -> anyhow::Result<bool> {
-    if options.revert || options.dry_run || options.json || !std::io::stdin().is_terminal() {
+    if options.revert || options.dry_run || options.json {
         return Ok(options.revert);
     }
-    eprint!("Make these changes in {cluster}? [y/N] ");
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+    Ok(super::confirm(&format!(
+        "Make these changes in {cluster}?"
+    ))?)
 }
 
 fn report(rows: &[Row], unknown: &[String], json: bool) -> anyhow::Result<()> {

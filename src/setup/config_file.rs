@@ -44,14 +44,21 @@ pub fn find_value_problems(parsed: &Parsed<Config>) -> Vec<Mistake> {
             .iter()
             .any(|mistake| mistake.key.starts_with(key))
     };
-    (parsed.value.iter().flat_map(Config::problems))
+    let mut problems: Vec<_> = parsed
+        .value
+        .iter()
+        .flat_map(Config::problems)
         .filter(|problem| is_read(&problem.key))
         .map(|problem| Mistake {
             line: line_of_key(parsed, &problem.key),
             key: problem.key,
             why: problem.why,
         })
-        .collect()
+        .collect();
+    if !problems.is_empty() {
+        problems.splice(..0, parsed.suspect.clone());
+    }
+    problems
 }
 
 /// Returns the line of a key, or else of the nearest section around it.

@@ -16,13 +16,5 @@ config: { mesh: { nats: { telemetry_max_bytes: 1073741824 } } }
 roleBindings: [{ subject: "group:sre", role: approver, scope: { clusters: [eu-1] } }]
 policy:
   limits:
-    max_fleet_restart_ratio: 0.1
     cooldown: 7m
-    blast_radius: service_namespace
-    min_confidence: 0.85
-    min_confidence_irreversible: 0.9
-    evidence_ttl: 2m
-    facts_ttl: 10s
     max_open_actions: 3
-  approval_severities: [1, 2]
-  caps: []

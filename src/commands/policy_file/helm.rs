@@ -2,7 +2,8 @@
 
 use super::WrittenPolicy;
 use crate::setup::yaml_file::{self, Parsed};
-use anyhow::ensure;
+use anyhow::{bail, ensure};
+use picket_files::spaces::NON_BREAKING;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
@@ -55,13 +56,21 @@ pub(super) fn find_policy(text: &str) -> anyhow::Result<Option<Parsed<WrittenPol
          and `picket policy cap`"
     );
     let mut parsed = yaml_file::parse::<Values>(text, |_| None);
-    let lines: BTreeMap<String, usize> = (parsed.lines.iter())
+    // The keys of other values are not checked, and one that such a space indents is among them.
+    if top.keys().any(|key| key.contains(NON_BREAKING))
+        && let Some(suspect) = &parsed.suspect
+    {
+        bail!("{suspect}");
+    }
+    let lines: BTreeMap<String, usize> = parsed
+        .lines
+        .iter()
         .filter_map(|(path, line)| Some((path.strip_prefix(PREFIX)?.to_owned(), *line)))
         .collect();
     ensure!(
         !lines.is_empty(),
-        "there is no policy in it: start from `picket policy show`, or name Helm values whose \
-         top-level key `policy` is set"
+        "there is no policy in it: a policy file needs the key `version`, as `picket policy show` \
+         prints it, and Helm values need a top-level key `policy` that is not empty"
     );
     for mistake in &mut parsed.mistakes {
         if mistake.key.starts_with(PREFIX) {
@@ -71,6 +80,7 @@ pub(super) fn find_policy(text: &str) -> anyhow::Result<Option<Parsed<WrittenPol
     Ok(Some(Parsed {
         value: parsed.value.and_then(|values| values.0),
         mistakes: parsed.mistakes,
+        suspect: parsed.suspect,
         lines,
     }))
 }

@@ -9,21 +9,20 @@ use picket_core::limits::{BlastRadius, LimitRules};
 use picket_core::policy::{AgentLimits, AgentPromotion, AgentSection, PlaceLimits, SettingValues};
 use serde::Deserialize;
 use std::collections::BTreeSet;
-use std::fmt;
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(super) struct WrittenLimits {
-    max_fleet_restart_ratio: f64,
+    max_fleet_restart_ratio: Option<f64>,
     cooldown: Option<Span>,
     cooldown_ms: Option<i64>,
-    blast_radius: BlastRadius,
-    min_confidence: f64,
-    min_confidence_irreversible: f64,
+    blast_radius: Option<BlastRadius>,
+    min_confidence: Option<f64>,
+    min_confidence_irreversible: Option<f64>,
     evidence_ttl: Option<Span>,
     evidence_ttl_ms: Option<i64>,
     facts_ttl: Option<Span>,
     facts_ttl_ms: Option<i64>,
-    max_open_actions: u32,
+    max_open_actions: Option<u32>,
     max_actions_per_hour: Option<u32>,
     breaker_failures: Option<u32>,
     warmup: Option<Span>,
@@ -56,54 +55,54 @@ impl WrittenLimits {
     /// Gives each omitted limit the value of a new installation. The defaults of [`LimitRules`] are
     /// for old logs, in which a missing limit was not enforced.
     pub(super) fn into_limits(self, remarks: &mut Remarks) -> LimitRules {
-        let new = Config::default().limit_rules();
-        let mut required = |key: &str, span: Option<Span>, ms: Option<i64>, stand_in: i64| {
-            let path = format!("limits.{key}");
-            let found = duration(&path, span, ms, remarks);
-            // A key with a wrong value is skipped, and has been reported.
-            let is_reported = |path: &String| remarks.mistakes.iter().any(|one| one.key == *path);
-            if found.is_none() && !is_reported(&path) && !is_reported(&format!("{path}_ms")) {
-                remarks.mistake(&path, format!("add the key `{key}` to `limits`"));
-            }
-            found.unwrap_or(stand_in)
-        };
-        let cooldown_ms = required("cooldown", self.cooldown, self.cooldown_ms, 0);
-        let evidence_ttl_ms = required(
-            "evidence_ttl",
+        let mut new = Config::default().limit_rules();
+        // An action that cannot be undone must not need less confidence than the others.
+        let confidence = self.min_confidence.unwrap_or_default();
+        new.min_confidence_irreversible = new.min_confidence_irreversible.max(confidence);
+        let cooldown_ms = duration("limits.cooldown", self.cooldown, self.cooldown_ms, remarks);
+        let evidence_ttl_ms = duration(
+            "limits.evidence_ttl",
             self.evidence_ttl,
             self.evidence_ttl_ms,
-            new.evidence_ttl_ms,
+            remarks,
         );
-        let facts_ttl_ms = required(
-            "facts_ttl",
+        let facts_ttl_ms = duration(
+            "limits.facts_ttl",
             self.facts_ttl,
             self.facts_ttl_ms,
-            new.facts_ttl_ms,
+            remarks,
         );
         let warmup_ms = duration("limits.warmup", self.warmup, self.warmup_ms, remarks);
-        LimitRules {
-            max_fleet_restart_ratio: self.max_fleet_restart_ratio,
+        let written = Self {
             cooldown_ms,
-            blast_radius: self.blast_radius,
-            min_confidence: self.min_confidence,
-            min_confidence_irreversible: self.min_confidence_irreversible,
             evidence_ttl_ms,
             facts_ttl_ms,
-            max_open_actions: self.max_open_actions,
-            max_actions_per_hour: or_default(
-                "max_actions_per_hour",
-                self.max_actions_per_hour,
-                new.max_actions_per_hour,
-                remarks,
-            ),
-            breaker_failures: or_default(
-                "breaker_failures",
-                self.breaker_failures,
-                new.breaker_failures,
-                remarks,
-            ),
-            warmup_ms: or_default("warmup_ms", warmup_ms, new.warmup_ms, remarks),
+            warmup_ms,
+            ..self
+        };
+        macro_rules! with_defaults {
+            ($($key:ident),*) => {
+                LimitRules {$(
+                    $key: written.$key.unwrap_or_else(|| {
+                        remarks.omitted.push(format!("limits.{}", stringify!($key)));
+                        new.$key
+                    }),
+                )*}
+            };
         }
+        with_defaults!(
+            max_fleet_restart_ratio,
+            cooldown_ms,
+            blast_radius,
+            min_confidence,
+            min_confidence_irreversible,
+            evidence_ttl_ms,
+            facts_ttl_ms,
+            max_open_actions,
+            max_actions_per_hour,
+            breaker_failures,
+            warmup_ms
+        )
     }
 }
 
@@ -166,18 +165,4 @@ pub(super) fn duration(
         remarks.notes.push(note);
     }
     span.map(Span::ms).or(ms)
-}
-
-fn or_default<T: fmt::Display>(
-    key: &str,
-    given: Option<T>,
-    default: T,
-    remarks: &mut Remarks,
-) -> T {
-    if given.is_none() {
-        remarks
-            .notes
-            .push(format!("limits.{key} is missing, so it is {default}"));
-    }
-    given.unwrap_or(default)
 }

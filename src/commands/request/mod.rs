@@ -174,11 +174,8 @@ fn confirm(options: &RequestOptions) -> anyhow::Result<()> {
         !options.json && std::io::stdin().is_terminal(),
         "nothing was requested: read the objections, and repeat the command with --yes"
     );
-    eprint!("Send this request? [y/N] ");
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer)?;
     ensure!(
-        matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"),
+        super::confirm("Send this request?")?,
         "nothing was requested"
     );
     Ok(())

@@ -6,6 +6,7 @@
 mod tracking;
 
 use picket_core::config::Span;
+use picket_files::spaces::{self, SuspectLines};
 use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::budget::BudgetBreach;
@@ -76,6 +77,8 @@ pub struct Parsed<T> {
     pub mistakes: Vec<Mistake>,
     /// The line of each key, by path.
     pub lines: BTreeMap<String, usize>,
+    /// A non-breaking space that `mistakes` does not name. It counts only if a later check fails.
+    pub suspect: Option<Mistake>,
 }
 
 impl<T> Parsed<T> {
@@ -84,6 +87,9 @@ impl<T> Parsed<T> {
     /// # Errors
     /// Returns an error with one line for each mistake.
     pub fn into_value(mut self) -> anyhow::Result<T> {
+        if !self.mistakes.is_empty() {
+            self.mistakes.splice(..0, self.suspect);
+        }
         self.mistakes.sort_by_key(|mistake| mistake.line);
         let lines: Vec<_> = self.mistakes.iter().map(ToString::to_string).collect();
         let value = self.value.filter(|_| lines.is_empty());
@@ -136,8 +142,18 @@ pub fn parse<T: DeserializeOwned>(text: &str, hint: fn(&str) -> Option<String>) 
         }
     };
     progress.mistakes.sort_by_key(|mistake| mistake.line);
+    let mut suspect = SuspectLines::find(text).first().map(|line| Mistake {
+        line: Some(line),
+        key: String::new(),
+        why: format!("this line {}", spaces::ADVICE),
+    });
+    if !progress.mistakes.is_empty() {
+        // Some callers show only the first mistake, and this one may have caused the others.
+        progress.mistakes.splice(..0, suspect.take());
+    }
     Parsed {
         value,
+        suspect,
         mistakes: progress.mistakes,
         lines: progress.lines,
     }
@@ -275,6 +291,20 @@ gateway: 7
                 "line 13: gateway: write a section, with each key indented on a line of its own",
             ]
         );
+    }
+
+    #[test]
+    fn names_a_non_breaking_space_with_its_line() {
+        for text in [
+            "mesh:\n~~data_dir: a",
+            "mesh:\n  data_dir:~a\n  look_interval: 5s",
+        ] {
+            let error = error_of(&text.replace('~', "\u{a0}"));
+            assert!(
+                error.contains("line 2: this line has a non-breaking space"),
+                "{error}"
+            );
+        }
     }
 
     #[test]
