@@ -14,6 +14,8 @@ const ERROR_TEXT_BYTES_MAX: usize = 300;
 pub(super) const PART_OF_DATA: &str = "a part of Prometheus's data";
 /// What is unavailable if a server runs, but fails at a query.
 const ONE_ANSWER: &str = "an answer of Prometheus";
+/// What is refused if the address of a request is too long.
+pub(super) const LONG_QUERY: &str = "a long query to Prometheus";
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Series {
@@ -153,6 +155,7 @@ fn response_error(reply: &Reply) -> PortError {
         404 | 405 => refused_error(format!(
             "there is no query API at this address (status {status}); check prometheus_url"
         )),
+        414 | 431 => PortError::refused(LONG_QUERY, describe_failure(status, &body)),
         408 | 429 | 500..=599 => PortError::Unavailable {
             what: if status == 500 {
                 ONE_ANSWER

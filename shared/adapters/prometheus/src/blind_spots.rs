@@ -1,5 +1,6 @@
 //! Says what Picket cannot see because of Prometheus.
 
+use super::answer::LONG_QUERY;
 use super::clusters::CLUSTER_CHECK;
 use super::reader::MetricReader;
 use picket_core::blind_spot::BlindSpot;
@@ -74,7 +75,13 @@ pub(super) fn of_metrics(readers: &[MetricReader]) -> Vec<BlindSpot> {
             format!(", as in the namespace {name}")
         });
         let what = format!("Queries of {} fail{place}: {error}.", reader.measure.source);
-        Some(BlindSpot::new("prometheus_query", what, RELIEF))
+        let fix = match error {
+            PortError::Refused { what, .. } if what == LONG_QUERY => {
+                "Set prometheus_url to an http:// or https:// address that accepts POST requests."
+            }
+            _ => RELIEF,
+        };
+        Some(BlindSpot::new("prometheus_query", what, fix))
     });
     let has = |name: &str| {
         readers

@@ -4,13 +4,16 @@ use super::server::{Reply, SERVER_NAME, Transport};
 use picket_core::config::Cluster;
 use picket_core::ports::{PortError, PortResult};
 use picket_files::TokenFile;
-use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of a request, up to the last byte of the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// A longer query goes into the body. By default, nginx refuses a request line of 8 KiB, which also
+/// holds the path.
+const URL_QUERY_BYTES_MAX: usize = 7_000;
 
 pub struct HttpTransport {
     http: reqwest::Client,
@@ -107,10 +110,29 @@ impl HttpTransport {
 
 impl Transport for HttpTransport {
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
-        let mut request = self
-            .http
-            .get(format!("{}{path}", self.address))
-            .query(parameters);
+        let url = format!("{}{path}", self.address);
+        let with_query = reqwest::Url::parse_with_params(&url, parameters)
+            .map_err(|error| PortError::refused(SERVER_NAME, error.to_string()))?;
+        if let Some(query) = with_query
+            .query()
+            .filter(|query| query.len() > URL_QUERY_BYTES_MAX)
+        {
+            let form = self
+                .http
+                .post(&url)
+                .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+            let reply = self.send(form.body(query.to_owned())).await?;
+            // A proxy that allows only GET may still take a long address.
+            if !matches!(reply.status, 401 | 403..=405 | 501) {
+                return Ok(reply);
+            }
+        }
+        self.send(self.http.get(url).query(parameters)).await
+    }
+}
+
+impl HttpTransport {
+    async fn send(&self, mut request: reqwest::RequestBuilder) -> PortResult<Reply> {
         if let Some((user, password)) = &self.user {
             request = request.basic_auth(user, password.as_ref());
         }
@@ -161,20 +183,6 @@ fn request_error(error: reqwest::Error) -> PortError {
 
 /// Percent-decodes the text. Returns it unchanged if the result is not valid UTF-8.
 fn percent_decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let escaped = (*first == b'%')
-            .then(|| after.get(..2))
-            .flatten()
-            .and_then(|digits| hex::decode(digits).ok());
-        if let Some(escaped) = escaped {
-            bytes.extend(escaped);
-            rest = &after[2..];
-        } else {
-            bytes.push(*first);
-            rest = after;
-        }
-    }
-    String::from_utf8(bytes).unwrap_or_else(|_| text.to_owned())
+    let decoded = percent_encoding::percent_decode_str(text).decode_utf8();
+    decoded.as_deref().unwrap_or(text).to_owned()
 }

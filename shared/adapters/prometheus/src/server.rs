@@ -24,6 +24,7 @@ pub struct Reply {
 /// Kubernetes API server.
 pub trait Transport: Send + Sync {
     /// Sends a GET request for `path`, such as `/api/v1/query`, relative to the server's base URL.
+    /// Long parameters MAY go as a form in a POST request instead.
     /// Implementations MUST enforce a deadline and a limit on the body size. Any HTTP status is a
     /// reply; a failed connection is an error.
     fn get(

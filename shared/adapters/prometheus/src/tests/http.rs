@@ -4,7 +4,7 @@ use crate::http::HttpTransport;
 use crate::server::{Prometheus, Transport as _};
 use axum::Router;
 use axum::http::{HeaderMap, Uri};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get, post};
 use picket_core::config::Cluster;
 use picket_core::ports::PortError;
 
@@ -29,9 +29,13 @@ async fn start_echo_server() -> String {
             .to_owned();
         format!("{uri} {authorization}")
     };
+    start_server(get(answer)).await
+}
+
+async fn start_server(answer: MethodRouter) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(get(answer))).await });
+    tokio::spawn(async move { axum::serve(listener, Router::new().fallback(answer)).await });
     address
 }
 
@@ -62,6 +66,28 @@ async fn sends_credentials_and_path_prefix() {
         ask(with_token).await,
         "/api/v1/query?query=a+%2B+b%7B%7D Bearer abc"
     );
+}
+
+#[tokio::test]
+async fn posts_a_long_query_unless_only_get_is_allowed() {
+    let query = "a".repeat(9_000);
+    let echo_form = post(async |uri: Uri, headers: HeaderMap, body: String| {
+        assert_eq!(headers["content-type"], "application/x-www-form-urlencoded");
+        assert!(headers.contains_key("authorization"));
+        format!("{uri} {body}")
+    });
+    for (address, start) in [
+        (start_server(echo_form).await, "/api/v1/query query="),
+        (start_echo_server().await, "/api/v1/query?query="),
+    ] {
+        let transport = new_transport(&format!("http://mona:safe@{address}"), "").unwrap();
+        let parameters = [("query", query.clone())];
+        let reply = transport.get("/api/v1/query", &parameters).await.unwrap();
+        assert!(
+            reply.body.starts_with(format!("{start}{query}").as_bytes()),
+            "{start}"
+        );
+    }
 }
 
 #[tokio::test]
