@@ -432,7 +432,7 @@ fn manages_backs_up_and_restores_group() {
     );
     assert_eq!(
         json_output_of(&restored, &["policy", "show"])["version"],
-        1,
+        2,
         "the policy is restored"
     );
     let leases = json_output_of(&restored, &["lease", "ls", "--json"]);
