@@ -40,7 +40,7 @@ await run(async (page) => {
   await button("Scale…").click();
   await dialog.getByLabel("Replicas").fill("5");
   await dialog.locator("#confirm").click();
-  await dialog.getByText("+ replicas: 5").waitFor();
+  await dialog.locator(".diff .after", { hasText: "5" }).waitFor();
   await look("review", dialog, "its pods are idle");
   if (await dialog.getByLabel("Reason").inputValue()) problems.push("the reason begins with the number of replicas");
   await confirm(page);

@@ -167,8 +167,10 @@ pub fn reason_to_wait_for_load_to_fall(inputs: WaitInputs<'_>) -> Option<String>
         // windows to confirm it.
         let has_peaked = |service| has_unconfirmed_load_peak(service, incident, context);
         let is_crashing = (incident.symptoms_of(&incident.service)).contains(&Symptom::CrashLoop);
-        return (has_cause || (!is_crashing && incident.services.iter().any(has_peaked)))
-            .then(|| "the load has only just risen and may fall again".to_owned());
+        if !is_crashing && incident.services.iter().any(has_peaked) {
+            return Some("the load has only just risen and may fall again".to_owned());
+        }
+        return has_cause.then(|| "no measurement confirms that the load has risen".to_owned());
     };
     let name = &loaded.service.name;
     if !incident.anomalies.iter().any(|a| has_impact(a.symptom)) {

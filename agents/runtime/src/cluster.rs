@@ -1,6 +1,7 @@
 //! The view of one cluster that the agents of a process share.
 
 mod context;
+mod readiness;
 mod requests;
 mod surroundings;
 
@@ -58,6 +59,7 @@ pub(super) struct ClusterView {
     worsenings: Worsenings,
     unproven: UnprovenRecoveries,
     pod_losses: surroundings::PodLosses,
+    pub readiness: readiness::Readiness,
     graph_revision: u64,
     names_revision: u64,
     weeks: picket_detection::WeekFeed,
@@ -119,6 +121,7 @@ impl ClusterView {
             worsenings: Worsenings::default(),
             unproven: UnprovenRecoveries::default(),
             pod_losses: surroundings::PodLosses::default(),
+            readiness: readiness::Readiness::default(),
             graph_revision: 0,
             names_revision: 0,
             weeks: picket_detection::WeekFeed::new(cluster),
@@ -467,6 +470,9 @@ impl ClusterView {
         self.watch_requests(&deviations, now);
         if let Some(facts) = self.facts_cache.facts.as_ref().filter(|_| !settings.replay) {
             self.pod_losses.update(facts, now);
+            if !self.is_observer_silent(now) {
+                self.readiness.update(facts, now);
+            }
         }
         let around = Arc::new(self.surroundings(&deviations, now));
         let mut readings = BTreeMap::new();

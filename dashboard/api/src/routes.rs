@@ -4,6 +4,7 @@
 //! header `x-picket: 1`. Unless its description says otherwise, it takes a
 //! [`crate::wire::CommandRequest`] and returns a [`crate::wire::CommandResult`].
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 /// Each role may do what the ones before it may.
@@ -304,13 +305,10 @@ pub const ROUTES: &[Route] = &[
 /// Percent-encodes a segment of a path, or a value in a query string.
 #[must_use]
 pub fn encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
 }

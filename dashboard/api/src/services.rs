@@ -95,6 +95,8 @@ pub struct Cluster {
     pub freshness: ClusterFreshness,
     /// Its observer and actuator.
     pub parts: Vec<Part>,
+    /// The numbers of ready nodes and of all nodes; `None` if they are unknown.
+    pub nodes: Option<(u32, u32)>,
     pub workloads: u32,
     /// Workloads with fewer ready pods than desired.
     pub workloads_degraded: u32,

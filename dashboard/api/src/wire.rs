@@ -321,6 +321,8 @@ pub struct Incident {
     pub severity: u8,
     /// True while anomalies are still seen.
     pub open: bool,
+    /// True while a workload serves next to nothing.
+    pub is_down: bool,
     pub state: State,
     /// When picket opened the incident.
     pub opened_at_ms: i64,

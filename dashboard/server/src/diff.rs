@@ -3,7 +3,9 @@
 use crate::entry_view::{changed_fields, receipt_of_report};
 use crate::wire::Change;
 use picket_core::action::{Action, Remediation};
-use picket_core::change::{FieldChange, FieldValue, PathStep, WayBack};
+use picket_core::change::{
+    FieldChange, FieldValue, HIDDEN_VALUE, PathStep, WayBack, without_hashes,
+};
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
@@ -12,6 +14,7 @@ use picket_core::outcome::Receipt;
 use picket_core::ports::Readings;
 use picket_core::proposal::Work;
 use picket_core::quantity::{format_bytes, format_millicores};
+use serde_json::Value;
 
 /// The ends of the JSON pointers in a receipt, and their names.
 const FIELDS: [(&str, &str); 8] = [
@@ -136,15 +139,40 @@ fn template_diff(receipt: &Receipt) -> Option<Vec<Change>> {
 pub fn describe_field(field: &FieldChange) -> Change {
     let text = |value: &FieldValue| match value.parsed() {
         None => String::new(),
-        // Only a text of several lines is shown without its quotes, since "80" differs from 80.
-        Some(serde_json::Value::String(text)) if text.contains('\n') => text,
-        Some(other) => format!("{other:#}"),
+        // A text that could be another value keeps its quotes, since "80" differs from 80.
+        Some(Value::String(text))
+            if !text.is_empty() && serde_json::from_str::<Value>(&text).is_err() =>
+        {
+            without_hashes(&text)
+        }
+        Some(other) => without_hashes(&format!("{other:#}")),
     };
-    Change {
-        field: field.path.to_string(),
-        before: text(&field.before),
-        after: text(&field.after),
+    let (before, mut after) = (text(&field.before), text(&field.after));
+    if after == before && after == HIDDEN_VALUE {
+        "(another hidden value)".clone_into(&mut after);
     }
+    Change {
+        field: field_name(&field.path.0),
+        before,
+        after,
+    }
+}
+
+/// Leaves out the levels that every workload has, as in `api › env › DB`.
+fn field_name(path: &[PathStep]) -> String {
+    const USUAL_LEVELS: [&str; 6] = [
+        "spec",
+        "template",
+        "jobTemplate",
+        "metadata",
+        "containers",
+        "value",
+    ];
+    let names = path.iter().filter_map(|step| match step {
+        PathStep::Key(key) if path.len() > 1 && USUAL_LEVELS.contains(&key.as_str()) => None,
+        PathStep::Key(name) | PathStep::Item { value: name, .. } => Some(name.as_str()),
+    });
+    names.collect::<Vec<_>>().join(" › ")
 }
 
 pub fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
@@ -302,8 +330,8 @@ mod tests {
                 |change: &Change| format!("{} {} {}", change.field, change.before, change.after);
             let lines: Vec<_> = template_diff(&receipt).unwrap().iter().map(line).collect();
             let expected = [
-                r#"spec.containers[name=api].image "api:2" "api:1""#,
-                r#"spec.containers[name=api].env[name=DB].value "(hidden)" "(changed, hidden)""#,
+                "api › image api:2 api:1",
+                "api › env › DB (hidden) (another hidden value)",
             ];
             assert_eq!(lines, expected);
             let written: String = changed_fields(&receipt).iter().map(line).collect();

@@ -49,6 +49,7 @@ pub fn to_incident_view(
         services: incident.services.iter().map(ToString::to_string).collect(),
         severity: incident.severity.number(),
         open,
+        is_down: open && incident.outage().is_some(),
         state: incident_state(record, entry, outcome, open),
         opened_at_ms: incident.opened_at.0,
         onset_ms: incident.onset.0,

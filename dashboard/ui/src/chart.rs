@@ -31,10 +31,23 @@ fn percent(position: f64) -> String {
     format!("{position:.2}%")
 }
 
-/// Returns the time axis that the curves share, so that they can be compared.
-pub fn time_scale(curves: &[Curve]) -> Scale {
-    let points = curves.iter().flat_map(|curve| &curve.points);
-    Scale::over(&points.map(|point| point.at_ms as f64).collect::<Vec<f64>>())
+/// Returns the time axis that the curves share, so that they can be compared. It reaches back to the
+/// changes that may have caused the harm.
+pub fn time_scale(curves: &[Curve], marks: &[Mark]) -> Scale {
+    let points = curves
+        .iter()
+        .flat_map(|curve| &curve.points)
+        .map(|point| point.at_ms);
+    let suspects = marks
+        .iter()
+        .filter(|mark| mark.suspect.is_some())
+        .map(|mark| mark.at_ms);
+    Scale::over(
+        &points
+            .chain(suspects)
+            .map(|at| at as f64)
+            .collect::<Vec<f64>>(),
+    )
 }
 
 pub fn is_within(mark: &Mark, time: Scale) -> bool {

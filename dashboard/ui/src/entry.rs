@@ -6,8 +6,8 @@ use crate::controls::{button, button_with_key, options};
 use crate::dialog::{Field, Question, command_body, with_reason};
 use crate::http::Request;
 use crate::widgets::{
-    block, capitalized, card, details, diff, item, link, list, live, nothing, paragraph, patch,
-    place, prose, severity_badge, span, state_badge,
+    block, capitalized, card, details, diff, gravity_badge, item, link, list, live, nothing,
+    paragraph, patch, place, prose, severity_badge, span, state_badge,
 };
 use leptos::prelude::*;
 use picket_dashboard_api::approvals::Story;
@@ -363,7 +363,10 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
     let mut origin = standing(entry);
     origin.insert(
         0,
-        severity_badge(story.map_or(entry.severity, |story| story.incident.severity)),
+        story.map_or_else(
+            || severity_badge(entry.severity),
+            |story| gravity_badge(&story.incident),
+        ),
     );
     origin.insert(2, span("small quiet", &place(&entry.service)));
     let reason = match story.map(|story| &story.incident) {
@@ -386,7 +389,7 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
         let curves = story.curve.as_slice();
         Some(chart(
             curves.first()?,
-            time_scale(curves),
+            time_scale(curves, story.change.as_slice()),
             story.change.as_slice(),
             "limit",
         ))
@@ -437,11 +440,7 @@ pub fn rules(rules: &[Rule]) -> AnyView {
                 "" => rule.rule.clone(),
                 reason => format!("{}: {reason}", rule.rule),
             };
-            item(vec![
-                verdict,
-                prose("", &text),
-                span("quiet", &rule.invariant),
-            ])
+            item(vec![verdict, prose("", &text)])
         });
     list("rules", items.collect(), "")
 }

@@ -86,6 +86,13 @@ pub fn phase_sentence(agent: &Agent) -> String {
     } else {
         ""
     };
+    // The reason for Observe may be a STOP that has ended since the grant came back.
+    if agent.phase == PHASES[0] && !agent.assist_in.is_empty() {
+        return format!(
+            "In Assist in {}, by a grant. Elsewhere in Observe",
+            agent.assist_in.join(", ")
+        );
+    }
     // An agent whose phase has never changed has neither a time nor a reason.
     let mut sentence = format!("In {}", capitalized(&agent.phase));
     if agent.since_ms > 0 {
@@ -95,13 +102,7 @@ pub fn phase_sentence(agent: &Agent) -> String {
     if !agent.because.is_empty() {
         sentence = format!("{sentence}: {}", agent.because);
     }
-    if agent.assist_in.is_empty() {
-        return sentence;
-    }
-    format!(
-        "{sentence}. Assist is granted in {}",
-        agent.assist_in.join(", ")
-    )
+    sentence
 }
 
 /// Returns the agent's phase in the selected cluster, with its grants of Assist.

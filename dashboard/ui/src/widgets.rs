@@ -1,6 +1,7 @@
 //! The building blocks of every page. Texts are inserted as text, never as markup.
 
 use leptos::prelude::*;
+use picket_dashboard_api::wire::Incident;
 use picket_dashboard_api::wire::{Change, State, Tone};
 
 pub fn nothing() -> AnyView {
@@ -132,22 +133,28 @@ pub fn facts(pairs: Vec<(&'static str, String)>) -> AnyView {
     view! { <dl>{pairs}</dl> }.into_any()
 }
 
-/// Shows each change as a removed and an added line.
+/// Shows each change as a row of field, old and new value.
 pub fn diff(changes: &[Change]) -> AnyView {
-    let mut lines = Vec::new();
-    for Change {
-        field,
-        before,
-        after,
-    } in changes
-    {
-        if !before.is_empty() {
-            lines.push(("before", format!("- {field}: {before}")));
-        }
-        let after = if after.is_empty() { "not set" } else { after };
-        lines.push(("after", format!("+ {field}: {after}")));
+    if changes.is_empty() {
+        return nothing();
     }
-    code_lines(lines)
+    let value = |class, text: &str| match text {
+        "" => span("quiet", "not set"),
+        text => span(class, text),
+    };
+    let row = |change: &Change| {
+        vec![
+            span("", &change.field),
+            value("before", &change.before),
+            value("after", &change.after),
+        ]
+    };
+    let rows = crate::table::table(
+        &["Field", "Old", "New"],
+        changes.iter().map(row).collect(),
+        "",
+    );
+    view! { <div class="diff changes" tabindex="0">{rows}</div> }.into_any()
 }
 
 /// Shows a patch in which a line begins with `-` if it is removed, and with `+` if it is added.
@@ -237,6 +244,18 @@ pub fn severity_badge(grade: u8) -> AnyView {
     };
     let class = if grade <= 2 { "tag bad" } else { "tag quiet" };
     term(class, &format!("Sev {grade}"), explanation)
+}
+
+/// An outage is red whatever its severity.
+pub fn gravity_badge(incident: &Incident) -> AnyView {
+    if incident.is_down {
+        let explanation = format!(
+            "It serves next to nothing. Severity {}, and pages as at least 2",
+            incident.severity
+        );
+        return term("tag mark bad", "Down", &explanation);
+    }
+    severity_badge(incident.severity)
 }
 
 /// Shows links of which one is the current one.

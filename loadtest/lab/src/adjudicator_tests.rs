@@ -95,6 +95,7 @@ fn memory_leak_ground_truth(
     end: Option<Timestamp>,
 ) -> TruthRecord {
     TruthRecord {
+        is_severe: false,
         id: format!("fault-{}", service.name),
         kind: FaultKind::MemoryLeak,
         class: FaultClass::Catalogued,

@@ -80,6 +80,12 @@ pub struct Report {
     /// Median time from onset to incident.
     pub mttd_p50_s: Option<f64>,
     pub mttd_p95_s: Option<f64>,
+    /// The longest time to detect a crash, or harm to half of a service's requests.
+    #[serde(default)]
+    pub ttd_severe_max_s: Option<f64>,
+    /// The longest time to detect any other fault.
+    #[serde(default)]
+    pub ttd_mild_max_s: Option<f64>,
     /// Median time from onset to recovery.
     pub mttr_p50_s: Option<f64>,
     pub mttr_p95_s: Option<f64>,
@@ -225,6 +231,8 @@ pub fn score_visible_faults(
         incidents_detected: tally.detected,
         mttd_p50_s: percentile(ttd, 0.50),
         mttd_p95_s: percentile(ttd, 0.95),
+        ttd_severe_max_s: tally.ttd_severe_max_s,
+        ttd_mild_max_s: tally.ttd_mild_max_s,
         mttr_p50_s: percentile(ttr, 0.50),
         mttr_p95_s: percentile(ttr, 0.95),
         false_positive_rate: if opened == 0 {
@@ -307,6 +315,8 @@ struct FaultCounts {
     judged: Vec<JudgedConfidence>,
     by_kind: BTreeMap<FaultKind, FaultKindCounts>,
     notes: Vec<String>,
+    ttd_severe_max_s: Option<f64>,
+    ttd_mild_max_s: Option<f64>,
 }
 
 impl FaultCounts {
@@ -422,6 +432,12 @@ impl FaultCounts {
         }
         if let Some(ttd) = ttd {
             self.ttd.push(Some(ttd));
+            let longest = if truth.is_severe {
+                &mut self.ttd_severe_max_s
+            } else {
+                &mut self.ttd_mild_max_s
+            };
+            *longest = Some(longest.map_or(ttd, |longest| longest.max(ttd)));
         } else {
             self.notes.push(format!(
                 "{} {} on {}: not detected",

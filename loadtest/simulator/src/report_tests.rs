@@ -22,6 +22,7 @@ fn truth_record(
     by: Option<FaultEndedBy>,
 ) -> TruthRecord {
     TruthRecord {
+        is_severe: false,
         id: format!("{}-{name}", kind.as_str()),
         kind,
         class: kind.class(),
@@ -60,6 +61,7 @@ fn incident(id: &str, name: &str, opened_s: i64, symptom: Symptom) -> Incident {
         peer: None,
         object: None,
         alert: None,
+        fault: None,
         harm: None,
     };
     Incident {

@@ -57,6 +57,9 @@ pub struct TruthRecord {
     /// Time when the service met its service level again. For a harmless risk, the time when the
     /// risk ended.
     pub sli_back: Option<Timestamp>,
+    /// True for a crash, and if half of the service's requests failed or were late from the start.
+    #[serde(default)]
+    pub is_severe: bool,
 }
 
 /// A request to the API server that changed the `spec` of an object. Fences change none.

@@ -88,6 +88,18 @@ pub fn selects(selector: &Value, labels: &Value) -> bool {
         && array_at(selector, "/matchExpressions").iter().all(holds)
 }
 
+/// Reads a node's readiness from its taints, because checks do not get its conditions.
+#[must_use]
+pub fn is_ready_node(node: &Value) -> bool {
+    let keys = [
+        "node.kubernetes.io/not-ready",
+        "node.kubernetes.io/unreachable",
+    ];
+    !array_at(node, "/spec/taints")
+        .iter()
+        .any(|taint| keys.iter().any(|key| taint["key"] == *key))
+}
+
 /// An entry of `status.conditions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {

@@ -1,6 +1,6 @@
 //! Keeps the service graph to what exists, and publishes it.
 
-use super::{Observer, to_json_bytes};
+use super::{ObjectPublisher, Observer, to_json_bytes};
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
@@ -20,11 +20,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 is_workload && !posted.services.contains_key(service) && !measured.contains(service)
             });
         }
+        let mut graph = self.graph.snapshot();
+        graph.nodes = self.objects.as_ref().and_then(ObjectPublisher::count_nodes);
         self.published
             .update_graph(
                 &self.bus,
                 &self.settings.cluster,
-                to_json_bytes(&self.graph.snapshot()),
+                to_json_bytes(&graph),
                 now,
             )
             .await

@@ -8,6 +8,7 @@ use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use picket_inventory::Kind;
+use picket_inventory::fields::is_ready_node;
 use picket_inventory::published::{
     self, INDEX_INTERVAL_MS, InventoryIndex, KindCoverage, KindRequest, ObjectSource, ObjectTexts,
     REQUEST_AGE_MS_MAX, SHARD_BYTES_MAX, SHARDS_MAX,
@@ -112,6 +113,17 @@ impl ObjectPublisher {
             }
         }
         Ok(())
+    }
+
+    /// Returns the numbers of ready nodes and of all nodes.
+    pub(crate) fn count_nodes(&self) -> Option<(u32, u32)> {
+        let nodes = self.source.objects(Kind::Node).ok()?;
+        let is_ready =
+            |text: &&Arc<str>| serde_json::from_str(text).is_ok_and(|node| is_ready_node(&node));
+        Some((
+            nodes.values().filter(is_ready).count() as u32,
+            nodes.len() as u32,
+        ))
     }
 
     async fn read_requests<B: Bus>(&mut self, bus: &B, now: Timestamp) -> PortResult<()> {

@@ -63,14 +63,31 @@ pub struct RecurrenceSummary {
 }
 
 impl RecurrenceSummary {
-    fn count_outcome(&mut self, decision: &Decision) {
-        let counts = match decision.outcome {
-            _ if decision.undoes.is_some() => return,
-            Some(Outcome::Recovered { .. }) => &mut self.helped,
-            Some(Outcome::NoEffect { .. } | Outcome::Regressed { .. }) => &mut self.did_not_help,
-            Some(Outcome::Inconclusive { .. }) | None => return,
-        };
-        *counts.entry(decision.proposal.action.kind()).or_default() += 1;
+    /// Counts each kind of remedy once for each time, by its best result, so that none helps more
+    /// often than the problem was seen.
+    fn count_outcomes(&mut self, decisions: &[(u64, Decision)]) {
+        let mut results = BTreeMap::<_, bool>::new();
+        for (time, decision) in decisions
+            .iter()
+            .filter(|(time, decision)| *time > 0 && decision.undoes.is_none())
+        {
+            let has_helped = match decision.outcome {
+                Some(Outcome::Recovered { .. }) => true,
+                Some(Outcome::NoEffect { .. } | Outcome::Regressed { .. }) => false,
+                Some(Outcome::Inconclusive { .. }) | None => continue,
+            };
+            *results
+                .entry((time, decision.proposal.action.kind()))
+                .or_default() |= has_helped;
+        }
+        for ((_, kind), has_helped) in results {
+            let counts = if has_helped {
+                &mut self.helped
+            } else {
+                &mut self.did_not_help
+            };
+            *counts.entry(kind).or_default() += 1;
+        }
     }
 }
 
@@ -94,6 +111,7 @@ pub async fn find_earlier_incidents(
         ..RecurrenceSummary::default()
     };
     let (mut onset, mut ids) = (current.onset, vec![current.id.clone()]);
+    let mut decisions = Vec::new();
     for StoredIncident { incident } in earlier {
         if incident.fingerprint != current.fingerprint || ids.contains(&incident.id) {
             continue;
@@ -109,10 +127,11 @@ pub async fn find_earlier_incidents(
                 .rows(Statement::new(SELECT_DECISIONS_OF_INCIDENT, cells))
                 .await?,
         )? {
-            seen.count_outcome(&decision);
+            decisions.push((seen.times, decision));
         }
         ids.push(incident.id);
     }
+    seen.count_outcomes(&decisions);
     Ok((seen.times > 0).then_some(seen))
 }
 

@@ -7,7 +7,7 @@ use crate::pod_size::reserved_with;
 use crate::sizing::{Resource, controller_of, key_of};
 use picket_core::advice::WorkloadAdvice;
 use picket_core::quantity::parse_json_field;
-use picket_inventory::fields::{array_at, bool_at, str_at};
+use picket_inventory::fields::{bool_at, is_ready_node, str_at};
 use picket_inventory::{ClusterObjects, Kind, Object};
 use std::collections::{BTreeSet, HashMap};
 
@@ -16,11 +16,6 @@ const BASIC_RESOURCES: [&str; 3] = ["cpu", "memory", "pods"];
 const CONTROL_PLANE_LABELS: [&str; 2] = [
     "node-role.kubernetes.io/control-plane",
     "node-role.kubernetes.io/master",
-];
-/// An empty node that is starting or broken is no saving.
-const NOT_READY_TAINTS: [&str; 2] = [
-    "node.kubernetes.io/not-ready",
-    "node.kubernetes.io/unreachable",
 ];
 
 /// An amount of each resource, in thousandths, so that taking and giving back are exact.
@@ -77,8 +72,8 @@ fn thousandths(amount: f64) -> i128 {
 
 impl<'a> Node<'a> {
     fn new(object: &'a Object, resources: &[&str]) -> Self {
-        let mut taints = array_at(&object.fields, "/spec/taints").iter();
-        let is_ready = !taints.any(|taint| NOT_READY_TAINTS.iter().any(|key| taint["key"] == *key));
+        // An empty node that is starting or broken is no saving.
+        let is_ready = is_ready_node(&object.fields);
         let amount = |name: &&str| parse_json_field(&object.fields["status"]["allocatable"][name]);
         Self {
             object,

@@ -5,6 +5,7 @@ use crate::cluster::ClusterView;
 use crate::{AgentProfile, IncidentCase, documents_of};
 use picket_core::anomaly::Symptom;
 use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::harm::{BACKLOG_GROWING, WORK_STOPPED};
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::Incident;
 use picket_core::incident_curves::{CURVES_MAX, CitedPassage, Curve, IncidentCurves, select_cited};
@@ -15,6 +16,8 @@ use picket_diagnosis::split_into_passages;
 /// A curve begins this many points before the first symptom.
 const POINTS_BEFORE_ONSET: usize = 60;
 const CHANGE_LOOKBACK_MS: i64 = 10 * 60_000;
+/// Many alerts must leave room for the measurements.
+const OWN_CURVES_MAX: usize = 3;
 /// The band reaches this many standard deviations from the baseline.
 const BAND_SIGMA: f64 = 3.0;
 /// The curves of the incident's own service that are recorded even if they do not deviate.
@@ -56,12 +59,60 @@ fn record(profile: &AgentProfile, case: &IncidentCase, view: &ClusterView) -> In
     bounded.add_recording(IncidentCurves {
         incident: incident.id.clone(),
         opened_at: incident.opened_at,
-        curves: select_curves(incident, &view.detector),
+        curves: [
+            curves_without_series(incident, view),
+            select_curves(incident, &view.detector),
+        ]
+        .concat(),
         changes,
         blast_radius,
         passages: diagnosis.map_or_else(Vec::new, |found| cited_passages(profile, found)),
     });
     bounded
+}
+
+/// Returns the harm for which the detector keeps no series: pods that are not ready, and what an
+/// anomaly itself says. Each recording adds a point to the curve of an anomaly.
+fn curves_without_series(incident: &Incident, view: &ClusterView) -> Vec<Curve> {
+    let (service, mut curves) = (&incident.service, Vec::new());
+    let desired = view
+        .facts()
+        .and_then(|facts| Some(facts.services.get(service)?.desired));
+    for anomaly in incident
+        .anomalies
+        .iter()
+        .filter(|anomaly| anomaly.service == *service)
+    {
+        let own = |symptom, usual: f64, points| Curve {
+            service: service.clone(),
+            series: anomaly.series.clone(),
+            symptom,
+            band: Some((usual as f32, usual as f32)),
+            step_ms: 0,
+            points,
+        };
+        curves.extend(match anomaly.symptom {
+            Symptom::CrashLoop
+            | Symptom::OomKilled
+            | Symptom::Restarts
+            | Symptom::ReplicasUnavailable => {
+                desired.and_then(|desired| view.readiness.curve(service, desired, incident.onset))
+            }
+            BACKLOG_GROWING | WORK_STOPPED => Some(own(
+                anomaly.symptom,
+                anomaly.expected,
+                vec![(anomaly.last_seen, anomaly.value as f32)],
+            )),
+            _ if anomaly.alert.is_some() => Some(own(
+                Symptom::AlertFiring,
+                0.0,
+                vec![(anomaly.onset, 1.0), (anomaly.last_seen, 1.0)],
+            )),
+            _ => None,
+        });
+    }
+    curves.truncate(OWN_CURVES_MAX);
+    curves
 }
 
 /// Returns the series of the incident's own service, those that deviate first, and then the deviating

@@ -9,6 +9,7 @@ use picket_core::ids::ServiceId;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{Outcome, Report};
 use picket_core::pages::ProblemPage;
+use picket_core::words::describe_failed_rule;
 use std::collections::BTreeSet;
 
 const ALL_LEFT_OUT: &str =
@@ -192,7 +193,11 @@ impl<'a> TextFilter<'a> {
             let reason = match one.rule {
                 // The person's name may also be that of a workload.
                 LimitRule::DeniedByHuman => self.drop_sentences(&one.reason, str::to_owned),
-                _ => self.filter(&one.reason, self.fleet.is_some()),
+                _ if self.fleet.is_none() => format!(
+                    "{}. The dashboard has the details.",
+                    describe_failed_rule(one.rule)
+                ),
+                _ => self.filter(&one.reason, true),
             };
             *one = Violation::new(one.rule, one.invariant, reason.as_str());
         }

@@ -104,8 +104,13 @@ impl<'a> Nodes<'a> {
             p95_ms: coverage.p95_ms.map(f64::from),
             is_measured: coverage.requests || coverage.usage,
             tone: match incident {
-                Some(record) if record.needs_person_since.is_some() => Tone::Asks,
-                Some(_) => Tone::Bad,
+                Some(record)
+                    if record.incident.outage().is_some()
+                        || record.incident.severity.number() <= 2 =>
+                {
+                    Tone::Bad
+                }
+                Some(_) => Tone::Asks,
                 None => Tone::Quiet,
             },
             state,
@@ -324,10 +329,14 @@ fn describe(
         project::unattributed_senders(&view.polled).filter(|one| one.cluster == name.as_str());
     let incidents = view.open_incidents().into_iter();
     let may = |permission| view.access.may(permission, &target);
+    let graph = view.inventory.graphs.get(&graph_topic(name));
     let mut cluster = Cluster {
         name: name.to_string(),
         freshness: own.cloned().unwrap_or_default(),
         parts: outage::to_component_views(&parts),
+        nodes: graph
+            .and_then(|graph| graph.nodes)
+            .filter(|_| view.access.sees(&target)),
         workloads: workloads.len() as u32,
         workloads_degraded: degraded.filter(|facts| facts.ready < facts.desired).count() as u32,
         workloads_measured: workloads

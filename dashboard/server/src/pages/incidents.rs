@@ -226,11 +226,16 @@ pub async fn story(caller: &Caller, view: &View, id: &str) -> Option<Story> {
     let detail = describe(view, &record, parts, &[], notice)?;
     Some(Story {
         incident: detail.incident,
-        curve: detail.curves.into_iter().next(),
+        // A curve without harm would suggest that there is none.
+        curve: detail
+            .curves
+            .into_iter()
+            .find(|curve| curve.points.iter().any(|point| point.is_breach)),
         change: detail
             .marks
             .into_iter()
-            .rfind(|mark| mark.at_ms <= record.incident.opened_at.0),
+            .filter(|mark| mark.at_ms <= record.incident.opened_at.0)
+            .max_by_key(|mark| (mark.suspect.is_some(), mark.at_ms)),
     })
 }
 
@@ -363,6 +368,8 @@ fn to_passage(cited: incident_curves::CitedPassage) -> Passage {
 fn to_curve(curve: &incident_curves::Curve, record: &IncidentRecord) -> Curve {
     let (title, unit, factor) = measures::describe_curve(curve.symptom);
     let scale = |value: f32| f64::from(value) * factor;
+    // A rollout starts extra pods.
+    let is_more_fine = curve.symptom == picket_core::anomaly::Symptom::ReplicasUnavailable;
     let point = |&(at, value): &(Timestamp, f32)| Point {
         at_ms: at.0,
         value: scale(value),
@@ -370,7 +377,7 @@ fn to_curve(curve: &incident_curves::Curve, record: &IncidentRecord) -> Curve {
         is_breach: at >= record.incident.onset
             && curve
                 .band
-                .is_some_and(|(low, high)| !(low..=high).contains(&value)),
+                .is_some_and(|(low, high)| value < low || (value > high && !is_more_fine)),
     };
     Curve {
         service: curve.service.to_string(),

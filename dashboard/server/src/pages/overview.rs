@@ -47,14 +47,23 @@ pub async fn me(caller: Caller) -> Reply<Me> {
     }))
 }
 
-/// Returns the entries that wait for an approval, the earliest deadline first, and those whose
+/// Returns the entries that wait for an approval, the worst incident's first, and those whose
 /// result a person must check.
-fn waiting_for_people(entries: &[Entry]) -> (Vec<Entry>, Vec<Entry>) {
+fn waiting_for_people(view: &View, entries: &[Entry]) -> (Vec<Entry>, Vec<Entry>) {
     let waiting = entries
         .iter()
         .filter(|one| awaits_approval(one) || one.paging);
     let (mut approvals, reviews): (Vec<_>, Vec<_>) = waiting.cloned().partition(awaits_approval);
-    approvals.sort_by_key(|one| one.deadline_ms.unwrap_or(i64::MAX));
+    let open = view.open_incidents();
+    approvals.sort_by_cached_key(|entry| {
+        let rank = open
+            .iter()
+            .position(|record| record.incident.id.as_str() == entry.incident);
+        (
+            rank.unwrap_or(usize::MAX),
+            entry.deadline_ms.unwrap_or(i64::MAX),
+        )
+    });
     (approvals, reviews)
 }
 
@@ -117,7 +126,7 @@ pub async fn show(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Overvi
     let mut entries = project::build_entries(&view);
     let status = project::build_status_with(&view, &caller.server.settings, &entries);
     entries.retain(|one| is_in(&list.cluster, &one.service));
-    let (approvals, reviews) = waiting_for_people(&entries);
+    let (approvals, reviews) = waiting_for_people(&view, &entries);
     let acting = entries.iter().filter(|one| {
         !one.state.over && (one.state.tone == Tone::Acting || one.state.id == "queued")
     });
@@ -199,7 +208,7 @@ pub async fn results(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Res
 
 pub async fn approvals(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Approvals> {
     let view = caller.view();
-    let (entries, reviews) = waiting_for_people(&entries_in(&view, &list.cluster));
+    let (entries, reviews) = waiting_for_people(&view, &entries_in(&view, &list.cluster));
     let stories = stories(&caller, &view, &entries[..entries.len().min(LISTED_MAX)]).await;
     Ok(Json(Approvals {
         entries,

@@ -98,6 +98,7 @@ async fn publish_workloads(running: &RunningDashboard, cluster: &ClusterName) {
         ..CallEdge::default()
     });
     let mut graph = GraphSnapshot {
+        nodes: Some((11, 12)),
         version: 1,
         services: (0..WORKLOADS).map(service).collect(),
         calls: calls.collect(),
@@ -145,6 +146,7 @@ async fn publish_findings(running: &RunningDashboard, cluster: &ClusterName) {
                     chain: Vec::new(),
                     is_system: false,
                     part_of: None,
+                    brief_fix: None,
                     exception: None,
                 },
                 cluster: cluster.clone(),

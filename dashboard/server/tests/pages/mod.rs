@@ -315,7 +315,7 @@ async fn a_suspect_is_a_mark_with_its_difference_and_way_back() {
     let change = &mark.suspect.unwrap().diff[0];
     assert_eq!(
         [&change.field, &change.before, &change.after],
-        ["spec.hard.pods", "9", "1"]
+        ["hard › pods", "9", "1"]
     );
     running.shut_down().await;
 }

@@ -148,7 +148,14 @@ fn story(entry: Entry) -> AnyView {
     let history = vec![
         list("timeline", steps.collect(), ""),
         related("Undoes", &entry.parent),
-        related("Undone by", &entry.child),
+        related(
+            if entry.state.id == "rolled_back" {
+                "Undone by"
+            } else {
+                "Attempt to undo it"
+            },
+            &entry.child,
+        ),
         details("Details", vec![record(&entry)]),
         written,
     ];

@@ -62,9 +62,10 @@ fn clusters(clusters: Vec<Cluster>) -> AnyView {
         "Name",
         "State",
         "Connection",
-        "Version",
+        "Picket version",
         "Mode",
         "Picket may write",
+        "Nodes",
         "Workloads",
     ];
     let join = "To join another cluster, run `picket cluster add NAME`.";
@@ -162,6 +163,13 @@ fn cluster_row(of: &Cluster) -> Row {
                 None => "unknown",
             },
         ),
+        match of.nodes.filter(|_| of.is_connected) {
+            Some((ready, all)) if ready < all => {
+                text_cell("mark bad", &format!("{ready} of {all} ready"))
+            }
+            Some((_, all)) => by_number(Some(all.into()), span("", &all.to_string())),
+            None => text_cell("quiet", "unknown"),
+        },
         by_number(
             Some(of.workloads.into()),
             link("", &services, &of.workloads.to_string()),

@@ -8,7 +8,7 @@ use crate::filters::{
 use crate::remote::{Refresh, remote_rows};
 use crate::table::{Row, by_number, by_text, sortable, table, text_cell};
 use crate::time::ago;
-use crate::widgets::{block, captioned, link, place, severity_badge, state_badge, title};
+use crate::widgets::{block, captioned, gravity_badge, link, place, state_badge, title};
 use leptos::prelude::AnyView;
 use picket_dashboard_api::wire::Incident;
 use picket_dashboard_api::{list::Page as ListPage, routes};
@@ -85,8 +85,8 @@ fn state(incident: &Incident) -> AnyView {
 fn incident_row(incident: &Incident) -> Row {
     let cells = vec![
         by_text(
-            &incident.severity.to_string(),
-            severity_badge(incident.severity),
+            &format!("{}{}", u8::from(!incident.is_down), incident.severity),
+            gravity_badge(incident),
         ),
         by_text(
             &incident.words.title,
@@ -105,7 +105,7 @@ fn incident_row(incident: &Incident) -> Row {
 pub fn brief_table(incidents: &[Incident]) -> AnyView {
     let rows = incidents.iter().map(|incident| {
         vec![
-            severity_badge(incident.severity),
+            gravity_badge(incident),
             captioned(
                 block("clipped", vec![title_link(incident)]),
                 &place(&incident.service),

@@ -7,11 +7,15 @@ use crate::entry::{approval_card, waits};
 use crate::remote::{Refresh, remote, remote_rows};
 use crate::restriction::hours;
 use crate::stop::restoration;
-use crate::widgets::{block, details, link, live, mark_class, nothing, panel, prose, span, title};
+use crate::widgets::{
+    block, details, gravity_badge, link, live, mark_class, nothing, panel, place, prose, span,
+    title,
+};
 use leptos::prelude::*;
 use picket_dashboard_api::list::ListQuery;
 use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_api::status::{BlindSpot, Overview, Results, Status};
+use picket_dashboard_api::wire::Incident;
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{count, duration, money};
 
@@ -65,15 +69,16 @@ pub fn page() -> Vec<AnyView> {
                 .status
                 .with(|status| restoration(&status.safety.stop, false))
         }),
+        live(move || current.with(outages)),
         top,
         live(move || current.with(in_force)),
         live(move || current.with(checklist::steps)),
+        block("halves", tables),
         live(|| {
             app()
                 .status
                 .with(|status| agents::cards(&status.safety.agents, false))
         }),
-        block("halves", tables),
     ]
 }
 
@@ -106,6 +111,16 @@ fn headline(status: &Status, overview: &Overview) -> AnyView {
                 prose("optional", rest),
             ],
         );
+    }
+    let down: Vec<_> = overview
+        .incidents
+        .iter()
+        .filter(|incident| incident.is_down)
+        .collect();
+    match down[..] {
+        [] => {}
+        [only] => return title("mark bad", &format!("{} is down", place(&only.service))),
+        _ => return title("mark bad", &format!("{} workloads are down", down.len())),
     }
     let approvals = overview
         .needs_you
@@ -260,15 +275,57 @@ fn waiting(overview: &Overview) -> AnyView {
     )
 }
 
+/// Returns the outages and grave incidents that are worse than the one whose approval is shown.
+fn worse_than_approval(overview: &Overview) -> &[Incident] {
+    let Some(entry) = overview.needs_you.first() else {
+        return &[];
+    };
+    let is_worse = |incident: &&Incident| {
+        (incident.is_down || incident.severity <= 2) && incident.id != entry.incident
+    };
+    let count = overview
+        .incidents
+        .iter()
+        .take(ROWS_MAX - 1)
+        .take_while(is_worse)
+        .count();
+    &overview.incidents[..count]
+}
+
+fn outages(overview: &Overview) -> AnyView {
+    let line = |incident: &Incident| {
+        let text = format!("{}: {}", place(&incident.service), incident.words.title);
+        let href = Page::Incident(incident.id.clone()).href();
+        block(
+            "line object note bad",
+            vec![
+                gravity_badge(incident),
+                link("strong clipped", &href, &text),
+            ],
+        )
+    };
+    block(
+        "tight",
+        worse_than_approval(overview).iter().map(line).collect(),
+    )
+}
+
 fn open_incidents(overview: &Overview) -> AnyView {
     let shown = ROWS_MAX + if overview.needs_you.is_empty() { 2 } else { 0 };
+    let above = worse_than_approval(overview).len();
+    let rows = &overview.incidents[above..shown.min(overview.incidents.len())];
+    if above > 0 && rows.is_empty() {
+        return nothing();
+    }
     let all = app().within(Page::Incidents).with("state", "open").href();
-    let parts = vec![
-        incidents::brief_table(&overview.incidents[..shown.min(overview.incidents.len())]),
-        match overview.incidents.len() > shown {
-            true => link("small", &all, "All open incidents"),
-            false => nothing(),
-        },
-    ];
-    panel("Open incidents", parts)
+    let all = (overview.incidents.len() > shown).then(|| link("small", &all, "All open incidents"));
+    let heading = if above > 0 {
+        "Other open incidents"
+    } else {
+        "Open incidents"
+    };
+    panel(
+        heading,
+        vec![incidents::brief_table(rows), all.unwrap_or_else(nothing)],
+    )
 }

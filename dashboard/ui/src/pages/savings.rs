@@ -147,7 +147,7 @@ fn saving_row(saving: &Saving) -> Row {
     let since = saving
         .applied_ms
         .map(|at| format!("Applied on {}.", day(at)));
-    let time = time_scale(&saving.curves);
+    let time = time_scale(&saving.curves, &[]);
     let charts = saving
         .curves
         .iter()

@@ -12,6 +12,10 @@ use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 
+/// Harm that grows slowly is mild at first, so only that of a fault's first seconds makes it severe.
+const SEVERE_WITHIN_MS: i64 = 10_000;
+/// At this multiple of the usual latency, most requests are far slower than the slowest usual ones.
+const LATE_FACTOR: f64 = 4.0;
 /// A service has recovered once it meets its service level for this many consecutive seconds.
 const HEALTHY_SECONDS_FOR_RECOVERY: i64 = 3;
 
@@ -197,6 +201,7 @@ impl SimCluster {
             is_trap: plan.kind.class() == FaultClass::Trap,
             luck: plan.luck,
             onset,
+            is_severe: matches!(plan.kind, FaultKind::OomKill | FaultKind::CrashLoop),
             remedied_at: None,
             remedied_by: None,
             end: None,
@@ -292,7 +297,15 @@ impl SimCluster {
                 && !another
                 && !self.services[at].quarantined
                 && self.violates_service_level(at);
+            let is_severe = bad && self.harms_half(at);
             let (now, fault) = (self.now, &mut self.faults[index]);
+            if is_severe
+                && !fault.truth.is_severe
+                && now.since_ms(fault.truth.onset) <= SEVERE_WITHIN_MS
+            {
+                fault.truth.is_severe = true;
+                fault.changed = true;
+            }
             if bad {
                 fault.last_bad = Some(now);
             }
@@ -313,6 +326,13 @@ impl SimCluster {
                 fault.changed = true;
             }
         }
+    }
+
+    /// Returns true if half of the requests fail, or the typical one is late.
+    fn harms_half(&self, at: usize) -> bool {
+        let service = &self.services[at];
+        service.traffic.error_ratio >= 0.5
+            || service.traffic.latency_s > LATE_FACTOR * service.nominal.latency_s
     }
 
     /// Returns true if errors or latency exceed their limits, or if a replica has been missing for

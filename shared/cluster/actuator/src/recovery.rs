@@ -58,7 +58,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 (Some(false), None) => {
                     // Another process raised the fence, so the write's effect can no longer be
                     // determined.
-                    let why = "its target was fenced before its outcome was proven".to_owned();
+                    let why = "Picket was interrupted, and cannot tell whether the change was made"
+                        .to_owned();
                     journal.report = Some(Report::CannotTell {
                         why,
                         landed: None,
@@ -150,9 +151,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .executor
             .fence(&entry.work, FencingToken(token.0.saturating_add(1)))
             .await?;
-        let why = "the actuator could not prove the outcome; the target was fenced, so no late \
-                   write can take effect"
-            .to_owned();
+        let why =
+            "Picket cannot tell whether the change was made. If it was not, it can no longer \
+                   arrive"
+                .to_owned();
         let report = Report::CannotTell {
             why,
             landed: None,
@@ -214,8 +216,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         journal.report = Some(match proof {
             Ok(ActionEffectStatus::Effect(receipt)) => Report::Applied { receipt },
             Ok(ActionEffectStatus::Absence) => Report::NoEffect {
-                why: "the target was fenced while it was still unchanged, so the write did not \
-                      and cannot take effect"
+                why: "the cluster did not confirm the change in time. The workload is unchanged, and the \
+                      change can no longer arrive"
                     .into(),
             },
             Ok(ActionEffectStatus::Neither(why)) => Report::CannotTell {

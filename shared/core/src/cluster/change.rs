@@ -3,6 +3,8 @@
 mod path;
 mod wording;
 
+pub use wording::{HASH_PREFIX, HIDDEN_VALUE, without_hashes};
+
 use crate::ids::ServiceId;
 use crate::revert::Revert;
 use crate::time::Timestamp;

@@ -2,9 +2,11 @@
 
 use crate::action::Action;
 use crate::coordination::CoordinatorStatus;
+use crate::freeze::FreezeTime;
 use crate::ids::AgentKind;
 use crate::phase::Phase;
 use crate::policy::{PolicyView, RestrictionRule};
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -23,6 +25,11 @@ pub enum Blocker {
     },
     Freeze {
         id: String,
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        why: String,
+        /// `None` for a freeze that repeats.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        until: Option<Timestamp>,
     },
     Breaker,
 }
@@ -63,7 +70,14 @@ impl Blocker {
         let found = policy.obstacle_to_approval(agent, action, status.now)?;
         Some(match found.rule {
             RestrictionRule::Cap(_) => Self::Cap { id: found.id },
-            RestrictionRule::Freeze(_) => Self::Freeze { id: found.id },
+            RestrictionRule::Freeze(freeze) => Self::Freeze {
+                id: found.id,
+                why: freeze.why,
+                until: match freeze.when {
+                    FreezeTime::Between { until, .. } => Some(until),
+                    _ => None,
+                },
+            },
         })
     }
 
@@ -91,7 +105,17 @@ impl fmt::Display for Blocker {
             Self::ReadOnly => f.write_str("the cluster is read-only"),
             Self::ClusterCap => f.write_str("the cluster is capped at Observe"),
             Self::Cap { id } => write!(f, "cap {id} keeps the agent in Observe here"),
-            Self::Freeze { id } => write!(f, "freeze {id} forbids changes here"),
+            Self::Freeze { id, why, until } => {
+                let end = until.map_or("for now".to_owned(), |at| {
+                    format!("until {}", at.to_rfc3339())
+                });
+                let why = if why.is_empty() {
+                    String::new()
+                } else {
+                    format!("“{why}”, ")
+                };
+                write!(f, "changes are frozen here {end} ({why}freeze {id})")
+            }
             Self::Breaker => f.write_str("the cluster's circuit breaker is open"),
         }
     }

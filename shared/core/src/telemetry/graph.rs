@@ -68,6 +68,9 @@ pub struct GraphSnapshot {
     /// When a probe last reported, if that was recently.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe_seen: Option<Timestamp>,
+    /// The numbers of ready nodes and of all nodes; `None` if the observer does not know them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<(u32, u32)>,
 }
 
 impl GraphSnapshot {
@@ -363,6 +366,7 @@ impl ServiceGraph {
             .collect();
         calls.sort_unstable_by(|a, b| (&a.caller, &a.callee).cmp(&(&b.caller, &b.callee)));
         GraphSnapshot {
+            nodes: None,
             version: self.version,
             services: self.index.keys().cloned().collect(),
             calls,

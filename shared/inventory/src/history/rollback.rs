@@ -4,6 +4,7 @@
 use super::tracked::{self, HashKey};
 use super::{History, difference, identity};
 use crate::Kind;
+use picket_core::change::HIDDEN_VALUE;
 use picket_core::change::{ChangeType, FieldChange, FieldPath, FieldValue, ObjectChange, PathStep};
 use picket_core::ids::ServiceId;
 use picket_core::masking::{HIDDEN, Mask, TEMPLATE};
@@ -29,14 +30,11 @@ pub fn template_changes(old: &Value, new: &Value) -> Vec<FieldChange> {
     fields.retain(|field| !ends_with(field, RESTARTED_AT));
     fields.sort_by_key(|field| !ends_with(field, "image"));
     for field in &mut fields {
-        for (value, words) in [
-            (&mut field.before, "hidden"),
-            (&mut field.after, "changed, hidden"),
-        ] {
+        for value in [&mut field.before, &mut field.after] {
             let parsed = value.parsed().unwrap_or_default();
             let is_masked = parsed.as_str().is_some_and(|text| text.starts_with(HIDDEN));
             if is_masked || matches!(value, FieldValue::Redacted(_)) {
-                *value = FieldValue::Redacted(format!("\"({words})\""));
+                *value = FieldValue::Redacted(format!("\"{HIDDEN_VALUE}\""));
             }
         }
     }
@@ -127,7 +125,7 @@ mod tests {
         let [old, new] =
             ["k7Qz", "p2Wx"].map(|value| json!({"metadata": {"annotations": {"db": value}}}));
         let said = FieldChange::summary(&template_changes(&old, &new));
-        assert!(said.ends_with("db (hidden) → (changed, hidden)"), "{said}");
+        assert!(said.ends_with("db changed (values hidden)"), "{said}");
     }
 
     #[test]
@@ -157,7 +155,7 @@ mod tests {
         assert_eq!(said(3).unwrap(), "image api:4 → api:3");
         assert_eq!(
             said(2).unwrap(),
-            "image api:4 → api:2, env[DB].value (hidden) → (changed, hidden)"
+            "image api:4 → api:2, env[DB].value changed (values hidden)"
         );
         assert_eq!(said(1), None);
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
-pub(crate) const HASH_PREFIX: &str = "[hash:";
+pub(crate) use picket_core::change::HASH_PREFIX;
 const HASH_BYTES: usize = "[hash:5d41402abc4b]".len();
 /// A hash stands for a longer annotation or value of a ConfigMap.
 const TEXT_BYTES_MAX: usize = 16 * 1024;

@@ -66,7 +66,7 @@ fn does_not_scale_before_surge_is_confirmed() {
             (r.request_rate, r.cpu_utilization) = (Some(180.0), Some(0.95))
         });
     assert!(
-        matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("only just risen"))
+        matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("that the load has risen"))
     );
 }
 

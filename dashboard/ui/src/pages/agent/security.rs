@@ -35,7 +35,7 @@ fn results(agent: &str, found: &Security) -> AnyView {
         None,
         if_measured(no_path, &found.not_measured),
     );
-    let time = time_scale(&found.curves);
+    let time = time_scale(&found.curves, &[]);
     let counted = found
         .curves
         .iter()

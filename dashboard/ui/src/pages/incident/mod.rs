@@ -16,8 +16,8 @@ use crate::remote::{Refresh, remote};
 use crate::request;
 use crate::time::moment;
 use crate::widgets::{
-    block, code_lines, details, link, nothing, panel, paragraph, place, prose, severity_badge,
-    span, state_badge, title,
+    block, code_lines, details, gravity_badge, link, nothing, panel, paragraph, place, prose, span,
+    state_badge, title,
 };
 use leptos::prelude::{AnyView, RwSignal};
 use leptos::task::spawn_local;
@@ -97,7 +97,7 @@ fn origin(incident: &Incident) -> AnyView {
         moment(incident.onset_ms)
     );
     let parts = vec![
-        severity_badge(incident.severity),
+        gravity_badge(incident),
         state_badge(&incident.state),
         span("small quiet", &since),
         link(
@@ -155,23 +155,26 @@ fn curves(detail: &IncidentDetail) -> AnyView {
     let Some(first) = detail.curves.first() else {
         return nothing();
     };
-    let time = time_scale(&detail.curves);
+    let time = time_scale(&detail.curves, &detail.marks);
     let deviates = |curve: &Curve| {
         curve.service == first.service && curve.points.iter().any(|point| point.is_breach)
     };
     let (mut shown, mut others) = (Vec::new(), Vec::new());
     for curve in &detail.curves {
-        let is_shown = shown.is_empty() || (deviates(curve) && shown.len() < CURVES_SHOWN_MAX);
+        let is_shown = deviates(curve) && shown.len() < CURVES_SHOWN_MAX;
         let charts = if is_shown { &mut shown } else { &mut others };
         charts.push(chart(curve, time, &detail.marks, "limit"));
     }
-    let legend = match detail
+    let legend = if shown.is_empty() {
+        "No measurement is outside its usual range."
+    } else if detail
         .marks
         .iter()
         .all(|mark| mark.kind == MarkKind::Change)
     {
-        true => "The grey band is the usual range.",
-        false => "The grey band is the usual range. The time after Picket acted is shaded.",
+        "The grey band is the usual range."
+    } else {
+        "The grey band is the usual range. The time after Picket acted is shaded."
     };
     let others = match others.len() {
         0 => nothing(),

@@ -15,7 +15,7 @@ pub fn timeline(detail: &IncidentDetail) -> AnyView {
         event(incident.opened_at_ms, "Picket opened this incident"),
     ];
     // The charts number their marks if they show more than one.
-    let time = time_scale(&detail.curves);
+    let time = time_scale(&detail.curves, &detail.marks);
     let charted = detail
         .marks
         .iter()

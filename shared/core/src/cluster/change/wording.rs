@@ -7,6 +7,10 @@ use std::fmt;
 
 const DIFFERENCES_SHOWN: usize = 4;
 const VALUE_CHARS_MAX: usize = 80;
+/// Begins the keyed hash that stands for a value in a [`super::FieldValue::Redacted`].
+pub const HASH_PREFIX: &str = "[hash:";
+/// What a reader sees of such a value.
+pub const HIDDEN_VALUE: &str = "(hidden)";
 
 impl Suspect {
     /// Describes the change and how long before `since`, the start of the symptom, it was made.
@@ -88,7 +92,7 @@ fn inner_name(outer: &str, key: &str) -> String {
 /// Looks into lists that changed as a whole, and into texts of several lines.
 fn describe(name: &str, before: Option<&Value>, after: Option<&Value>, found: &mut Vec<String>) {
     match (before, after) {
-        _ if before == after => {}
+        _ if before == after && before.is_none_or(|value| value != HIDDEN_VALUE) => {}
         (Some(Value::Object(old)), Some(Value::Object(new))) => {
             let added = new.keys().filter(|key| !old.contains_key(*key));
             for key in old.keys().chain(added) {
@@ -121,7 +125,12 @@ fn describe(name: &str, before: Option<&Value>, after: Option<&Value>, found: &m
                 found,
             );
         }
-        _ => found.push(format!("{name} {} → {}", shown(before), shown(after))),
+        _ => found.push(match [before, after].map(shown) {
+            [old, new] if old == HIDDEN_VALUE && new == HIDDEN_VALUE => {
+                format!("{name} changed (values hidden)")
+            }
+            [old, new] => format!("{name} {old} → {new}"),
+        }),
     }
 }
 
@@ -134,12 +143,23 @@ fn without_common_ends<'a>(old: &'a [Value], new: &'a [Value]) -> (&'a [Value], 
     (&old[..old.len() - end], &new[..new.len() - end])
 }
 
+/// Replaces each keyed hash, which tells a reader nothing.
+#[must_use]
+pub fn without_hashes(text: &str) -> String {
+    let mut parts = text.split(HASH_PREFIX);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |all, part| {
+        all + HIDDEN_VALUE + part.split_once(']').map_or("", |(_, rest)| rest)
+    })
+}
+
 fn shown(value: Option<&Value>) -> String {
     let text = match value {
         None => return "(none)".to_owned(),
         Some(Value::String(text)) if !text.trim().is_empty() => text.trim().to_owned(),
         Some(other) => other.to_string(),
     };
+    let text = without_hashes(&text);
     match text.char_indices().nth(VALUE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,

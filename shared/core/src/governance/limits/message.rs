@@ -5,8 +5,36 @@ use super::{
     Wording, access_sentences, fleet_sentences, playbook_sentences, sentences, steering_sentences,
     suggestion_sentences, wording,
 };
+use crate::ledger::EntryState;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// The messages that store an [`EntryState`] by the name that it has in the code.
+const CODES_WITH_STATES: [&str; 8] = [
+    "cannot_be_graded",
+    "cluster_busy",
+    "duplicate_proposal",
+    "late_report",
+    "not_permitted",
+    "undo_in_progress",
+    "unexpected_state",
+    "wrong_state_for_undo",
+];
+
+/// Returns what follows "is".
+fn state_in_words(name: &str) -> Option<&'static str> {
+    let state = EntryState::ALL
+        .into_iter()
+        .find(|state| format!("{state:?}") == name)?;
+    Some(match state {
+        EntryState::AwaitingApproval => "waiting for approval",
+        EntryState::Observing => "being checked",
+        EntryState::Inconclusive => "without a clear result",
+        EntryState::Indeterminate => "of unknown outcome",
+        EntryState::UndoFailed => "left after a failed undo",
+        other => crate::words::describe_state(other),
+    })
+}
 
 /// The reason for a refusal. The methods of [`Wording`] create it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +57,12 @@ impl Message {
             Self::List(items) => return texts(items).join("; "),
             Self::Coded { code, args } => (code, texts(args)),
         };
-        let args: Vec<_> = texts.iter().map(|text| Argument(text)).collect();
+        let has_states = wording == Wording::Current && CODES_WITH_STATES.contains(&code.as_str());
+        let in_words = |text: &str| state_in_words(text).filter(|_| has_states);
+        let args: Vec<_> = texts
+            .iter()
+            .map(|text| Argument(in_words(text).unwrap_or(text)))
+            .collect();
         sentences::reworded(wording, code, &args)
             .or_else(|| wording::text(wording, code, &args))
             .or_else(|| sentences::text(wording, code, &args))

@@ -161,6 +161,21 @@ pub(super) fn reworded(wording: Wording, code: &str, args: &[Argument<'_>]) -> O
             format!("the manifest of the {agent} agent does not allow {kind} for {cause}")
         }
         ("more_episodes", [count]) => format!("{count} more judged diagnoses"),
+        ("reading_too_old", [age_s, max_s]) => format!(
+            "Picket last read the cluster {age_s:.0} s ago, and acts only on what it has read in the last {max_s} s"
+        ),
+        ("evidence_too_old", [age_s, max_s]) => format!(
+            "the newest telemetry is {age_s} s old, and Picket acts only on that of the last {max_s} s"
+        ),
+        ("facts_too_old", [cluster]) => {
+            format!("Picket has not read {cluster} recently enough (policy: `limits.facts_ttl_ms`)")
+        }
+        ("write_in_flight", [id]) => format!(
+            "the change of {id} may still reach the cluster: wait until Picket has made sure that it cannot"
+        ),
+        ("wrong_state_for_undo", [id, state]) => {
+            format!("{id} is {state}: only an action that has been applied can be undone")
+        }
         _ => return None,
     })
 }

@@ -176,6 +176,9 @@ impl Preview {
             parts.push(format!("{before} {count}{after}{noun}"));
         }
         let effect = match parts.split_last() {
+            None if !self.not_replayed.is_empty() => {
+                return "The preview cannot tell what this would have changed.".to_owned();
+            }
             None => "changed no decision".to_owned(),
             Some((only, [])) => only.clone(),
             Some((last, others)) => format!("{} and {last}", others.join(", ")),

@@ -27,7 +27,7 @@ pub const fn describe_failed_rule(rule: LimitRule) -> &'static str {
         LimitRule::Malformed => "The request is not valid",
         LimitRule::UserPolicy => "The policy does not allow it",
         LimitRule::ChangeFreeze => "Changes are frozen",
-        LimitRule::RateLimit => "The limit of repairs for this hour is reached",
+        LimitRule::RateLimit => "Too many repairs have run recently",
         LimitRule::BreakerOpen => "Repairs in this cluster are paused after several went badly",
         LimitRule::Oscillation => "It would reverse a repair from the last hour",
         LimitRule::ColdStart => "Picket has not watched the cluster for long enough",

@@ -105,7 +105,11 @@ async fn offers_again_within_a_minute_after_the_obstacle_has_gone() {
             &capped,
         ),
         (
-            Blocker::Freeze { id: id(&frozen) },
+            Blocker::Freeze {
+                id: id(&frozen),
+                why: "sale".into(),
+                until: Some(CHANGED_AT.plus_ms(3_600_000)),
+            },
             denial(LimitRule::ChangeFreeze),
             &frozen,
         ),
