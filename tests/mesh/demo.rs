@@ -108,7 +108,17 @@ fn missed_targets(report: &serde_json::Value) -> Vec<String> {
             "five acts are applied, one is undone",
             number("actions_applied") >= 5.0 && number("actions_undone") >= 1.0,
         ),
-        ("MTTD p95 is below 30 s", number("mttd_p95_s") < 30.0),
+        (
+            "crashes and harm to half the requests are detected within 30 s",
+            number("ttd_severe_max_s") <= 30.0,
+        ),
+        // Mild harm must add up first, which prevents false pages.
+        (
+            "other faults are detected within 60 s",
+            report["ttd_mild_max_s"]
+                .as_f64()
+                .is_none_or(|seconds| seconds <= 60.0),
+        ),
         ("every service recovers", number("mttr_p95_s").is_finite()),
         (&recovery, slow.len() <= 1),
         (

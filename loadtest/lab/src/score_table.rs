@@ -51,6 +51,14 @@ impl fmt::Display for ScoreTable<'_> {
                 ),
             ),
             (
+                "slowest detection (severe, mild)",
+                format!(
+                    "{}, {}",
+                    format_seconds(score.ttd_severe_max_s),
+                    format_seconds(score.ttd_mild_max_s)
+                ),
+            ),
+            (
                 "time to recover (p50, p95)",
                 format!(
                     "{}, {}",

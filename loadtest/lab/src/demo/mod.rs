@@ -6,6 +6,7 @@ mod conflicts;
 mod layout;
 mod oncall;
 mod recorder;
+mod story;
 mod terminal;
 
 pub use collect::DemoReport;
@@ -135,13 +136,12 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let is_attended = options.is_attended(std::io::stdout().is_terminal());
     let screen = terminal::Terminal::new(quiet, options.length_s());
     screen.print_line(&format!(
-        "seed {seed} · scenario {} · {} clusters · clock at {}x",
-        options.scenario.as_str(),
-        names.len(),
+        "Starting Picket on simulated clusters ({}), with seed {seed} and a clock at {}x. The first start may take a minute.",
+        names.join(", "),
         options.speed
     ));
 
-    screen.print_preparing("the search index of the runbooks (a minute or so on the first start)");
+    screen.print_preparing("the search index of the runbooks");
     tokio::task::spawn_blocking(picket::roles::agent::load_retriever_with_fallback).await??;
     // Check the address now. Otherwise the dashboard would fail and restart again and again.
     drop(
@@ -238,10 +238,9 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     set_default_mesh(&layout.dir)?;
     screen.print_addresses(&format!("http://{listen}"), &layout);
     if is_attended {
-        screen.print_line(&format!(
-            "one repair will wait for your approval; a simulated engineer, {}, approves the others",
-            layout.on_call
-        ));
+        screen.print_line(
+            "One repair will wait for your approval. A simulated engineer approves the others.",
+        );
     }
 
     let oncall = oncall::SimulatedOnCall::start(&wiring, &layout, operator.clone()).await?;
@@ -319,7 +318,9 @@ async fn supervise_until_end(
 ) -> anyhow::Result<()> {
     let bus = wiring.connect_bus().await?;
     let reader = wiring.coordinator_client(&Principal::Dashboard)?;
-    let mut view = terminal::EventPrinter::new(format!("http://{}/approvals", options.listen));
+    let shows_agents = matches!(options.scenario, Scenario::Conflict | Scenario::Earn);
+    let mut view =
+        terminal::EventPrinter::new(format!("http://{}/approvals", options.listen), shows_agents);
     let end = tokio::time::Instant::now() + Duration::from_secs(options.length_s());
     let mut ticker = tokio::time::interval(Duration::from_millis(500));
     let asked = picket::roles::shutdown_signal();

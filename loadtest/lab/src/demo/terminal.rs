@@ -4,6 +4,7 @@ use super::collect::DemoReport;
 use super::conflicts::Conflicts;
 use super::layout::DemoLayout;
 use super::oncall::is_left_to_visitor;
+use super::story::Story;
 use crate::score_table::ScoreTable;
 use indicatif::{ProgressBar, ProgressStyle};
 use picket_coordinator_client::CoordinatorClient;
@@ -58,9 +59,17 @@ impl Terminal {
         }
     }
 
-    /// Prints a step of the start. It gets a line, because only a terminal shows the progress bar.
+    /// Prints a line that only `-v` asks for.
+    fn print_detail(&self, line: &str) {
+        if tracing::enabled!(tracing::Level::DEBUG) {
+            self.print_line(line);
+        }
+    }
+
+    /// Shows a step of the start beside the progress bar.
     pub fn print_preparing(&self, what: &str) {
-        self.print_line(&format!("preparing  {what}"));
+        self.show_status(&format!("preparing {what}"));
+        self.print_detail(&format!("preparing  {what}"));
     }
 
     /// Shows a text beside the progress bar.
@@ -71,11 +80,8 @@ impl Terminal {
     /// Prints the addresses and folders once the mesh is running.
     pub fn print_addresses(&self, dashboard: &str, layout: &DemoLayout) {
         self.print_line(&format!("dashboard  {dashboard}"));
-        self.print_line(&format!("logs       {}", layout.dir.join("logs").display()));
-        self.print_line("baselines learn for about a minute of event time before the first fault");
-        self.print_line(
-            "the clusters first send two weeks of simulated history, which is used to detect waste",
-        );
+        self.print_line("Picket first learns what is usual. The faults begin after that.");
+        self.print_detail(&format!("logs       {}", layout.dir.join("logs").display()));
     }
 
     /// Updates the progress bar.
@@ -107,14 +113,18 @@ pub struct EventPrinter {
     entries: BTreeMap<EntryId, EntryState>,
     phases: BTreeMap<AgentKind, Phase>,
     conflicts: Conflicts,
+    story: Story,
+    /// Whether the scenario is about conflicts or phases, whose lines are otherwise details.
+    shows_agents: bool,
     approvals_url: String,
     /// The newest entry that has asked for the visitor's approval.
     visitors_entry: Option<EntryId>,
 }
 
 impl EventPrinter {
-    pub fn new(approvals_url: String) -> Self {
+    pub fn new(approvals_url: String, shows_agents: bool) -> Self {
         Self {
+            shows_agents,
             approvals_url,
             ..Self::default()
         }
@@ -136,9 +146,13 @@ impl EventPrinter {
         {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
+                self.story
+                    .of_incident(&record)
+                    .iter()
+                    .for_each(|line| screen.print_line(line));
                 self.print_incident(&record, screen);
                 for line in self.conflicts.update(&record) {
-                    screen.print_line(&line);
+                    self.print_about_agents(&line, screen);
                 }
             }
         }
@@ -149,6 +163,10 @@ impl EventPrinter {
             if self.entries.insert(entry.id.clone(), entry.state) == Some(entry.state) {
                 continue;
             }
+            self.story
+                .of_entry(&entry)
+                .iter()
+                .for_each(|line| screen.print_line(line));
             let why = match (&entry.outcome, entry.violations.first()) {
                 (Some(outcome), _) => format!(": {}", outcome.why()),
                 (None, Some(violation)) => format!(": {}", violation.reason),
@@ -161,7 +179,7 @@ impl EventPrinter {
                 Some(false) => "no effect".to_owned(),
                 None => describe_state(entry.state).to_owned(),
             };
-            screen.print_line(&format!(
+            screen.print_detail(&format!(
                 "  {state:<19} {undo}{}{why}",
                 entry.work.action().sentence()
             ));
@@ -177,14 +195,20 @@ impl EventPrinter {
         for (agent, view) in reader.status().await?.phases {
             let phase = view.state.phase;
             if self.phases.insert(agent, phase) != Some(phase) {
-                screen.print_line(&format!(
-                    "phase      {agent} is in {phase}: {}",
-                    view.state.because
-                ));
+                let line = format!("phase      {agent} is in {phase}: {}", view.state.because);
+                self.print_about_agents(&line, screen);
             }
         }
         screen.show_status(&self.status());
         Ok(())
+    }
+
+    fn print_about_agents(&self, line: &str, screen: &Terminal) {
+        if self.shows_agents {
+            screen.print_line(line);
+        } else {
+            screen.print_detail(line);
+        }
     }
 
     /// Repeats the invitation while it stands, because its line soon scrolls away.
@@ -238,7 +262,7 @@ impl EventPrinter {
             .as_ref()
             != Some(&key)
         {
-            screen.print_line(&sentence);
+            screen.print_detail(&sentence);
         }
     }
 }
@@ -249,7 +273,7 @@ mod tests {
 
     #[test]
     fn status_has_the_address_until_the_visitor_decides() {
-        let mut view = EventPrinter::new("http://demo/approvals".to_owned());
+        let mut view = EventPrinter::new("http://demo/approvals".to_owned(), false);
         let id = EntryId::from("entry");
         view.visitors_entry = Some(id.clone());
         view.entries
