@@ -124,6 +124,8 @@ pub struct Mark {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SuspectChange {
+    /// A few words for the chart, such as `Release of api`.
+    pub title: String,
     /// How the object leads to the failing workload.
     pub why: String,
     pub diff: Vec<Change>,

@@ -149,7 +149,7 @@ pub fn describe_field(field: &FieldChange) -> Change {
     };
     let (before, mut after) = (text(&field.before), text(&field.after));
     if after == before && after == HIDDEN_VALUE {
-        "(another hidden value)".clone_into(&mut after);
+        "(changed)".clone_into(&mut after);
     }
     Change {
         field: field_name(&field.path.0),
@@ -331,7 +331,7 @@ mod tests {
             let lines: Vec<_> = template_diff(&receipt).unwrap().iter().map(line).collect();
             let expected = [
                 "api › image api:2 api:1",
-                "api › env › DB (hidden) (another hidden value)",
+                "api › env › DB (hidden) (changed)",
             ];
             assert_eq!(lines, expected);
             let written: String = changed_fields(&receipt).iter().map(line).collect();

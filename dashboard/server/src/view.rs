@@ -247,9 +247,8 @@ impl View {
         shown.who_else = self.who_else(&entry);
         shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);
-        let is_graver = |record: &IncidentRecord| {
-            record.details().needs_approval && entry.severity > record.incident.severity
-        };
+        let is_graver =
+            |record: &IncidentRecord| entry.severity.number() < record.incident.severity.number();
         if shown.asked_because == entry_view::ASKED_BY_SEVERITY && record.is_some_and(is_graver) {
             // The card shows the incident's severity, which asks for no approval.
             "the agent leaves this decision to a person".clone_into(&mut shown.asked_because);

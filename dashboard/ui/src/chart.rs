@@ -4,7 +4,7 @@
 use crate::time::{DAY_MS, day, moment, time_of_day};
 use crate::widgets::{block, live, nothing, span, term};
 use leptos::prelude::*;
-use picket_dashboard_api::incidents::{Curve, Mark, MarkKind, Point};
+use picket_dashboard_api::incidents::{Curve, Mark, MarkKind, Point, Unit};
 use picket_dashboard_presentation::figures::ShownUnit;
 use picket_dashboard_presentation::plot::{self, Scale};
 use web_sys::MouseEvent;
@@ -66,7 +66,11 @@ pub fn chart(curve: &Curve, time: Scale, marks: &[Mark], limit_name: &str) -> An
     }
     let range = Scale::over(&values);
     let unit = ShownUnit::fitting(curve.unit, range.high);
-    let (scale, ticks) = range.with_ticks(unit.one);
+    let (scale, mut ticks) = range.with_ticks(unit.one);
+    // There is no half of a pod.
+    if curve.unit == Unit::Number && range.high >= 1.0 {
+        ticks.retain(|tick| tick.fract() == 0.0);
+    }
     let gap = match curve.step_ms {
         0 => f64::INFINITY,
         step_ms => step_ms as f64 * GAP_STEPS,
@@ -86,8 +90,13 @@ pub fn chart(curve: &Curve, time: Scale, marks: &[Mark], limit_name: &str) -> An
             .iter()
             .map(|point| (point.at_ms as f64, point.value))
             .collect();
+        // What is missing is shaded up to the usual range, and an excess down to zero.
+        let shortfall = run
+            .last()
+            .and_then(|point| point.band.filter(|(low, _)| point.value < *low));
+        let edge = shortfall.map_or(0.0, |(low, _)| low);
         for part in line.chunk_by(|a, b| b.0 - a.0 <= gap) {
-            let area: Vec<_> = part.iter().map(|&(at, value)| (at, 0.0, value)).collect();
+            let area: Vec<_> = part.iter().map(|&(at, value)| (at, edge, value)).collect();
             shapes.push(svg_path("excess", plot::band(&area, time, scale)));
         }
         shapes.push(svg_path(
@@ -251,8 +260,12 @@ fn mark_layers(marks: &[Mark], time: Scale) -> (Vec<AnyView>, Vec<AnyView>) {
         &positions[..],
         marks.iter().find(|mark| is_within(mark, time)),
     ) {
-        let mut name: String = mark.words.chars().take(MARK_NAME_MAX).collect();
-        name.extend((name.len() < mark.words.len()).then_some('…'));
+        let words = mark
+            .suspect
+            .as_ref()
+            .map_or(&mark.words, |suspect| &suspect.title);
+        let mut name: String = words.chars().take(MARK_NAME_MAX).collect();
+        name.extend((name.len() < words.len()).then_some('…'));
         let class = match x {
             ..30.0 => "",
             30.0..70.0 => "middle",

@@ -369,20 +369,23 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
         ),
     );
     origin.insert(2, span("small quiet", &place(&entry.service)));
-    let reason = match story.map(|story| &story.incident) {
-        Some(incident) => vec![
-            incident_link("strong problem", entry, &incident.words.title),
-            impact(incident),
-            prose("cause", &incident.words.explanation),
+    // The notes are about the repair, so they follow its name.
+    let (problem, notes) = match story.map(|story| &story.incident) {
+        Some(incident) => (
+            vec![
+                incident_link("lead problem", entry, &incident.words.title),
+                impact(incident),
+                prose("cause", &incident.words.explanation),
+            ],
             notes_on(entry, Some(incident)),
-        ],
-        None if entry.model_reason.is_some() => vec![notes_on(entry, None)],
-        None => vec![prose("cause", &entry.sentence)],
+        ),
+        None if entry.model_reason.is_some() => (Vec::new(), notes_on(entry, None)),
+        None => (Vec::new(), prose("cause", &entry.sentence)),
     };
     let decision = vec![
         block("line", origin),
-        heading(entry),
-        block("tight", reason),
+        block("tight", problem),
+        block("tight", vec![heading(entry), notes]),
         buttons(entry),
     ];
     let curve = story.and_then(|story| {

@@ -133,6 +133,15 @@ pub fn facts(pairs: Vec<(&'static str, String)>) -> AnyView {
     view! { <dl>{pairs}</dl> }.into_any()
 }
 
+/// Lets a long name or image break only between its parts.
+fn breakable(class: &'static str, text: &str) -> AnyView {
+    let parts = text.split_inclusive(['/', '_', ':', '@', ',']);
+    let parts: Vec<AnyView> = parts
+        .map(|part| view! { {part.to_owned()}<wbr /> }.into_any())
+        .collect();
+    view! { <span class=class>{parts}</span> }.into_any()
+}
+
 /// Shows each change as a row of field, old and new value.
 pub fn diff(changes: &[Change]) -> AnyView {
     if changes.is_empty() {
@@ -140,11 +149,11 @@ pub fn diff(changes: &[Change]) -> AnyView {
     }
     let value = |class, text: &str| match text {
         "" => span("quiet", "not set"),
-        text => span(class, text),
+        text => breakable(class, text),
     };
     let row = |change: &Change| {
         vec![
-            span("", &change.field),
+            breakable("", &change.field),
             value("before", &change.before),
             value("after", &change.after),
         ]

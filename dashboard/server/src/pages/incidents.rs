@@ -16,7 +16,7 @@ use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use picket_core::access::{Permission, Target};
 use picket_core::cause::Cause;
-use picket_core::change::WayBack;
+use picket_core::change::{PathStep, WayBack};
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
@@ -443,12 +443,23 @@ fn marks(shown: &IncidentRecord, recorded: &IncidentCurves, entries: &[LedgerEnt
             !is_same || mark.suspect.is_some()
         });
         let (way_back, to_apply) = words::describe_way_back(suspect);
+        let template = PathStep::Key("template".to_owned());
+        let title = if change
+            .fields
+            .iter()
+            .any(|field| field.path.0.contains(&template))
+        {
+            format!("Release of {}", change.object.name)
+        } else {
+            format!("Change of {} {}", change.object.kind, change.object.name)
+        };
         marks.push(Mark {
             at_ms: change.at.0,
             kind: MarkKind::Change,
             service,
             words: change.to_string(),
             suspect: Some(SuspectChange {
+                title,
                 why: suspect.why.clone(),
                 diff: change.fields.iter().map(diff::describe_field).collect(),
                 way_back,
