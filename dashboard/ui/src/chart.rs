@@ -11,8 +11,10 @@ use web_sys::MouseEvent;
 
 /// Points that are more than so many steps apart have a gap between them.
 const GAP_STEPS: f64 = 3.0;
-/// A change that is alone on a chart is named there, with at most so many characters.
+/// A suspect, or a change that is alone on a chart, is named there with at most so many characters.
 const MARK_NAME_MAX: usize = 36;
+/// The name needs this percentage of the width free of other labels.
+const MARK_NAME_ROOM: f64 = 30.0;
 
 pub fn svg_path(class: &'static str, outline: String) -> AnyView {
     view! { <path class=class d=outline /> }.into_any()
@@ -255,29 +257,44 @@ fn mark_layers(marks: &[Mark], time: Scale) -> (Vec<AnyView>, Vec<AnyView>) {
         }
         positions.push(x);
     }
-    let label = |class, x: f64, text| svg_text(class, percent(x), "-6".to_owned(), text);
-    if let (&[x], Some(mark)) = (
-        &positions[..],
-        marks.iter().find(|mark| is_within(mark, time)),
-    ) {
+    let mut labels = plot::mark_labels(&positions);
+    let shown = || marks.iter().filter(|mark| is_within(mark, time));
+    let named = shown().find(|mark| mark.suspect.is_some() || positions.len() == 1);
+    let mut name = None;
+    if let Some(mark) = named
+        && let Some(own) = labels
+            .iter()
+            .rposition(|(x, _)| *x <= time.x(mark.at_ms as f64))
+        && labels
+            .iter()
+            .filter(|(x, _)| (x - labels[own].0).abs() < MARK_NAME_ROOM)
+            .count()
+            == 1
+    {
+        let (x, number) = labels.remove(own);
         let words = mark
             .suspect
             .as_ref()
             .map_or(&mark.words, |suspect| &suspect.title);
-        let mut name: String = words.chars().take(MARK_NAME_MAX).collect();
-        name.extend((name.len() < words.len()).then_some('…'));
-        let class = match x {
-            ..30.0 => "",
-            30.0..70.0 => "middle",
-            _ => "last",
-        };
-        return (shapes, vec![label(class, x, name)]);
+        let mut text: String = words.chars().take(MARK_NAME_MAX).collect();
+        text.extend((text.len() < words.len()).then_some('…'));
+        name = Some((
+            x,
+            if positions.len() == 1 {
+                text
+            } else {
+                format!("{number}: {text}")
+            },
+        ));
     }
-    let labels = plot::mark_labels(&positions).into_iter();
-    (
-        shapes,
-        labels.map(|(x, text)| label("middle", x, text)).collect(),
-    )
+    let label = |class, x: f64, text| svg_text(class, percent(x), "-6".to_owned(), text);
+    let name = name.map(|(x, text)| match x {
+        ..30.0 => label("", x, text),
+        30.0..70.0 => label("middle", x, text),
+        _ => label("last", x, text),
+    });
+    let numbers = labels.into_iter().map(|(x, text)| label("middle", x, text));
+    (shapes, numbers.chain(name).collect())
 }
 
 pub fn row_id(mark: &Mark) -> String {

@@ -161,12 +161,12 @@ fn curves(detail: &IncidentDetail) -> AnyView {
     };
     let (mut shown, mut others) = (Vec::new(), Vec::new());
     for curve in &detail.curves {
-        let is_shown = deviates(curve) && shown.len() < CURVES_SHOWN_MAX;
+        let is_shown = shown.is_empty() || (deviates(curve) && shown.len() < CURVES_SHOWN_MAX);
         let charts = if is_shown { &mut shown } else { &mut others };
         charts.push(chart(curve, time, &detail.marks, "limit"));
     }
-    let legend = if shown.is_empty() {
-        "No measurement is outside its usual range."
+    let legend = if !deviates(first) {
+        "No measurement has left its usual range so far."
     } else if detail
         .marks
         .iter()
