@@ -21,7 +21,7 @@ import teams
 import verdict
 import workloads
 from fleet import SHORT_WAITS, WRITES, Fleet, is_applied
-from node import ERRORS, Failure, describe, eventually, install_from_conda, run
+from node import ERRORS, Failure, describe, eventually, install_from_conda, run, set_network
 from release import CHART, HELM, NAME, READY_TIMEOUT_S, Release, image_file, in_network, unpack_chart
 from scenarios import Traffic
 from workloads import Json
@@ -308,7 +308,9 @@ TESTS: dict[str, Callable[[Fleet], None]] = {
 
 
 def run_test(name: str, options: argparse.Namespace, binary: Path, sdk: Path) -> Json:
-    with contextlib.ExitStack() as cleanup:
+    with Path("/proc/thread-self/ns/net").open() as own_network, contextlib.ExitStack() as cleanup:
+        # A test enters its node's network, from which later tests could download nothing.
+        cleanup.callback(set_network, own_network)
         fleet = Fleet(options, binary, sdk, options.output / name, cleanup)
         try:
             TESTS[name](fleet)

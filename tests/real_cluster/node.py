@@ -103,6 +103,11 @@ def install_from_conda(folder: Path, packages: Sequence[str]) -> None:
     install_once(folder, " ".join(packages), [*create, "--prefix", str(folder), *packages])
 
 
+def set_network(namespace: IO[str]) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
+        raise Failure(f"cannot enter the network {namespace.name}: {os.strerror(ctypes.get_errno())}")
+
+
 def install_sdk() -> Path:
     folder, requirements = CACHE / "sdk", HERE / "requirements.txt"
     command: list[str | Path] = [sys.executable, "-m", "pip", "install", "--target", folder, "-r", requirements]
@@ -212,8 +217,7 @@ class Node:
     def enter_network(self) -> None:
         """Moves this thread, and the threads and programs that it starts, into the node's network."""
         with Path("/run/netns", self.name).open() as namespace:
-            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
-                raise Failure(f"cannot enter the network of {self.name}: {os.strerror(ctypes.get_errno())}")
+            set_network(namespace)
 
     def outer_process(self) -> str:
         """Returns the id of the process that has made the node's mounts, and lasts as long as they do."""
