@@ -28,7 +28,7 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .chain(reason_of_kind(state, entry))
         .chain(reason_of_unknown_callers(state, entry))
         .chain(second_offer::approval_reason(state, entry))
-        // Chat shows only the first reason, and this one must not hide a warning.
+        // The dashboard leads with the first reason, and this one must not hide a warning.
         .chain(mitigation::approval_reason(state, entry))
         .chain(standing::approval_reason(state, entry))
         .collect()

@@ -508,12 +508,6 @@ fn describe_actuator_report(entry: &LedgerEntry) -> Option<String> {
 fn describe_blast_radius(entry: &LedgerEntry) -> String {
     let pods = entry.cost_pods;
     let services = entry.proposal.services_degraded;
-    let mut reasons = entry.violations.iter().map(|one| &one.reason);
-    let callers = if reasons.any(|reason| reason.starts_with("the blast radius is unknown")) {
-        "; its callers are unknown, because the cluster has no traces or `picket flows`"
-    } else {
-        ""
-    };
     // Nobody has counted them for a request.
     let degraded = match entry.proposal.is_requested() {
         true => String::new(),
@@ -523,7 +517,7 @@ fn describe_blast_radius(entry: &LedgerEntry) -> String {
         ),
     };
     format!(
-        "{pods} {} unavailable at a time{degraded}{callers}",
+        "{pods} {} unavailable at a time{degraded}",
         format_count(pods, "pod"),
     )
 }
@@ -568,6 +562,14 @@ fn format_percent(ratio: f64) -> String {
 /// Explains why the entry needs approval. Reasons are checked in the order given in docs/internals/protocol.md.
 /// The agent's autonomy phase is the fallback reason, because the entry does not record it.
 fn approval_reason(entry: &LedgerEntry) -> String {
+    let reversals = entry
+        .violations
+        .iter()
+        .filter(|v| v.rule == LimitRule::Oscillation)
+        .map(|v| format!("it reverses another action: {}", v.reason));
+    let warnings: Vec<_> = reversals
+        .chain(entry.safeguards().map(|v| v.reason.clone()))
+        .collect();
     if entry.suggestion.is_some() {
         let note = entry
             .preview
@@ -578,17 +580,8 @@ fn approval_reason(entry: &LedgerEntry) -> String {
             .chain(entry.violations.iter().map(|v| v.reason.as_str()))
             .collect();
         sanitize_line(&all.join("; "), FIELD_VALUE_CHARS_MAX)
-    } else if let Some(oscillation) = entry
-        .violations
-        .iter()
-        .find(|v| v.rule == LimitRule::Oscillation)
-    {
-        sanitize_line(
-            &format!("it reverses another action: {}", oscillation.reason),
-            FIELD_VALUE_CHARS_MAX,
-        )
-    } else if let Some(guard) = entry.safeguard() {
-        sanitize_line(&guard.reason, FIELD_VALUE_CHARS_MAX)
+    } else if !warnings.is_empty() {
+        sanitize_line(&warnings.join("; "), BODY_CHARS_MAX)
     } else if entry.proposal.is_requested() && entry.first_approved_by.is_some() {
         "this request needs a second person".to_owned()
     } else if entry.severity.number() <= 2 {

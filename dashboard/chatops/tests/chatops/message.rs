@@ -52,6 +52,19 @@ fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
 }
 
 #[test]
+fn approval_request_gives_every_warning() {
+    let mut entry = entry_awaiting_approval("act-7");
+    entry.violations = vec![
+        Violation::new(LimitRule::Held, None, "cart is on hold"),
+        Violation::new(LimitRule::NeedsPerson, None, "its callers are unknown"),
+        Violation::new(LimitRule::Oscillation, None, "act-6"),
+    ];
+    let body = slack_body(MessageKind::Ask, &entry).to_string();
+    let all = "it reverses another action: act-6; cart is on hold; its callers are unknown";
+    assert!(body.contains(all), "{body}");
+}
+
+#[test]
 fn approval_request_names_the_model_that_found_the_cause() {
     let mut entry = entry_awaiting_approval("act-7");
     entry.proposal.model = Some("sage".into());

@@ -186,10 +186,15 @@ impl LedgerEntry {
         }
     }
 
-    /// Returns the reason for an approval that lies in the workload or in the kind of remedy.
+    /// Returns the first of [`Self::safeguards`].
     #[must_use]
     pub fn safeguard(&self) -> Option<&Violation> {
-        self.violations.iter().find(|v| {
+        self.safeguards().next()
+    }
+
+    /// Returns the reasons for an approval that lie in the workload or in the kind of remedy.
+    pub fn safeguards(&self) -> impl Iterator<Item = &Violation> {
+        self.violations.iter().filter(|v| {
             v.invariant == Some(Invariant::I13)
                 || matches!(v.rule, LimitRule::Held | LimitRule::NeedsPerson)
         })

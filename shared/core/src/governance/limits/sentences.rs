@@ -100,7 +100,6 @@ messages! {
     }
     revert_widens_exposure(kind, name) { current: "{kind} {name} may expose more afterwards" }
     reverted_before(kind, name) { current: "Picket has just reverted a change of {kind} {name}" }
-    // Clients get no code, so chat recognises this one by the words before the colon. They stay.
     unknown_blast_radius(service) {
         current: "the blast radius is unknown: callers of {service} would notice this action, and \
             the cluster has no traces or `picket flows` to show them",
