@@ -48,6 +48,12 @@ impl Histogram {
     }
 }
 
+/// Returns the median of latencies with this mean, in the same unit.
+#[must_use]
+pub fn median_of_mean(mean: f64) -> f64 {
+    mean * (-LOG_LATENCY_STD_DEV * LOG_LATENCY_STD_DEV / 2.0).exp()
+}
+
 /// Returns the 95th percentile of latencies with this mean, in the same unit.
 #[must_use]
 pub fn p95_of_mean(mean: f64) -> f64 {

@@ -1,4 +1,5 @@
 mod security;
+mod severity;
 mod showcase;
 mod telemetry;
 

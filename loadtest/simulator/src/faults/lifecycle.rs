@@ -2,20 +2,20 @@
 
 use super::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
 use crate::cluster::SimCluster;
+use crate::cluster::histogram::{median_of_mean, p95_of_mean};
 use crate::cluster::service::DEFAULT_ERROR_MESSAGE;
 use crate::emitters::IDLE_HISTORY_MS;
 use crate::objects;
 use crate::showcase::VISITOR_SERVICE;
 use crate::topology::NODES;
 use crate::truth::{FaultEndedBy, TruthRecord};
+use picket_core::harm::late_after_ms;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 
 /// Harm that grows slowly is mild at first, so only that of a fault's first seconds makes it severe.
 const SEVERE_WITHIN_MS: i64 = 10_000;
-/// At this multiple of the usual latency, most requests are far slower than the slowest usual ones.
-const LATE_FACTOR: f64 = 4.0;
 /// A service has recovered once it meets its service level for this many consecutive seconds.
 const HEALTHY_SECONDS_FOR_RECOVERY: i64 = 3;
 
@@ -331,8 +331,9 @@ impl SimCluster {
     /// Returns true if half of the requests fail, or the typical one is late.
     fn harms_half(&self, at: usize) -> bool {
         let service = &self.services[at];
+        let late_ms = late_after_ms(p95_of_mean(1000.0 * service.nominal.latency_s));
         service.traffic.error_ratio >= 0.5
-            || service.traffic.latency_s > LATE_FACTOR * service.nominal.latency_s
+            || median_of_mean(1000.0 * service.traffic.latency_s) > late_ms
     }
 
     /// Returns true if errors or latency exceed their limits, or if a replica has been missing for
