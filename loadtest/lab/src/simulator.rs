@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use picket::roles::shutdown_signal;
 use picket::setup::wiring::{Wiring, read_secret};
 use picket_core::ids::ClusterName;
+use picket_loadtest::faults::FaultKind;
 use picket_loadtest::kubernetes_api::ApiTokens;
 use picket_loadtest::parameters::SimParameters;
 use picket_loadtest::process::SimConfig;
@@ -15,6 +16,9 @@ use std::path::Path;
 
 /// Event time before the first fault, in which baselines are learned.
 pub const WARMUP_S: f64 = 75.0;
+/// The surges of the evaluation stay just below a service's capacity. In a fast service they make
+/// few requests late, so a demo would have no repair to show. Its surges exceed the capacity.
+const SURGE_STRENGTH: f64 = 1.3;
 
 /// Options of the simulator.
 #[derive(Clone, Debug, clap::Args)]
@@ -59,6 +63,11 @@ pub async fn run(
     let names: Vec<ClusterName> = options.clusters.iter().map(|c| c.as_str().into()).collect();
     let duration_s = options.duration_s as f64;
     let mut plans = plan_faults(scenario, options.seed, &names, duration_s, WARMUP_S);
+    for plan in &mut plans {
+        if matches!(plan.kind, FaultKind::LoadSurge | FaultKind::ScaleHurts) {
+            plan.strength *= SURGE_STRENGTH;
+        }
+    }
     if options.visitor_fault {
         plans.push(visitor_fault(options.cluster.as_str().into(), WARMUP_S));
     }
