@@ -33,6 +33,10 @@ pub enum Impact {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClusterProblem {
     pub workload: ServiceId,
+    /// The other workloads that fail because of it, such as those behind a Gateway. Their teams get
+    /// its page too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub affected: Vec<ServiceId>,
     /// The kind of problem, named as in `kubectl` if possible.
     pub reason: String,
     /// The matching symptom in the agents' catalogue, if there is one.

@@ -147,6 +147,7 @@ async fn ignores_the_callees_that_work() {
 async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_revert() {
     let mut failures = SuspectedFailures::default();
     let problems = [ClusterProblem {
+        affected: Vec::new(),
         workload: id("Ingress/shop"),
         reason: "MissingBackend".into(),
         symptom: None,

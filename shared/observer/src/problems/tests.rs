@@ -8,6 +8,7 @@ const NOW: Timestamp = Timestamp(10_000_000);
 
 fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
     ClusterProblem {
+        affected: Vec::new(),
         workload: ServiceId::new("east", "shop", workload),
         reason: "CrashLoopBackOff".into(),
         symptom: Some(Symptom::CrashLoop),

@@ -270,6 +270,7 @@ async fn history_on_the_bus_is_no_proof_of_a_revision() {
 #[tokio::test]
 async fn attests_an_error_pattern_only_with_harm_and_a_recent_line_of_that_workload() {
     let mut observer = observer(vec![ClusterProblem {
+        affected: Vec::new(),
         workload: id("worker"),
         reason: "CrashLoopBackOff".into(),
         symptom: Some(Symptom::CrashLoop),

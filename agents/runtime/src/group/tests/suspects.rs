@@ -184,6 +184,7 @@ fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
 /// Returns a workload with two ready pods. Revision 2 came with the change, and revision 3 after it.
 fn failing(suspects: Vec<Suspect>, symptom: Option<Symptom>) -> Readings {
     let problem = ClusterProblem {
+        affected: Vec::new(),
         workload: api(),
         reason: "Broken".into(),
         symptom,

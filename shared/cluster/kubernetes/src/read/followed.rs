@@ -306,6 +306,7 @@ impl WatchingReader {
             .iter()
             .map(|line| format!("last output: {line}"));
         ClusterProblem {
+            affected: Vec::new(),
             workload: problem.workload.to_service_id(self.lists.cluster()),
             reason: problem.reason.to_string(),
             symptom: problem.reason.symptom(),
