@@ -8,8 +8,8 @@ use picket_built_in_agents::{built_in_catalogue, problem_finders};
 use picket_core::config::{Config, Timing};
 use picket_core::ids::ClusterName;
 use picket_core::ports::{
-    AuditLog, Bus, ClusterReader, Coordinator, DiagnosticEngine, Journal, Notifier, OuterLock,
-    PodLogSource, RemediationExecutor, SafetyPolicyEngine,
+    AuditLog, Bus, ClusterReader, Coordinator, DiagnosticEngine, Journal, OuterLock, PodLogSource,
+    RemediationExecutor, SafetyPolicyEngine,
 };
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
@@ -130,11 +130,11 @@ pub struct AgentProcess {
 }
 
 /// Builds agents that share one detector.
-pub fn agents<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>(
+pub fn agents<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine>(
     config: &Config,
     process: AgentProcess,
-    members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P, N>)>,
-) -> AgentGroup<B, C, D, P, N> {
+    members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P>)>,
+) -> AgentGroup<B, C, D, P> {
     let (look_ms, correlation) = (
         config.mesh.look_interval.ms(),
         &config.detection.correlation_engine,

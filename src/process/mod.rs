@@ -4,6 +4,7 @@ pub(crate) mod bus_marker;
 pub(crate) mod certificates;
 pub mod counted;
 pub mod election;
+pub mod fail_fast;
 pub mod lab;
 pub mod log_limit;
 pub mod metrics_endpoint;

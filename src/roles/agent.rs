@@ -3,6 +3,7 @@
 
 mod clusters;
 mod duty;
+mod heartbeat;
 mod history;
 mod investigations;
 mod lag;
@@ -15,10 +16,12 @@ mod vectors;
 pub use crate::setup::search_models::{load_retriever_with_fallback, load_shared_retriever};
 
 use super::notifier::pager::Pager;
+use super::notifier::{cap_pages, pages};
 use super::rest::Rest;
 use crate::process::bus_marker::BusMarker;
 use crate::process::counted::InstrumentedPort;
 use crate::process::election::Candidate;
+use crate::process::fail_fast::FailFast;
 use crate::process::parts;
 use crate::setup::search_models;
 use crate::setup::team_library::{self, StoreRunbookLibrary};
@@ -38,7 +41,7 @@ use picket_core::incident::IncidentStatus;
 use picket_core::parts::Part;
 use picket_core::playbook::Playbooks;
 use picket_core::policy::{Policy, PolicyView};
-use picket_core::ports::{Coordinator as _, DiagnosticEngine, HealthReporter as _};
+use picket_core::ports::{Coordinator as _, DiagnosticEngine, HealthReporter as _, PortResult};
 use picket_core::scope::FencingToken;
 use picket_core::topics;
 use picket_diagnosis::EvidenceEngine;
@@ -186,19 +189,23 @@ async fn run_together(
     let kinds: Vec<_> = agents.iter().map(|(profile, _)| profile.kind).collect();
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
     let (lease, bus) = (duty::new_lease(wiring.clock.speed()), bus.with_index());
+    // The replicas of a process ask under the same name, in whichever order they list the agents.
+    let first = *kinds.iter().min().context("no agent is given")?;
+    let role = Principal::Agent(first);
+    let client = wiring.coordinator_client(&role)?;
+    let coordinator = FailFast::new(client.clone());
     for (profile, engine) in agents {
         let kind = profile.kind;
         let policy = AgentSideRuleCheck::new(AgentPolicyCheck {
             rules: wiring.config.limit_rules(),
         });
-        let coordinator = wiring.coordinator_client(&Principal::Agent(kind))?;
-        rule_updates.push(refresh_rules(policy.clone(), coordinator.clone(), kind));
+        let own = wiring.coordinator_client(&Principal::Agent(kind))?;
+        rule_updates.push(refresh_rules(policy.clone(), own.clone(), kind));
         let ports = AgentPorts {
             bus: lease.guard(bus.clone()),
-            coordinator: lease.guard(InstrumentedPort(coordinator)),
+            coordinator: lease.guard(InstrumentedPort(coordinator.with_client(own))),
             engine: InstrumentedPort(engine),
             policy,
-            notifier: lease.guard(InstrumentedPort(Pager::new(&wiring.config.mesh.page_url))),
         };
         members.push((profile, ports));
         tracing::info!(%kind, replay, "agent is up");
@@ -210,8 +217,6 @@ async fn run_together(
         .iter()
         .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
         .collect();
-    // The replicas of a process ask under the same name, in whichever order they list the agents.
-    let role = Principal::Agent(*kinds.iter().min().context("no agent is given")?);
     let identity = TlsIdentity::read(wiring.pki_dir(), &role)?;
     let started = Instant::now();
     // The lease supplies the name, the nonce and the clusters.
@@ -226,14 +231,15 @@ async fn run_together(
         }),
     };
     let mut agents = picket_assembly::agents(&wiring.config, process, members);
-    let coordinator = wiring.coordinator_client(&role)?;
-    let mut candidate = Candidate::new(coordinator.clone(), &role);
+    let page_sender = agents.page_sender();
+    let mut candidate = Candidate::new(client.clone(), &role);
     let reporter = ReporterOnDuty {
         reporter: reporters,
         lease: lease.clone(),
     };
     let (mut watched, fleet_changed) =
         (WatchedClusters::new(wiring.cluster_names()), Notify::new());
+    lease.expect_clusters(&wiring.cluster_names());
     let mut marker = BusMarker::new(topics::AGENTS.at("marker").name);
     let mut term = Term::begin(&bus, live_kinds);
     let (mut fleet, mut policy, mut read_at) = (Vec::new(), None, None::<Instant>);
@@ -248,9 +254,11 @@ async fn run_together(
     let (own_clusters, for_suggester) = tokio::sync::watch::channel(Vec::new());
     let suggesting = suggester.map(|own| tokio::spawn(own.run(for_suggester)));
     let step = async || {
-        // The first step waits for the settings, or it would report what they exclude.
-        let must_read = read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL);
-        if must_read {
+        // Without the coordinator, the agents go on with the settings that they have.
+        let read_settings = async {
+            if read_at.is_some_and(|at| at.elapsed() < RULES_REFRESH_INTERVAL) {
+                return Ok(false);
+            }
             let status = coordinator.status().await?;
             playbooks.clone_from(&status.playbooks);
             switch.set(status.suggestions.are_allowed);
@@ -258,7 +266,7 @@ async fn run_together(
             let is_current =
                 |known: &PolicyView| known.knows_selectors && versions == policy_versions;
             if !policy.as_ref().is_some_and(is_current) {
-                policy = Some(coordinator.policy_view().await?);
+                policy = Some(coordinator.call(CoordinatorClient::policy_view).await?);
                 policy_versions = versions;
             }
             let all = watched.update(&status, &bus).await?;
@@ -270,7 +278,12 @@ async fn run_together(
                 lease.work_alone(Some(FencingToken(1)));
             }
             (fleet, read_at) = (all, Some(Instant::now()));
-        }
+            PortResult::Ok(true)
+        };
+        let has_read = match read_settings.await {
+            Err(error) if replay || !error.is_outage() => return Err(error),
+            read => read.unwrap_or(false),
+        };
         let own = agents.follow_lease(&lease, || {
             term = Term::begin(&bus, live_kinds);
             // Each term uses a new bus consumer name, so that it reads the telemetry stream from
@@ -279,10 +292,10 @@ async fn run_together(
             (format!("{nonce:04x}"), u64::from(nonce))
         });
         let has_changed = own.map(|own| term.set_clusters(own)).is_some();
-        if must_read || has_changed {
+        if has_read || has_changed {
             own_clusters.send_replace(term.clusters.clone());
         }
-        if let Some(view) = policy.as_ref().filter(|_| must_read || has_changed) {
+        if let Some(view) = policy.as_ref().filter(|_| has_read || has_changed) {
             agents.apply_policy(&view.policy);
             agents.set_policy_view(view);
             agents.set_playbooks(&playbooks);
@@ -343,18 +356,30 @@ async fn run_together(
         let look_ms = wiring.config.mesh.look_interval.ms().unsigned_abs();
         Ok(Duration::from_millis(look_ms).div_f64(wiring.clock.speed()))
     };
-    let rest = Rest::until_news_or_message(coordinator.clone(), bus.clone(), WAKING_TOPICS, true);
+    let rest = Rest::until_news_or_message(client.clone(), bus.clone(), WAKING_TOPICS, true);
     let pager = Pager::new(&wiring.config.mesh.page_url);
+    let paging = pages::forward_pages(
+        page_sender,
+        lease.guard(bus.clone()),
+        lease.guard(InstrumentedPort(pager.clone())),
+        client.clone(),
+        |spots| reporter.set_blind_spots("pager", spots),
+    );
+    let beating =
+        heartbeat::keep_calling(&wiring.config, live_kinds, (&bus, &coordinator), &reporter);
     crate::process::metrics_endpoint::set_ready(true);
     let (voter, speed) = ((&coordinator, &mut candidate), wiring.clock.speed());
     tokio::select! {
         () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
         () = duty::renew(&lease, voter, &fleet_changed, speed), if !replay => {}
-        () = crate::roles::notifier::cap_pages::forward(coordinator.clone(), pager), if !replay => {}
+        () = duty::meet_peers(&lease, &bus, first, speed), if !replay => {}
+        () = Box::pin(paging), if !replay => {}
+        () = cap_pages::forward(client.clone(), pager), if !replay => {}
+        () = Box::pin(beating) => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
     suggesting.inspect(tokio::task::JoinHandle::abort);
-    let resigned = futures::future::join(lease.resign(&coordinator), candidate.resign());
+    let resigned = futures::future::join(lease.resign(&client), candidate.resign());
     _ = tokio::time::timeout(RESIGN_TIMEOUT, resigned).await;
     Ok(())
 }

@@ -72,9 +72,11 @@ async fn send_while_on_duty(
             () = wait_for_duty(&mut on_duty, true) => {}
             never = handover::forward_clicks(&bus, &settings.slack.listen) => match never {},
         }
-        handover::take_over(&bus, &folder).await;
+        let unwritten = handover::take_over(&bus, &folder).await;
         // Each turn reads the folder again, because another notifier may have written to it.
         let service = chat::open(wiring, settings, vouching_clients(settings, client)).await?;
+        let logs = service.sent_logs();
+        handover::load_unwritten(&unwritten, &logs);
         let own = Principal::Notifier;
         let service = chat::connect_to_bus(wiring, &own, service, health.clone(), bus.clone())?;
         let (shutdown, on_duty) = (shutdown.clone(), &mut on_duty);
@@ -86,9 +88,9 @@ async fn send_while_on_duty(
         };
         tokio::select! {
             ended = service.run(client.clone(), end_of_turn) => ended?,
-            never = handover::keep_publishing(&bus, &folder) => match never {},
+            never = handover::keep_publishing(&bus, &folder, &logs) => match never {},
         }
-        handover::publish_once(&bus, &folder).await;
+        handover::publish_once(&bus, &folder, &logs).await;
     }
 }
 

@@ -9,6 +9,7 @@ use super::notifier::pager::Pager;
 use super::rest::Rest;
 use crate::process::bus_marker::BusMarker;
 use crate::process::counted::InstrumentedPort;
+use crate::process::fail_fast::FailFast;
 use crate::process::parts;
 use crate::roles::hub::link::ClusterBus;
 use crate::roles::notifier::pages;
@@ -16,6 +17,7 @@ use crate::setup::prometheus::PrometheusConnection;
 use crate::setup::wiring::Wiring;
 use observer_reader::ObserverReader;
 use picket_core::ids::Principal;
+use picket_core::pages::{Author, PageUrlSender};
 use picket_core::parts::Part;
 use picket_core::ports::HealthReporter as _;
 use picket_core::topics;
@@ -41,8 +43,8 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     crate::setup::sandbox::check_cluster_matches_ca(wiring, configured)?;
     let config = &wiring.config;
     let role = Principal::Observer(cluster.into());
-    let coordinator = InstrumentedPort(wiring.coordinator_client(&role)?);
-    let rest = Rest::until_news(coordinator.0.clone());
+    let client = wiring.coordinator_client(&role)?;
+    let rest = Rest::until_news(client.clone());
     let bus = ClusterBus::start(wiring, &role).await?;
     let reporter = Arc::new(parts::report_on(
         Part::Observer {
@@ -77,11 +79,13 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
     // The hub sends the pages of a joined cluster.
     let paging = (!config.hub.is_joined()).then(|| {
+        let reporter = reporter.clone();
         tokio::spawn(pages::forward_pages(
+            PageUrlSender::new(cluster.into(), Author::Observer),
             bus.clone(),
-            cluster.into(),
             pager,
-            coordinator.0.clone(),
+            client.clone(),
+            move |spots| reporter.set_blind_spots("pager", spots),
         ))
     });
     let saving = tokio::spawn(history_file.clone().save_regularly());
@@ -93,7 +97,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         cluster.into(),
         &name,
         bus.clone(),
-        coordinator,
+        FailFast::new(InstrumentedPort(client)),
         source,
     );
     let mut marker = BusMarker::new(topics::MARKER.of(&cluster.into()).name);

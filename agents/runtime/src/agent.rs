@@ -24,11 +24,10 @@ use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::mitigation::MITIGATION;
+use picket_core::pages::{Notice, Outbox};
 use picket_core::phase::PhaseState;
 use picket_core::policy::PolicyView;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::proposal::Proposal;
 use picket_core::revisions::{RollbackRisk, proposal_severity, with_rollback_changes};
 use picket_core::severity::Severity;
@@ -45,12 +44,13 @@ const DIAGNOSING_MS: f64 = 1_000.0;
 /// An incident that has waited this long for its diagnosis gives way only to severity 1, so that
 /// graver ones that are diagnosed again and again do not keep it from paging.
 const TURN_WAIT_MS: i64 = 60_000;
+const CUT_OFF: &str = "the coordinator does not answer, so Picket cannot act";
 
 /// The inputs that all agents of a process share in one step.
 #[derive(Copy, Clone)]
 pub(crate) struct StepInputs<'a> {
     pub clusters: &'a BTreeMap<ClusterName, ClusterView>,
-    /// The coordinator's status, read before this step's telemetry.
+    /// The coordinator's status, read before this step's telemetry. Empty while the agents are cut off.
     pub status: &'a CoordinatorStatus,
     pub policy: &'a PolicyView,
     pub now: Timestamp,
@@ -115,10 +115,10 @@ fn only_raises_requests(action: &Action) -> bool {
 }
 
 /// One agent, with the incidents that it handles in all clusters.
-pub(crate) struct Agent<B, C, D, P, N> {
+pub(crate) struct Agent<B, C, D, P> {
     pub profile: AgentProfile,
     settings: AgentSettings,
-    pub ports: AgentPorts<B, C, D, P, N>,
+    pub ports: AgentPorts<B, C, D, P>,
     pub cases: BTreeMap<IncidentId, IncidentCase>,
     /// Picket's own actions. The diagnosis must not mistake their rollouts for a bad deployment.
     acts: Vec<ChangeEvent>,
@@ -127,8 +127,10 @@ pub(crate) struct Agent<B, C, D, P, N> {
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
     earlier_events: EarlierEvents,
-    action_pages: paging::ActionPages,
-    page_senders: paging::PageSenders,
+    outbox: Outbox,
+    /// True in a step in which the coordinator has not answered. The agent then only diagnoses and
+    /// pages.
+    pub is_cut_off: bool,
     /// The suspensions of playbooks whose pages were queued.
     suspensions: BTreeSet<String>,
     /// The agent's autonomy phases when the coordinator's status was last read.
@@ -136,16 +138,15 @@ pub(crate) struct Agent<B, C, D, P, N> {
     nonce: u64,
 }
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     /// Creates an agent. `nonce` keeps the ids of its proposals different from those before a
     /// restart.
     #[must_use]
     pub fn new(
         profile: AgentProfile,
         settings: AgentSettings,
-        ports: AgentPorts<B, C, D, P, N>,
+        ports: AgentPorts<B, C, D, P>,
+        outbox: Outbox,
         nonce: u64,
     ) -> Self {
         Self {
@@ -157,8 +158,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
             earlier_events: EarlierEvents::default(),
-            action_pages: paging::ActionPages::default(),
-            page_senders: paging::PageSenders::default(),
+            outbox,
+            is_cut_off: false,
             suspensions: BTreeSet::new(),
             phase: PhaseState::default(),
             nonce,
@@ -226,13 +227,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         entries: &[LedgerEntry],
         round: StepInputs<'_>,
     ) -> PortResult<()> {
-        // This comes first, so that the page about a failed run knows of the suspension.
-        let followed = self.follow_playbooks(round).await;
-        self.follow_ledger(entries, round).await?;
-        let view = round.status.phases.get(&self.profile.kind);
-        self.phase = view.map(|view| view.state.clone()).unwrap_or_default();
         // One incident's error must not delay the others.
-        let mut result = followed.and(self.follow_people(round).await);
+        let mut result = Ok(());
+        if !self.is_cut_off {
+            // This comes first, so that the page about a failed run knows of the suspension.
+            result = self.follow_playbooks(round).await;
+            result = result.and(self.follow_ledger(entries, round).await);
+            let view = round.status.phases.get(&self.profile.kind);
+            self.phase = view.map(|view| view.state.clone()).unwrap_or_default();
+            result = result.and(self.follow_people(round).await);
+        }
         let mut spent_ms = BTreeMap::<ClusterName, f64>::new();
         for id in self.incidents_due_for_diagnosis(round.now) {
             let Some(case) = self.cases.get(&id) else {
@@ -283,6 +287,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             (Reverse((is_urgent, severity)), case.next_at)
         });
         due.into_iter().map(|(id, _)| id.clone()).collect()
+    }
+
+    pub(crate) fn queue_notice(&self, mark: String, notice: Notice) {
+        if let Some(Notice { key, text, .. }) = self.outbox.add(mark, notice) {
+            tracing::error!(
+                key,
+                text,
+                "too many notices wait for mesh.page_url; dropped this one"
+            );
+        }
     }
 
     pub(crate) fn remove_expired_cases(&mut self, now: Timestamp) {
@@ -344,7 +358,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             step => step,
         };
         case.record_diagnosis(diagnosis, &step, now);
-        if let NextStep::Propose(action) = step {
+        let mut result = Ok(());
+        if self.is_cut_off && matches!(step, NextStep::Propose(_)) {
+            case.decision = Some(CaseDecision::NotDone(CUT_OFF.to_owned()));
+        } else if let NextStep::Propose(action) = step {
             case.blockage.awaited = None;
             if let Some(digest) = case.offered_playbook().map(|one| one.digest.clone()) {
                 case.playbooks.turn = Some(digest);
@@ -359,7 +376,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     }
                 }
                 None => {
-                    self.propose(id, action, round).await?;
+                    result = self.propose(id, action, round).await;
                     // The page must name the obstacle.
                     if let Some(case) = self.cases.get_mut(id).filter(|_| !self.settings.replay) {
                         case.follow_obstacle(round.status, round.policy, now);
@@ -367,7 +384,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 }
             }
         }
-        self.publish_and_page(id, round.clusters, now).await
+        result.and(self.publish_and_page(id, round.clusters, now).await)
     }
 
     /// Returns the reason if an operator has denied the remedy.

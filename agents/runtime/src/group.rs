@@ -1,5 +1,6 @@
 //! Runs several agents on one detector per cluster.
 
+mod coordinator;
 mod curves;
 mod findings;
 mod playbooks;
@@ -14,9 +15,10 @@ use picket_core::action::RemediationKind;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::pages::{Author, Outbox, PageUrlSender};
 use picket_core::policy::PolicyView;
 use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
+    Bus, Coordinator, DiagnosticEngine, PortError, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
 use picket_detection::{
@@ -42,13 +44,13 @@ const CATCHING_UP_MS: f64 = 2_000.0;
 
 /// The agents of one process. They read telemetry and the ledger once, through the ports of the
 /// first agent. Each proposes under its own identity.
-pub struct AgentGroup<B, C, D, P, N> {
+pub struct AgentGroup<B, C, D, P> {
     settings: AgentSettings,
     clusters: BTreeMap<ClusterName, ClusterView>,
     inherited: BTreeMap<ClusterName, InheritedIncidents>,
     /// The revision of the last acceptance that was read for each cluster.
     accepted_revisions: BTreeMap<ClusterName, u64>,
-    agents: Vec<Agent<B, C, D, P, N>>,
+    agents: Vec<Agent<B, C, D, P>>,
     /// The number of clusters that are no longer watched.
     removals: usize,
     ledger_revision: u64,
@@ -61,11 +63,12 @@ pub struct AgentGroup<B, C, D, P, N> {
     has_playbooks: bool,
     /// The revision of the last query about an action that was read.
     query_revision: u64,
+    outbox: Outbox,
+    /// Why the last step went without the coordinator.
+    coordinator_error: Option<PortError>,
 }
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    AgentGroup<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGroup<B, C, D, P> {
     /// Creates the agents. `nonce` makes their proposal ids differ from those used before a
     /// restart.
     ///
@@ -73,13 +76,25 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// Panics if there is no member.
     #[must_use]
     pub fn new(
-        members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P, N>)>,
+        members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P>)>,
         settings: AgentSettings,
         nonce: u64,
     ) -> Self {
+        Self::with_outbox(members, settings, Outbox::default(), nonce)
+    }
+
+    fn with_outbox(
+        members: impl IntoIterator<Item = (AgentProfile, AgentPorts<B, C, D, P>)>,
+        settings: AgentSettings,
+        outbox: Outbox,
+        nonce: u64,
+    ) -> Self {
+        outbox.set_clusters(&settings.clusters);
         let agents: Vec<_> = members
             .into_iter()
-            .map(|(profile, ports)| Agent::new(profile, settings.clone(), ports, nonce))
+            .map(|(profile, ports)| {
+                Agent::new(profile, settings.clone(), ports, outbox.clone(), nonce)
+            })
             .collect();
         assert!(
             !agents.is_empty(),
@@ -105,7 +120,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             policy: PolicyView::default(),
             has_playbooks: false,
             query_revision: 0,
+            outbox,
+            coordinator_error: None,
         }
+    }
+
+    /// Returns the sender of these agents' pages to `mesh.page_url`. Run it beside the steps, so that
+    /// a slow pager holds up none of them. It follows the agents' clusters, also after a new start.
+    #[must_use]
+    pub fn page_sender(&self) -> PageUrlSender {
+        let authors = self.agents.iter().map(|a| Author::Agent(a.profile.kind));
+        PageUrlSender::with_outbox(authors.collect(), self.outbox.clone())
     }
 
     pub fn cases(&self) -> impl Iterator<Item = (&IncidentId, &IncidentCase)> {
@@ -128,6 +153,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.clusters
             .values()
             .flat_map(ClusterView::blind_spots)
+            .chain(
+                self.coordinator_error
+                    .as_ref()
+                    .map(BlindSpot::without_coordinator),
+            )
             .collect()
     }
 
@@ -191,58 +221,52 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    /// Reads the ledger and the telemetry, and lets each agent diagnose, propose and check.
+    /// Reads the ledger and the telemetry, and lets each agent diagnose, propose and check. Without
+    /// the coordinator, the agents only diagnose and page.
     ///
     /// # Errors
-    /// Returns the first error of a port. The error of one agent or cluster does not stop the
-    /// others. The caller can call this again.
+    /// Returns the first error of a port, except that a coordinator without an answer is a blind
+    /// spot. The error of one agent or cluster does not stop the others. The caller can call this
+    /// again.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
-        let (changed, revision) = self.changed_entries().await?;
-        let entries: Vec<_> = self.deferred.iter().cloned().chain(changed).collect();
-        let mut quiet = self.clusters_without_work(&entries, now);
-        let has_work = !entries.is_empty()
-            || self.is_status_due(now)
-            || self
-                .agents
-                .iter()
-                .any(|agent| !agent.incidents_due_for_diagnosis(now).is_empty());
-        // The status contains the agents' autonomy phases and the coordinator's time. Read it
-        // before the telemetry, so that a proposal never claims that its evidence is newer than it
-        // is [M9].
-        let status = if has_work {
-            self.status_read_at = now;
-            Some(self.agents[0].ports.coordinator.status().await?)
-        } else {
-            None
-        };
-        if let Some(status) = &status {
-            self.set_playbooks(&status.playbooks);
-        }
+        // An attestation changes no ledger entry.
+        let looks = self.has_playbooks && self.is_status_due(now);
+        let (news, mut result) = self.follow_coordinator(now).await;
+        let (mut entries, mut status) = (news.entries, news.status);
+        let mut quiet = self.clusters_without_work(&entries, looks, now);
         let failed = self.detect_incidents(&mut quiet, now).await;
         let failed = failed.err().unwrap_or_default();
         let first_error = failed.values().next().cloned();
-        let mut result = first_error.map_or(Ok(()), Err);
-        if result.is_err() && failed.len() == self.clusters.len() {
-            return result;
-        }
-        if has_work {
+        let mut can_decide = first_error.is_none() || failed.len() < self.clusters.len();
+        result = first_error.map_or(result, Err);
+        if status.is_some() && can_decide {
             for agent in &mut self.agents {
-                agent.experience.refresh(&agent.ports.bus).await?;
+                let refreshed = agent.experience.refresh(&agent.ports.bus).await;
+                can_decide &= refreshed.is_ok();
+                result = result.and(refreshed);
             }
         }
-        self.ledger_revision = revision;
+        let is_connected = can_decide && self.coordinator_error.is_none();
+        if is_connected {
+            self.ledger_revision = news.revision;
+            self.deferred.clear();
+        } else {
+            // The next step reads these changes again.
+            entries.clear();
+            status = status.filter(|_| can_decide);
+        }
         // The agents decide nothing about a cluster whose data they could not read.
         let has_failed = |e: &LedgerEntry| failed.contains_key(&e.work.action().service.cluster);
         let (mut deferred, entries): (Vec<_>, Vec<_>) = entries.into_iter().partition(has_failed);
         deferred.drain(..deferred.len().saturating_sub(DEFERRED_ENTRIES_MAX));
-        self.deferred = deferred;
+        self.deferred.append(&mut deferred);
         self.deferred.append(&mut self.taken_over);
         let set_aside: Vec<_> = failed
             .keys()
             .chain(&quiet)
             .filter_map(|name| self.clusters.remove_entry(name))
             .collect();
-        if self.changes_requests() {
+        if is_connected && self.changes_requests() {
             result = result.and(self.follow_requests(&entries, now).await);
         }
         for agent in &mut self.agents {
@@ -257,12 +281,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
             result = result.and(agent.publish_pages(&self.clusters, now).await);
-            result = result.and(agent.send_pages(status.as_ref(), now).await);
-            result = result.and(agent.page_for_actions(now).await);
             result = result.and(agent.publish_investigations().await);
             agent.remove_expired_cases(now);
         }
-        if !self.settings.replay {
+        // A process that starts without the coordinator does not know what the policy excludes.
+        if is_connected && !self.settings.replay {
             result = result.and(self.update_findings(now).await);
         }
         self.clusters.extend(set_aside);
@@ -272,18 +295,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         result
     }
 
-    /// Returns the clusters about which no decision is due.
+    /// Returns the clusters about which no decision is due. With `looks`, each open incident needs one.
     fn clusters_without_work(
         &self,
         entries: &[LedgerEntry],
+        looks: bool,
         now: Timestamp,
     ) -> BTreeSet<ClusterName> {
         let mut quiet = BTreeSet::from_iter(self.clusters.keys().cloned());
         for entry in entries {
             quiet.remove(&entry.work.action().service.cluster);
         }
-        // An attestation changes no ledger entry.
-        let looks = self.has_playbooks && self.is_status_due(now);
         let is_due = |case: &IncidentCase| {
             case.is_due(now) || (looks && case.is_open() && !case.incident.is_episode())
         };
@@ -350,21 +372,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     #[must_use]
     pub const fn ledger_revision(&self) -> u64 {
         self.ledger_revision
-    }
-
-    /// Returns the entries that changed since the last step, and the ledger's revision after them.
-    async fn changed_entries(&self) -> PortResult<(Vec<LedgerEntry>, u64)> {
-        let coordinator = &self.agents[0].ports.coordinator;
-        let page = coordinator.watch(self.ledger_revision, 0).await?;
-        let entries = if page.compacted {
-            coordinator.entries(ENDED_ENTRIES_MAX).await?
-        } else {
-            page.changes
-                .into_iter()
-                .map(|change| change.entry)
-                .collect()
-        };
-        Ok((entries, page.revision))
     }
 
     /// Reads the clusters, and returns the errors of those that failed. It may leave out `quiet`
@@ -527,7 +534,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     async fn end_accepted_case(
-        agent: &mut Agent<B, C, D, P, N>,
+        agent: &mut Agent<B, C, D, P>,
         view: &mut ClusterView,
         acceptance: &Acceptance,
         now: Timestamp,

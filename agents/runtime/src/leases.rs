@@ -2,6 +2,10 @@
 //!
 //! Two things keep a replica that was paused from working beside its successor. The coordinator
 //! refuses its commands, and by its own clock it stops writing incidents and sending pages.
+//!
+//! A replica that asks and gets no answer goes on, because a duplicate is better than silence.
+
+mod peers;
 
 use picket_core::action::Digest;
 use picket_core::coordination::{
@@ -33,6 +37,8 @@ pub struct ReplicaLease {
 #[derive(Default)]
 struct LeaseState {
     all: BTreeSet<ClusterName>,
+    /// Stands in for `all` until the coordinator has named the clusters.
+    expected: BTreeSet<ClusterName>,
     round: u64,
     share: Share,
     /// `None` if the replica works without a lease.
@@ -42,6 +48,21 @@ struct LeaseState {
     /// The token with which the current step began.
     working: FencingToken,
     has_dropped_write: bool,
+    /// When the first of the renewals began that have failed in a row.
+    unanswered_since: Option<f64>,
+    /// True if the replica has taken a cluster without the coordinator.
+    has_adopted: bool,
+    peers: peers::Peers,
+}
+
+impl LeaseState {
+    fn fleet(&self) -> &BTreeSet<ClusterName> {
+        if self.all.is_empty() {
+            &self.expected
+        } else {
+            &self.all
+        }
+    }
 }
 
 impl ReplicaLease {
@@ -69,11 +90,17 @@ impl ReplicaLease {
         self.state().all = clusters.iter().cloned().collect();
     }
 
+    /// Names clusters to watch if the coordinator does not answer. It gets no request for them before
+    /// [`Self::set_fleet`], so that the agents know its policy before they report anything.
+    pub fn expect_clusters(&self, clusters: &[ClusterName]) {
+        self.state().expected.extend(clusters.iter().cloned());
+    }
+
     /// Returns true if there are clusters, and other replicas have them all.
     #[must_use]
     pub fn is_standing_by(&self) -> bool {
         let state = self.state();
-        state.share.clusters.is_empty() && !state.all.is_empty()
+        state.share.clusters.is_empty() && !state.fleet().is_empty()
     }
 
     /// Renews the lease, and learns which clusters it covers.
@@ -82,7 +109,13 @@ impl ReplicaLease {
     /// Returns `Refused` if a coordinator node belongs to an earlier release, or does not know the agent.
     pub async fn renew(&self, coordinator: &impl Coordinator) -> PortResult<()> {
         let asked_at = (self.stopwatch)();
-        let (released, answer) = self.ask(coordinator, self.ttl_ms).await?;
+        let asked = self.ask(coordinator, self.ttl_ms).await;
+        if asked.as_ref().is_err_and(PortError::is_outage) {
+            self.go_on_without_answer(asked_at);
+        } else {
+            self.state().unanswered_since = None;
+        }
+        let (released, answer) = asked?;
         let share = match answer {
             Answer::Shared { share } => share,
             Answer::Refused { ref violations }
@@ -94,9 +127,26 @@ impl ReplicaLease {
         };
         let mut state = self.state();
         state.released.retain(|one| !released.contains(one));
-        state.valid_until = Some(asked_at + TRUSTED_SHARE_OF_TTL * self.ttl_ms as f64);
+        state.valid_until = Some(self.end_of_trust(asked_at));
         state.share = share;
+        if std::mem::take(&mut state.has_adopted) {
+            // The agents start over, because they took incidents over without their ledger entries.
+            state.working = FencingToken::default();
+        }
         Ok(())
+    }
+
+    fn end_of_trust(&self, asked_at: f64) -> f64 {
+        asked_at + TRUSTED_SHARE_OF_TTL * self.ttl_ms as f64
+    }
+
+    /// A lease that ended in a pause is not extended, because a successor may be at work.
+    fn go_on_without_answer(&self, asked_at: f64) {
+        let mut state = self.state();
+        state.unanswered_since.get_or_insert(asked_at);
+        if state.valid_until.is_some_and(|until| asked_at < until) {
+            state.valid_until = Some(self.end_of_trust(asked_at));
+        }
     }
 
     /// Ends the lease, so that the other replicas need not wait for it to expire.
@@ -129,6 +179,9 @@ impl ReplicaLease {
     /// Works on all clusters without a lease, or on none if there is no `term`.
     pub fn work_alone(&self, term: Option<FencingToken>) {
         let mut state = self.state();
+        if std::mem::take(&mut state.has_adopted) {
+            state.working = FencingToken::default();
+        }
         state.valid_until = None;
         state.share = term.map_or_else(Share::default, |token| Share {
             token,
@@ -210,6 +263,9 @@ impl<C: Coordinator> Coordinator for Leased<C> {
     async fn submit(&self, id: RequestId, command: Command) -> PortResult<Answer> {
         let id = {
             let state = self.lease.state();
+            if state.has_adopted {
+                return Err(unavailable("the coordinator has not granted it".to_owned()));
+            }
             let fenced = state.valid_until.map(|_| id.under_lease(state.working));
             fenced.unwrap_or(id)
         };

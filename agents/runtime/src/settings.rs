@@ -122,7 +122,7 @@ pub struct AgentSettings {
 
 /// The ports that the agent calls.
 #[derive(Debug)]
-pub struct AgentPorts<B, C, D, P, N> {
+pub struct AgentPorts<B, C, D, P> {
     /// The message bus, which carries telemetry and shared state.
     pub bus: B,
     /// A client that authenticates as this agent.
@@ -131,8 +131,6 @@ pub struct AgentPorts<B, C, D, P, N> {
     pub engine: D,
     /// Checks a proposal against the safety limits before it is sent to the coordinator.
     pub policy: P,
-    /// Pages the on-call engineer.
-    pub notifier: N,
 }
 
 #[cfg(test)]

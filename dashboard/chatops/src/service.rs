@@ -40,6 +40,7 @@ use crate::slack::press::{
 use crate::slack::press_log::ButtonClickLog;
 use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
+use picket_core::blind_spot::BlindSpot;
 use picket_core::ids::ClusterName;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult};
@@ -57,10 +58,10 @@ use tokio::task::JoinSet;
 const CONCURRENT_CLICKS_MAX: u32 = 64;
 /// How long a shutdown waits for button clicks in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pauses after failed attempts to follow the ledger.
+/// Pauses after failed attempts to follow the ledger. Longer ones would count as silence.
 const LEDGER_POLL_BACKOFF: RetryLimits = RetryLimits {
     base_ms: 500,
-    cap_ms: 10_000,
+    cap_ms: 5_000,
     attempts: u32::MAX,
 };
 
@@ -225,9 +226,17 @@ impl<A: Approver> ChatOps<A> {
             ));
         }
         for store in [&chat.store, &chat.parts_store] {
-            store.update_and_save(|sent_log| sent_log.retain_receivers(&receivers))?;
+            if let Err(error) = store.update_and_save(|log| log.retain_receivers(&receivers)) {
+                tracing::error!(%error, "cannot record sent messages; sending them anyway");
+            }
         }
         Ok(chat)
+    }
+
+    /// Returns the records of sent messages, in the order of [`SENT_LOG_FILES`].
+    #[must_use]
+    pub fn sent_logs(&self) -> [Arc<SentMessageLogFile>; 2] {
+        [self.store.clone(), self.parts_store.clone()]
     }
 
     /// Returns what the caller must keep current. Without it, a team's messages have no details.
@@ -488,12 +497,12 @@ async fn follow_ledger<C: Coordinator>(
         let last_error = queues
             .iter()
             .find_map(|queue| Some(name_receiver(queue.receiver(), queue.last_error()?)));
-        reporter.record_step(
-            followed
-                .as_ref()
-                .copied()
-                .and_then(|()| last_error.as_ref().map_or(Ok(()), Err)),
-        );
+        // Pages do not need the coordinator.
+        let outage = followed.as_ref().err().filter(|error| error.is_outage());
+        let spot = outage.map(BlindSpot::without_coordinator);
+        reporter.set_blind_spots("ledger", Vec::from_iter(spot));
+        let refusal = followed.as_ref().err().filter(|_| outage.is_none());
+        reporter.record_step(refusal.or(last_error.as_ref()).map_or(Ok(()), Err));
         let Err(error) = followed else {
             failures = 0;
             continue;

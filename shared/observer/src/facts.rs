@@ -29,17 +29,26 @@ const DIRECT_READ_AFTER_ACTION_MS: i64 = 60_000;
 const EVENT_LAG_MS_MAX: i64 = 7_000;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
-    pub(super) async fn report_cluster_state(
-        &mut self,
-        epoch: u64,
-        now: Timestamp,
-    ) -> PortResult<()> {
+    /// Returns the coordinator's time and its open entries.
+    async fn read_open_entries(&self) -> PortResult<(Timestamp, Vec<LedgerEntry>)> {
         // Read the coordinator's time before reading the cluster, so that the reported state is
         // never older than its timestamp says [M9].
         let echo = self.coordinator.now(self.revision).await?;
         // Read the disruption budget reservations before the cluster too. An action that is claimed
         // meanwhile may then be counted twice, but a released one is never missed.
-        let open = self.coordinator.entries(0).await?;
+        Ok((echo, self.coordinator.entries(0).await?))
+    }
+
+    /// Without the coordinator, the state goes only to the bus.
+    pub(super) async fn report_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
+        let mut open = Vec::new();
+        if self.connected_epoch().is_some() {
+            match self.read_open_entries().await {
+                Ok((echo, entries)) => (self.clock_offset_ms, open) = (echo.since_ms(now), entries),
+                Err(error) => self.coordinator_error = Some(error),
+            }
+        }
+        let echo = now.plus_ms(self.clock_offset_ms);
         let reserved = open
             .iter()
             .filter(|e| e.holds_budget())
@@ -53,9 +62,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .filter(|service| service.cluster == self.settings.cluster);
         self.targets
             .extend(of_cluster.map(|service| (service.clone(), echo)));
-        self.pace_watches(now).await;
-        self.read_playbooks(now).await;
-        self.support_suggestions(epoch, now).await;
+        if let Some(epoch) = self.connected_epoch() {
+            self.pace_watches(now).await;
+            self.read_playbooks(now).await;
+            self.support_suggestions(epoch, now).await;
+        }
         let rolling_out = self.actions_rolling_out(&open).await;
         let read = self
             .reader
@@ -90,13 +101,22 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let cluster = self.settings.cluster.clone();
         let mut facts = ClusterFacts {
             cluster,
-            observer_epoch: epoch,
+            observer_epoch: self.epoch.unwrap_or_default(),
             seq: self.seq,
             echo,
             graph_version: self.graph.version(),
             services,
         };
-        self.report_cluster_state_changes(&facts).await?;
+        if self.connected_epoch().is_some() {
+            let reported = self.report_cluster_state_changes(&facts).await;
+            if self.epoch.is_none() {
+                self.stand_by(now);
+                return reported;
+            }
+            self.coordinator_error = reported.err();
+        }
+        // The agents know by this number that the observer is alive.
+        self.seq = self.seq.max(facts.seq + 1);
         facts.echo = seen_at;
         self.published
             .load_from_bus(&self.bus, &facts.cluster, facts.echo)
@@ -114,12 +134,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             readings: BTreeMap::new(),
             services_apart: true,
         };
-        self.bus
-            .put(
-                &topics::facts_topic(&self.settings.cluster),
-                to_json_bytes(&published),
-            )
-            .await
+        self.known = Some(facts);
+        self.pods_read_at = now;
+        let topic = topics::FACTS.of(&self.settings.cluster);
+        topic.put(&self.bus, &published).await
     }
 
     /// Returns the actions that hold a share of the budget and whose change has reached their

@@ -13,11 +13,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.graph.forget_calls_before(
             now.plus_ms(-IDLE_REFRESHES_BEFORE_EDGE_EXPIRY * self.settings.graph_refresh_ms),
         );
-        if let Some(posted) = &self.posted {
+        if let Some(known) = &self.known {
             let measured: BTreeSet<_> = self.detector.services().collect();
             self.graph.forget_unconnected(|service| {
                 let is_workload = !service.namespace.is_empty();
-                is_workload && !posted.services.contains_key(service) && !measured.contains(service)
+                is_workload && !known.services.contains_key(service) && !measured.contains(service)
             });
         }
         let mut graph = self.graph.snapshot();

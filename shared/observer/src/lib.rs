@@ -6,6 +6,7 @@
 
 mod activity;
 mod containment;
+mod duty;
 mod evidence;
 mod facts;
 mod failures;
@@ -45,7 +46,7 @@ use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::cluster_problem::ClusterProblem;
-use picket_core::coordination::{Answer, Command, LedgerEntry};
+use picket_core::coordination::LedgerEntry;
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{EntryId, ServiceId};
@@ -68,9 +69,6 @@ use security_rules::FiredRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A standby observer takes over after the active one has missed this many reports of the cluster's
-/// state.
-const MISSED_REPORTS_BEFORE_TAKEOVER: i64 = 4;
 /// The time between two checks for problems in the cluster's API.
 const PROBLEM_SCAN_INTERVAL_MS: i64 = 5_000;
 /// A host counts as failing for this long after a failed call.
@@ -102,6 +100,12 @@ pub struct Observer<B, C, R> {
     /// When another observer took over. This observer stays on standby until the active one stops
     /// reporting the cluster's state.
     standby_since: Option<Timestamp>,
+    /// Why this step goes without the coordinator.
+    coordinator_error: Option<PortError>,
+    /// How far the coordinator's clock was ahead when it last answered.
+    clock_offset_ms: i64,
+    /// The revision of the last facts that were read from the bus.
+    facts_revision: u64,
     seq: u64,
     revision: u64,
     has_read_ledger: bool,
@@ -122,6 +126,8 @@ pub struct Observer<B, C, R> {
     suggestions: suggestions::SuggestionSupport,
     grades: Vec<(EntryId, Outcome)>,
     foreign_changes: ExternalChangeTracker,
+    /// The cluster's state as it was last published on the bus.
+    known: Option<ClusterFacts>,
     /// The last report of the cluster's state that the coordinator accepted.
     posted: Option<ClusterFacts>,
     /// Whether that report began with a full one, of which rule level 1 stores only some fields.
@@ -176,6 +182,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             active: Vec::new(),
             epoch: None,
             standby_since: None,
+            coordinator_error: None,
+            clock_offset_ms: 0,
+            facts_revision: 0,
             seq: 0,
             revision: 0,
             has_read_ledger: false,
@@ -191,6 +200,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             suggestions: suggestions::SuggestionSupport::default(),
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
+            known: None,
             posted: None,
             was_posted_in_full: false,
             published: ServicePublisher::default(),
@@ -235,18 +245,22 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Runs one round: ingests telemetry, updates the service graph, reports the cluster's state
     /// and grades actions. A standby observer only updates its baselines until the active one stops
-    /// reporting.
+    /// reporting. Without the coordinator, an observer still publishes facts, incidents and pages.
     ///
     /// # Errors
-    /// Returns an error if a port is unavailable. The caller can call this again without loss.
+    /// Returns an error if a port is unavailable, except that a coordinator without an answer is a
+    /// blind spot. The caller can call this again without loss.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
-        let epoch = match self.epoch {
-            Some(epoch) => epoch,
-            None if !self.should_register(now).await? => {
-                return self.ingest_telemetry(now).await;
-            }
-            None => self.register(now).await?,
-        };
+        if self.take_duty(now).await? {
+            self.work(now).await?;
+        } else {
+            self.ingest_telemetry(now).await?;
+        }
+        let refusal = self.coordinator_error.clone();
+        refusal.filter(|e| !e.is_outage()).map_or(Ok(()), Err)
+    }
+
+    async fn work(&mut self, now: Timestamp) -> PortResult<()> {
         if !self.pending_watches.is_empty() {
             // A grade needs what the previous observer saw, even if no facts were accepted yet.
             let (bus, cluster) = (&self.bus, &self.settings.cluster);
@@ -269,23 +283,26 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 }
             }
         }
-        self.ingest_telemetry(now).await?;
+        // No error may keep the problems in the cluster's API from paging.
+        let mut result = self.ingest_telemetry(now).await;
         self.fired_rules.expire(now);
-        if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
-            let reported = self.report_cluster_state(epoch, now).await;
-            if self.epoch.is_none() {
-                self.standby_since = Some(now);
+        if result.is_ok() && mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
+            result = self.report_cluster_state(now).await;
+            if self.standby_since.is_some() {
+                return result;
             }
-            reported?;
-            self.pods_read_at = now;
         }
-        if mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
-            self.publish_graph(now).await?;
+        if result.is_ok() && mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
+            result = self.publish_graph(now).await;
         }
-        self.publish_cluster_state(now).await?;
-        self.follow_ledger(now).await?;
+        result.and(self.publish_cluster_state(now).await)?;
+        if self.connected_epoch().is_some() {
+            self.coordinator_error = self.follow_ledger(now).await.err();
+        }
         let inspected = Box::pin(self.inspect_next_suspect(now)).await;
-        self.send_grades(epoch).await?;
+        if let Some(epoch) = self.connected_epoch() {
+            self.coordinator_error = self.send_grades(epoch).await.err();
+        }
         inspected?;
         Box::pin(self.isolated.step(&self.bus, &self.reader, now)).await?;
         // These come last, because no action may wait for them.
@@ -321,6 +338,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         spots.extend(self.failures.blind_spot());
         spots.extend(self.logs.iter().flat_map(logs::LogSchedule::blind_spots));
         spots.extend(self.published.lost_graph.clone());
+        spots.extend(
+            self.coordinator_error
+                .as_ref()
+                .map(BlindSpot::without_coordinator),
+        );
         spots.extend(self.objects.as_ref().and_then(ObjectPublisher::blind_spot));
         spots
     }
@@ -347,7 +369,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             self.search_suspects(now).await;
         }
         if is_scan_due && let Some(found) = &self.listed_problems {
-            let facts = self.posted.as_ref().map(|facts| &facts.services);
+            let facts = self.known.as_ref().map(|facts| &facts.services);
             let is_seen_by_agents = self
                 .others_at
                 .0
@@ -408,7 +430,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.edges
             .forget_failures_before(now.plus_ms(-FAILED_HOST_AGE_MS_MAX));
         // While the cluster is unknown, so is the end of a failure.
-        let (Some(problems), Some(posted)) = (&self.listed_problems, &self.posted) else {
+        let (Some(problems), Some(known)) = (&self.listed_problems, &self.known) else {
             return;
         };
         // The observer's own anomalies make the suspects known by the time an agent diagnoses.
@@ -419,52 +441,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             anomalies: own.chain(self.problems.anomalies_of_agents()).collect(),
             graph: &self.graph,
             edges: &self.edges,
-            facts: &posted.services,
+            facts: &known.services,
         };
         self.failures.search(&self.reader, &seen, now).await;
         self.problems.note_suspects(self.failures.found());
-    }
-
-    async fn register(&mut self, now: Timestamp) -> PortResult<u64> {
-        let id = format!("register-observer-{}-{}", self.settings.cluster, now.0);
-        match self
-            .coordinator
-            .submit(id.into(), Command::Register)
-            .await?
-        {
-            Answer::Epoch { epoch } => {
-                self.epoch = Some(epoch);
-                if self.standby_since.take().is_some() {
-                    // The other observer has published meanwhile, so these read the bus again.
-                    self.problems = ProblemIncidents::default();
-                    self.names = PublishedNames::default();
-                    self.published.read_again();
-                }
-                if let Some(objects) = &mut self.objects {
-                    objects.forget_published();
-                }
-                Ok(epoch)
-            }
-            other => Err(PortError::refused("register", format!("{other:?}"))),
-        }
-    }
-
-    /// A standby observer takes over if the active one has missed several reports to the coordinator.
-    async fn should_register(&self, now: Timestamp) -> PortResult<bool> {
-        let Some(since) = self.standby_since else {
-            return Ok(true);
-        };
-        let silence_ms = MISSED_REPORTS_BEFORE_TAKEOVER * self.settings.facts_period_ms;
-        // The other one needs time for its first report, or the two would displace each other.
-        if now.since_ms(since) <= silence_ms {
-            return Ok(false);
-        }
-        let age_ms = self
-            .coordinator
-            .status()
-            .await?
-            .silence_ms(&self.settings.cluster);
-        Ok(age_ms.is_none_or(|age_ms| age_ms > silence_ms))
     }
 
     async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
@@ -533,7 +513,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .newest_event_time()
             .map_or(now, |newest| newest.min(now));
         if mark_if_due(&mut self.tick_at, data_now, self.settings.tick_ms) {
-            if let Some(facts) = self.posted.as_ref().filter(|_| !is_past) {
+            if let Some(facts) = self.known.as_ref().filter(|_| !is_past) {
                 let readings = |service: &ServiceId| self.published.readings(service);
                 self.detector.observe_workloads(facts, readings, data_now);
             }

@@ -65,7 +65,7 @@ impl<B: Bus, C, R> Observer<B, C, R> {
             .await?;
         let source = self.logs.as_ref().map(|logs| &logs.source);
         let is_busy = self.logs.as_ref().is_some_and(LogSchedule::is_busy);
-        let watched = self.posted.as_ref().map(|facts| &facts.services);
+        let watched = self.known.as_ref().map(|facts| &facts.services);
         for query in
             queries.filter(|query| watched.is_some_and(|all| all.contains_key(&query.service)))
         {
@@ -81,7 +81,7 @@ impl<B: Bus, C, R> Observer<B, C, R> {
     }
 
     fn start_reading_logs(&mut self, now: Timestamp) {
-        let (Some(logs), Some(posted)) = (&mut self.logs, &self.posted) else {
+        let (Some(logs), Some(known)) = (&mut self.logs, &self.known) else {
             return;
         };
         if !mark_if_due(&mut logs.planned_at, now, PLAN_INTERVAL_MS) {
@@ -109,7 +109,7 @@ impl<B: Bus, C, R> Observer<B, C, R> {
             onset: one.since,
             leaves_work_undone: false,
         }));
-        let workloads = posted.services.keys().map(|id| {
+        let workloads = known.services.keys().map(|id| {
             let readings = self.published.readings(id);
             (id, readings.and_then(|known| known.wiring.as_deref()))
         });

@@ -103,7 +103,7 @@ impl<B, C, R> Observer<B, C, R> {
                 .into_iter()
                 .chain([target.clone()]);
             around.extend(shared.flat_map(|one| self.graph.dependants(&one)));
-            let workloads = self.posted.iter().flat_map(|all| all.services.keys());
+            let workloads = self.known.iter().flat_map(|all| all.services.keys());
             let hints = workloads.flat_map(|caller| {
                 let callees = self.hinted_callees(caller).into_iter().flatten();
                 callees.map(move |callee| (caller, callee))

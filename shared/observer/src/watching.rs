@@ -78,7 +78,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// only count instances.
     fn pods_of(&self, service: &ServiceId) -> Option<(Timestamp, WorkloadPods)> {
         let counted = || {
-            let facts = self.posted.as_ref()?.services.get(service)?;
+            let facts = self.known.as_ref()?.services.get(service)?;
             Some(WorkloadPods {
                 desired: facts.desired,
                 current: PodGroup {

@@ -12,6 +12,7 @@ use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, Decision, LedgerEntry, WatchPage,
 };
 use picket_core::ids::{AgentKind, ClusterName, Principal, RequestId, ServiceId};
+use picket_core::pages::PageUrlSender;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator, Notifier, PortResult};
 use picket_core::proposal::Proposal;
@@ -87,7 +88,8 @@ impl Coordinator for Outbox {
 struct Installation {
     bus: InMemoryBus,
     outbox: Outbox,
-    agents: AgentGroup<InMemoryBus, Outbox, EvidenceEngine, AgentPolicyCheck, Outbox>,
+    agents: AgentGroup<InMemoryBus, Outbox, EvidenceEngine, AgentPolicyCheck>,
+    page_sender: PageUrlSender,
     pages: Vec<Said>,
     proposals: Vec<Said>,
 }
@@ -113,7 +115,6 @@ impl Installation {
             policy: AgentPolicyCheck {
                 rules: config.limit_rules(),
             },
-            notifier: outbox.clone(),
         };
         let process = AgentProcess {
             name: "replay".to_owned(),
@@ -126,10 +127,12 @@ impl Installation {
             check_acceptance: Arc::new(|_, _| None),
         };
         let members = [(agent_profile(AgentKind::Sre), ports)];
+        let agents = picket_assembly::agents(config, process, members);
         Ok(Self {
             bus,
             outbox,
-            agents: picket_assembly::agents(config, process, members),
+            page_sender: agents.page_sender(),
+            agents,
             pages: Vec::new(),
             proposals: Vec::new(),
         })
@@ -137,6 +140,9 @@ impl Installation {
 
     async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         self.agents.step(now).await?;
+        self.page_sender
+            .send_all(&self.bus, &self.outbox, None)
+            .await?;
         for sent in self.outbox.sent().drain(..) {
             match sent {
                 Sent::Proposal(proposal) => self.proposals.push(Said {

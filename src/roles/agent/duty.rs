@@ -3,9 +3,11 @@
 use crate::process::election::{
     CALL_DEADLINE, CAMPAIGN_INTERVAL, Candidate, LEASE_TTL_MS, Standing,
 };
+use crate::process::fail_fast::FailFast;
 use picket_agent_runtime::ReplicaLease;
 use picket_core::blind_spot::BlindSpot;
-use picket_core::ports::{Coordinator, HealthReporter, PortError};
+use picket_core::ids::AgentKind;
+use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError};
 use picket_core::scope::FencingToken;
 use std::time::Instant;
 use tokio::sync::Notify;
@@ -23,27 +25,37 @@ pub fn new_lease(speed: f64) -> ReplicaLease {
 
 /// Renews the lease until the future is dropped, and at once when the fleet has changed. While the
 /// coordinator has a node of an earlier release, one elected replica works on all clusters.
-pub async fn renew<C: Coordinator>(
+pub async fn renew<C: Coordinator + Clone + 'static>(
     lease: &ReplicaLease,
-    (coordinator, candidate): (&C, &mut Candidate<C>),
+    (coordinator, candidate): (&FailFast<C>, &mut Candidate<C>),
     fleet_changed: &Notify,
     speed: f64,
 ) {
     let interval = CAMPAIGN_INTERVAL.div_f64(speed.min(PACE_MAX));
+    let coordinator = coordinator.with_deadline(CALL_DEADLINE);
     loop {
-        match tokio::time::timeout(CALL_DEADLINE, lease.renew(coordinator)).await {
-            Ok(Ok(())) => candidate.resign().await,
-            Ok(Err(PortError::Refused { .. })) => match candidate.campaign().await {
+        match lease.renew(&coordinator).await {
+            Ok(()) => candidate.resign().await,
+            Err(PortError::Refused { .. }) => match candidate.campaign().await {
                 Ok(Standing::Elected) => lease.work_alone(candidate.token()),
                 Ok(Standing::Standby) => lease.work_alone(None),
                 // A still earlier coordinator holds no elections.
                 Err(PortError::Refused { .. }) => lease.work_alone(Some(FencingToken(1))),
                 Err(_) => {}
             },
-            // No agent can take a step without the coordinator, and the step reports that.
-            Ok(Err(_)) | Err(_) => {}
+            // The step reports a coordinator that does not answer.
+            Err(_) => {}
         }
         _ = tokio::time::timeout(interval, fleet_changed.notified()).await;
+    }
+}
+
+/// Shares the clusters with the other replicas while the coordinator does not, until it is dropped.
+pub async fn meet_peers(lease: &ReplicaLease, bus: &impl Bus, kind: AgentKind, speed: f64) {
+    loop {
+        // The step reports a bus that does not answer.
+        _ = lease.meet_peers(bus, kind).await;
+        tokio::time::sleep(CAMPAIGN_INTERVAL.div_f64(speed.min(PACE_MAX))).await;
     }
 }
 

@@ -6,9 +6,7 @@ use picket_agent_runtime::{AgentGroup, IncidentCase};
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident_curves::IncidentCurves;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::telemetry_coverage::TelemetryCoverage;
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -101,7 +99,6 @@ impl HistorySync {
             impl Coordinator,
             impl DiagnosticEngine,
             impl SafetyPolicyEngine,
-            impl Notifier,
         >,
         has_stepped: bool,
         now: Timestamp,

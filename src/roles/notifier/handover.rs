@@ -3,7 +3,7 @@
 
 use futures::StreamExt as _;
 use picket_adapters::clock::wall_clock;
-use picket_chatops::bridge::sent_log::replace_file_atomically;
+use picket_chatops::bridge::sent_log::{SentMessageLogFile, replace_file_atomically};
 use picket_chatops::service::SENT_LOG_FILES;
 use picket_core::ports::Bus;
 use picket_core::time::Timestamp;
@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -44,13 +45,19 @@ fn file_names() -> impl Iterator<Item = &'static str> {
     SENT_LOG_FILES.into_iter().chain(OTHER_FILES)
 }
 
-fn read_records(folder: &Path) -> Records {
+/// The open records of sent messages, in the order of [`SENT_LOG_FILES`].
+type SentLogs = [Arc<SentMessageLogFile>];
+
+/// On a full disk, only `logs` have the newest messages.
+fn read_records(folder: &Path, logs: &SentLogs) -> Records {
     let read_at = wall_clock().plus_ms(-FILE_TIME_LAG_MS);
     let files = file_names().filter_map(|name| {
         let text = std::fs::read_to_string(folder.join(name)).ok()?;
         Some((name.to_owned(), text))
     });
-    let files = files.collect();
+    let open = SENT_LOG_FILES.iter().zip(logs);
+    let unsaved = open.filter_map(|(&name, log)| Some((name.to_owned(), log.unsaved_text()?)));
+    let files = files.chain(unsaved).collect();
     Records { read_at, files }
 }
 
@@ -82,17 +89,17 @@ fn own_address() -> Option<IpAddr> {
 }
 
 /// Publishes the records at the end of a turn.
-pub async fn publish_once(bus: &impl Bus, folder: &Path) {
-    if !put(bus, records_topic(), &read_records(folder)).await {
+pub async fn publish_once(bus: &impl Bus, folder: &Path, logs: &SentLogs) {
+    if !put(bus, records_topic(), &read_records(folder, logs)).await {
         tracing::warn!("the bus did not take the record of sent messages; expect duplicates");
     }
 }
 
 /// Publishes the records whenever they change, and this notifier's address.
-pub async fn keep_publishing(bus: &impl Bus, folder: &Path) -> Infallible {
+pub async fn keep_publishing(bus: &impl Bus, folder: &Path, logs: &SentLogs) -> Infallible {
     let mut published = Records::default();
     loop {
-        let records = read_records(folder);
+        let records = read_records(folder, logs);
         let is_due = records.files != published.files
             || records.read_at.since_ms(published.read_at) >= REFRESH_MS;
         if is_due && put(bus, records_topic(), &records).await {
@@ -106,12 +113,14 @@ pub async fn keep_publishing(bus: &impl Bus, folder: &Path) -> Infallible {
     }
 }
 
-/// Replaces the files in the folder with newer ones from the bus.
-pub async fn take_over(bus: &impl Bus, folder: &Path) {
+/// Replaces the files in the folder with newer ones from the bus. Returns those that the disk did not
+/// take, for [`load_unwritten`].
+pub async fn take_over(bus: &impl Bus, folder: &Path) -> BTreeMap<&'static str, String> {
+    let mut unwritten = BTreeMap::new();
     let records = get::<Records>(bus, records_topic()).await;
     let is_current = |found: &Records| wall_clock().since_ms(found.read_at) < RECORDS_AGE_MAX_MS;
     let Some(records) = records.filter(is_current) else {
-        return;
+        return unwritten;
     };
     let read_at = UNIX_EPOCH + Duration::from_millis(records.read_at.0.unsigned_abs());
     for name in file_names() {
@@ -121,7 +130,19 @@ pub async fn take_over(bus: &impl Bus, folder: &Path) {
         if let Some(text) = records.files.get(name).filter(|_| !is_newer)
             && let Err(error) = replace_file_atomically(&path, text.as_bytes())
         {
-            tracing::warn!(%error, file = name, "cannot take a record over; expect duplicates");
+            tracing::warn!(%error, file = name, "cannot write a record of sent messages");
+            unwritten.insert(name, text.clone());
+        }
+    }
+    unwritten
+}
+
+/// Keeps in memory what [`take_over`] could not write, so that a full disk repeats no page.
+pub fn load_unwritten(unwritten: &BTreeMap<&str, String>, logs: &SentLogs) {
+    for (name, log) in SENT_LOG_FILES.iter().zip(logs) {
+        if let Some(Ok(newer)) = unwritten.get(name).map(|text| serde_json::from_str(text)) {
+            // The failure to write has been logged.
+            _ = log.update_and_save(|known| *known = newer);
         }
     }
 }
@@ -173,16 +194,16 @@ mod tests {
         for file in [name, other] {
             std::fs::write(first.path().join(file), "first").unwrap();
         }
-        let mut outdated = read_records(first.path());
+        let mut outdated = read_records(first.path(), &[]);
         outdated.read_at = outdated.read_at.plus_ms(-RECORDS_AGE_MAX_MS);
         assert!(put(&bus, records_topic(), &outdated).await);
         take_over(&bus, second.path()).await;
         assert!(!second.path().join(name).exists());
 
-        publish_once(&bus, first.path()).await;
+        publish_once(&bus, first.path(), &[]).await;
         std::fs::write(second.path().join(other), "second").unwrap();
         take_over(&bus, second.path()).await;
-        let files = read_records(second.path()).files;
+        let files = read_records(second.path(), &[]).files;
         assert_eq!([&files[name], &files[other]], ["first", "second"]);
     }
 

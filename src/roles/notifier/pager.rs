@@ -2,29 +2,68 @@
 //! contains an address.
 
 use picket_core::ports::{Notifier, PortError, PortResult};
-use reqwest::{Client, Url};
+use reqwest::{Client, RequestBuilder, Url};
 use std::time::Duration;
-
-/// Sends pages to the log and optionally to an HTTP address.
-#[derive(Clone, Debug)]
-pub struct Pager {
-    /// An unusable address fails each page, but does not stop the role.
-    receiver: Option<Result<(Client, Url), String>>,
-}
 
 /// Timeout of the HTTP request that delivers a page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An address that may contain a secret, and that no error therefore names.
+#[derive(Clone)]
+pub struct SecretUrl {
+    name: &'static str,
+    /// An unusable address fails each call, but does not stop the role.
+    target: Result<(Client, Url), String>,
+}
+
+impl SecretUrl {
+    /// Returns `None` if `url` is empty. Errors call it `name`.
+    #[must_use]
+    pub fn new(name: &'static str, url: &str, timeout: Duration) -> Option<Self> {
+        let open = || {
+            let url = Url::parse(url).map_err(|error| error.to_string())?;
+            let client = picket_http::client_for(&url).timeout(timeout).build();
+            Ok((client.map_err(picket_http::describe_error)?, url))
+        };
+        (!url.is_empty()).then(|| Self {
+            name,
+            target: open(),
+        })
+    }
+
+    /// # Errors
+    /// Returns `Unavailable` unless the answer is a success.
+    pub async fn get(&self) -> PortResult<()> {
+        self.send(|http, url| http.get(url)).await
+    }
+
+    async fn send(&self, request: impl FnOnce(Client, Url) -> RequestBuilder) -> PortResult<()> {
+        let unavailable = |why: String| PortError::Unavailable {
+            what: self.name.to_owned(),
+            why,
+        };
+        let (http, url) = self.target.clone().map_err(unavailable)?;
+        match request(http, url).send().await {
+            Ok(answer) if answer.status().is_success() => Ok(()),
+            Ok(answer) => Err(unavailable(answer.status().to_string())),
+            Err(error) => Err(unavailable(picket_http::describe_error(error))),
+        }
+    }
+}
+
+/// Sends pages to the log and optionally to an HTTP address.
+#[derive(Clone)]
+pub struct Pager(Option<SecretUrl>);
 
 impl Pager {
     /// Creates a pager. With an empty `url`, pages only go to the log.
     #[must_use]
     pub fn new(url: &str) -> Self {
-        let receiver = (!url.is_empty()).then(|| {
-            let url = Url::parse(url).map_err(|error| error.to_string())?;
-            let client = picket_http::client_for(&url).timeout(PAGE_TIMEOUT).build();
-            Ok((client.map_err(picket_http::describe_error)?, url))
-        });
-        Self { receiver }
+        Self(SecretUrl::new(
+            "the pager at mesh.page_url",
+            url,
+            PAGE_TIMEOUT,
+        ))
     }
 }
 
@@ -32,21 +71,11 @@ impl Notifier for Pager {
     async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
         // Teams find pages in their logs by this target.
         tracing::warn!(target: "picket::roles::pager", key, text, "page");
-        let Some(receiver) = self.receiver.clone() else {
+        let Some(receiver) = &self.0 else {
             return Ok(());
         };
-        // The error omits the address, which may contain a secret.
-        let unavailable = |why: String| PortError::Unavailable {
-            what: "the pager at mesh.page_url".to_owned(),
-            why,
-        };
-        let (http, url) = receiver.map_err(unavailable)?;
         let page = serde_json::json!({ "key": key, "text": text });
-        match http.post(url).json(&page).send().await {
-            Ok(answer) if answer.status().is_success() => Ok(()),
-            Ok(answer) => Err(unavailable(answer.status().to_string())),
-            Err(error) => Err(unavailable(picket_http::describe_error(error))),
-        }
+        receiver.send(|http, url| http.post(url).json(&page)).await
     }
 }
 

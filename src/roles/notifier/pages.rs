@@ -1,9 +1,10 @@
 //! Takes pages from the bus to the channels: those of the observer, and those of the agents.
 
+use crate::process::fail_fast::FailFast;
 use picket_chatops::bridge::problems::ProblemsView;
 use picket_chatops::routing::surroundings::Surroundings;
-use picket_core::ids::ClusterName;
-use picket_core::pages::{Author, Mutes, PageUrlSender, PublishedPages};
+use picket_core::blind_spot::BlindSpot;
+use picket_core::pages::{Mutes, PageUrlSender, PublishedPages};
 use picket_core::ports::{Bus, Coordinator, Notifier, PortResult};
 use picket_core::steering::Steering;
 use picket_core::time::Timestamp;
@@ -20,38 +21,46 @@ const MUTES_INTERVAL: Duration = Duration::from_secs(5);
 /// Names are read anew this often, so that those which the bus has deleted do not pile up.
 const NAMES_LIFETIME: Duration = Duration::from_secs(86_400);
 
-/// Sends the pages of one cluster's observer to the pager until the future is dropped. It runs beside
-/// the observer, so that a pager that is down does not delay the observer's reports.
-pub async fn forward_pages<B: Bus>(
-    bus: B,
-    cluster: ClusterName,
+/// The kind of blind spot with which a role reports that `mesh.page_url` lacks its pages.
+pub const PAGER_FAILS: &str = "page_url_fails";
+
+/// Sends pages to the pager until the future is dropped. It runs beside the steps of their author, so
+/// that a slow pager holds up none of them. `report` gets the sender's blind spots when they change.
+pub async fn forward_pages(
+    mut sender: PageUrlSender,
+    bus: impl Bus,
     pager: impl Notifier,
-    coordinator: impl Coordinator,
+    coordinator: impl Coordinator + Clone + 'static,
+    report: impl Fn(Vec<BlindSpot>),
 ) {
-    let mut ticks = tokio::time::interval(POLL_INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let coordinator = FailFast::new(coordinator).with_deadline(POLL_INTERVAL);
     let (mut is_failing, mut mutes) = (false, KnownMutes::default());
-    let mut sender = PageUrlSender::new(cluster, Author::Observer);
     loop {
-        ticks.tick().await;
         let sent = async {
             sender.read(&bus).await?;
             let is_fresh = sender.has_open_page() && mutes.refresh(&coordinator).await;
             if !sender.is_due(mutes.current()) {
-                return Ok(());
+                return Ok(false);
             }
             if !is_fresh {
                 mutes.read(&coordinator).await;
             }
-            sender.send(&bus, &pager, mutes.current()).await
+            sender.send_next(&bus, &pager, mutes.current()).await
         };
-        let sent: PortResult<()> = sent.await;
-        if let Err(error) = &sent
-            && !is_failing
-        {
-            tracing::warn!(%error, "failed to send a page; retrying");
+        let sent: PortResult<bool> = sent.await;
+        if sent.is_err() != std::mem::replace(&mut is_failing, sent.is_err()) {
+            report(Vec::from_iter(sent.as_ref().err().map(|error| {
+                tracing::warn!(%error, "failed to send a page; retrying");
+                BlindSpot::new(
+                    PAGER_FAILS,
+                    format!("Pages do not reach mesh.page_url: {error}."),
+                    "Check that address and its receiver. Picket keeps trying.",
+                )
+            })));
         }
-        is_failing = sent.is_err();
+        if sent != Ok(true) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 }
 
@@ -75,7 +84,7 @@ impl KnownMutes {
     }
 
     async fn read(&mut self, coordinator: &impl Coordinator) {
-        if let Ok(Ok(status)) = tokio::time::timeout(POLL_INTERVAL, coordinator.status()).await {
+        if let Ok(status) = coordinator.status().await {
             self.known = Some((status.steering, status.now, Instant::now()));
         }
         self.asked_at = Some(Instant::now());
@@ -90,12 +99,13 @@ impl KnownMutes {
 /// Polls the bus for pages about all clusters, which the chat channels then post. Polling stops
 /// when the returned view is dropped. The view keeps pages that the bus has deleted.
 #[must_use]
-pub fn watch_pages<B: Bus + 'static, C: Coordinator + 'static>(
+pub fn watch_pages<B: Bus + 'static, C: Coordinator + Clone + 'static>(
     bus: B,
     coordinator: C,
     surroundings: watch::Sender<Surroundings>,
 ) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
+    let coordinator = FailFast::new(coordinator).with_deadline(POLL_INTERVAL);
     tokio::spawn(async move {
         let (mut pages, mut revision) = (PublishedPages::default(), 0);
         let mut ticks = tokio::time::interval(POLL_INTERVAL);

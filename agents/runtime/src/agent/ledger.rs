@@ -13,7 +13,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::mitigation::MITIGATION;
 use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
+    Bus, Coordinator, DiagnosticEngine, PortError, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -21,9 +21,7 @@ use picket_core::topics;
 /// How long the agent remembers Picket's own actions.
 const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     pub(super) async fn follow_ledger(
         &mut self,
         entries: &[LedgerEntry],
@@ -69,7 +67,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let has_request = earlier.details().requested_entry.is_some();
         // The process may have ended before it wrote the entry into the record.
         let mut entries = Vec::<LedgerEntry>::new();
-        if earlier.diagnosis.is_some() || !earlier.incident.is_episode() {
+        if !self.is_cut_off && (earlier.diagnosis.is_some() || !earlier.incident.is_episode()) {
             let ended = if earlier.entry.is_some() || has_request {
                 ENDED_ENTRIES_MAX
             } else {
@@ -99,13 +97,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let page = topics::INCIDENT_PAGE.at(&id);
         let page = page.get_new(&self.ports.bus, &mut 0).await?;
         let page = page.filter(|page| page.over_at.is_none());
-        if entry.is_none() && earlier.needs_person_since.is_none() && page.is_none() && !has_request
-        {
+        // The agents start over when the coordinator returns, and need the entry's id then.
+        let unread = earlier.entry.filter(|_| self.is_cut_off);
+        let has_entry = entry.is_some() || unread.is_some();
+        if !has_entry && earlier.needs_person_since.is_none() && page.is_none() && !has_request {
             return Ok(None);
         }
         let mut case = IncidentCase::new(earlier.incident, now, now);
         (case.diagnosis, case.models.investigation) = (earlier.diagnosis, earlier.investigation);
         case.useless = useless;
+        case.entry = unread;
         case.needs_person_since = earlier.needs_person_since;
         case.worsened_at = earlier.worsened_at;
         case.paged = page.is_some();
@@ -220,6 +221,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .await
     }
 
+    /// Makes up for the withdrawals that could not be sent.
+    pub(crate) async fn withdraw_after_outage(&self, now: Timestamp) -> PortResult<()> {
+        for case in self.cases.values() {
+            self.withdraw_needless(case, now).await?;
+        }
+        Ok(())
+    }
+
     /// Withdraws a repair that has not started, if its incident has ended or has another cause.
     pub(super) async fn withdraw_needless(
         &self,
@@ -249,6 +258,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         command: Command,
         now: Timestamp,
     ) -> PortResult<()> {
+        if self.is_cut_off {
+            return Ok(());
+        }
         let request_id = format!("refresh-{entry}-{}", now.0).into();
         match self.ports.coordinator.submit(request_id, command).await {
             // A coordinator group that still has a node of an earlier release refuses `Withdraw`.

@@ -6,17 +6,13 @@ use picket_core::action::Action;
 use picket_core::case_decision::CaseDecision;
 use picket_core::ids::IncidentId;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::steering::IncidentRef;
 
 /// Each denied proposal is a ledger entry, and a cooldown lasts minutes.
 const COOLDOWN_RETRY_DELAY_MS: i64 = 60_000;
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     /// Applies to the open cases what people have allowed or asked for.
     pub(super) async fn follow_people(&mut self, round: StepInputs<'_>) -> PortResult<()> {
         let (status, now) = (round.status, round.now);

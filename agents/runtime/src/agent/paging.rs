@@ -1,4 +1,4 @@
-//! Publishes which incidents need a person, and sends the agent's pages to `mesh.page_url`.
+//! Publishes which incidents need a person.
 
 use super::Agent;
 use crate::IncidentCase;
@@ -6,15 +6,12 @@ use crate::case::is_context;
 use crate::cluster::ClusterView;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::cluster_problem::is_about_unreached_pods;
-use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{ClusterName, EntryId, IncidentId, ServiceId};
 use picket_core::severity::has_impact;
 
-use picket_core::pages::{Author, PageUrlSender, ProblemPage};
+use picket_core::pages::ProblemPage;
 
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,27 +21,7 @@ const OTHER_OFFERS_MAX: usize = 8;
 /// Metrics show a crash up to this much later.
 const CRASH_LAG_MS: i64 = 60_000;
 
-/// The pages about requested actions and suspended playbooks.
-#[derive(Default)]
-pub(super) struct ActionPages {
-    /// The key and the text of each, by the name under which the bus marks it as sent.
-    pub unsent: BTreeMap<String, (String, String)>,
-    retry_at: Timestamp,
-}
-
-/// One for each cluster in which a case has a page.
-#[derive(Default)]
-pub(super) struct PageSenders {
-    of_clusters: BTreeMap<ClusterName, PageUrlSender>,
-    /// True if a page was published since they last read the bus.
-    has_news: bool,
-    /// A pager that is down must not cost each step a timeout.
-    retry_at: Timestamp,
-}
-
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     /// Gives the open cases their measured harm and their outages as the newest reports show them.
     pub(crate) fn refresh_harm(
         &mut self,
@@ -222,72 +199,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if case.paging.published.as_ref() != Some(&page) {
             let topic = topics::INCIDENT_PAGE.at(&page.incident);
             topic.put(&self.ports.bus, &page).await?;
-            self.page_senders.has_news = true;
         }
         case.paged = true;
         case.paging.published = Some(page);
         case.paging.renewed_at = now;
-        Ok(())
-    }
-
-    /// Sends what `mesh.page_url` should know now. `status` is that of this step, which has one
-    /// every few seconds while a case is open.
-    pub(crate) async fn send_pages(
-        &mut self,
-        status: Option<&CoordinatorStatus>,
-        now: Timestamp,
-    ) -> PortResult<()> {
-        let fresh;
-        let status = match status {
-            _ if now < self.page_senders.retry_at => return Ok(()),
-            Some(status) => status,
-            None if self.page_senders.has_news => {
-                fresh = self.ports.coordinator.status().await?;
-                &fresh
-            }
-            None => return Ok(()),
-        };
-        self.page_senders.has_news = false;
-        let mut earlier = std::mem::take(&mut self.page_senders.of_clusters);
-        let senders = &mut self.page_senders.of_clusters;
-        for page in self.cases.values().flat_map(|case| &case.paging.published) {
-            let cluster = &page.workload.cluster;
-            senders.entry(cluster.clone()).or_insert_with(|| {
-                let new = || PageUrlSender::new(cluster.clone(), Author::Agent(self.profile.kind));
-                earlier.remove(cluster).unwrap_or_else(new)
-            });
-        }
-        let (bus, mutes) = (&self.ports.bus, Some((&status.steering, status.now)));
-        let mut result = Ok(());
-        for sender in senders.values_mut() {
-            let sent = async {
-                sender.read(bus).await?;
-                sender.send(bus, &self.ports.notifier, mutes).await
-            };
-            result = result.and(sent.await);
-        }
-        if result.is_err() {
-            self.page_senders.has_news = true;
-            self.page_senders.retry_at = now.plus_ms(self.settings.again_ms);
-        }
-        result
-    }
-
-    /// These pages need no incident, and no mute stops them.
-    pub(crate) async fn page_for_actions(&mut self, now: Timestamp) -> PortResult<()> {
-        let (pages, bus) = (&mut self.action_pages, &self.ports.bus);
-        if pages.unsent.is_empty() || now < pages.retry_at {
-            return Ok(());
-        }
-        pages.retry_at = now.plus_ms(self.settings.again_ms);
-        while let Some((id, (key, text))) = pages.unsent.first_key_value() {
-            let mark = topics::PAGED.at(id).name;
-            if bus.get(&mark, 0).await?.is_none() {
-                self.ports.notifier.notify(key, text).await?;
-                bus.put(&mark, b"{}".to_vec()).await?;
-            }
-            pages.unsent.pop_first();
-        }
         Ok(())
     }
 }

@@ -13,18 +13,14 @@ use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::mitigation::MitigationScope;
 use picket_core::phase::Phase;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 use picket_diagnosis::mitigation::add_costs;
 use picket_diagnosis::signs::add_figures;
 use picket_diagnosis::whereabouts::add_whereabouts;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     pub(super) async fn diagnose(
         &self,
         case: &IncidentCase,
@@ -34,8 +30,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
             return Ok(None);
         };
-        let phase = round.status.phases.get(&kind);
-        let reliability = phase.map(|phase| phase.state.reliability.clone());
         let mut incident = view.current(&case.incident);
         let failure = failure_of(&incident, |service| view.readings(service));
         // A callee that no request reaches has no anomaly.
@@ -47,7 +41,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut context = view.diagnosis_context(
             &incident,
             &self.acts,
-            reliability.unwrap_or_default(),
+            self.phase.reliability.clone(),
             self.experience.all(),
             MitigationScope {
                 permitted: self.profile.mitigations,

@@ -10,18 +10,17 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident::Incident;
 use picket_core::mitigation::PlaybookTurn;
+use picket_core::pages::Notice;
 use picket_core::phase::Phase;
 use picket_core::playbook::{PLAYBOOK, PlaybookRecord};
 use picket_core::ports::{
-    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, PortResult, SafetyPolicyEngine,
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_diagnosis::playbook::reason_not_to_run;
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     pub(crate) fn runs_playbooks(&self) -> bool {
         self.profile.kind == AgentKind::Sre && !self.settings.replay
     }
@@ -151,13 +150,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     Severity::Two,
                     record.way_to_resume()
                 );
-                self.action_pages.unsent.insert(mark.clone(), (key, text));
+                let severity = Severity::Two;
+                self.queue_notice(
+                    mark.clone(),
+                    Notice {
+                        key,
+                        text,
+                        severity,
+                    },
+                );
             }
             self.suspensions.insert(mark);
         }
-        self.action_pages
-            .unsent
-            .retain(|mark, _| !lifted.contains(mark));
+        lifted.iter().for_each(|mark| self.outbox.remove(mark));
     }
 }
 

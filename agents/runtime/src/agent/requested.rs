@@ -10,16 +10,13 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::mitigation::MitigationScope;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::pages::Notice;
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_diagnosis::mitigation::{review_request, size_request};
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     pub(crate) fn answer_query(
         &self,
         query: &ActionQuery,
@@ -91,11 +88,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 entry.severity,
                 describe_request(entry)
             );
-            self.action_pages
-                .unsent
-                .insert(id.to_string(), (format!("{id}|{service}"), text));
+            let (key, severity) = (format!("{id}|{service}"), entry.severity);
+            self.queue_notice(
+                id.to_string(),
+                Notice {
+                    key,
+                    text,
+                    severity,
+                },
+            );
         } else {
-            self.action_pages.unsent.remove(id.as_str());
+            self.outbox.remove(id.as_str());
         }
         let mut changed = Vec::new();
         for (incident, case) in &mut self.cases {

@@ -5,14 +5,10 @@ use crate::cluster::ClusterView;
 use crate::suspects::{failure_of, keys_of_change};
 use picket_core::coordination::Command;
 use picket_core::ids::ClusterName;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    Agent<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     /// Publishes the incidents whose suspects have changed, and withdraws their outdated reverts.
     pub(crate) async fn follow_suspects(
         &mut self,

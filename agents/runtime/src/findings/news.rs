@@ -4,27 +4,20 @@ use super::book::FindingBook;
 use picket_core::finding::Finding;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::ClusterName;
+use picket_core::pages::Notice;
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 /// A path that replaces a worse one, or returns within this time, is no news.
 const MEMORY_MS: i64 = 2 * 3_600_000;
-const RETRY_INTERVAL_MS: i64 = 60_000;
-/// The queue drops its oldest notices when it is full.
-const UNSENT_MAX: usize = 16;
-
-#[derive(Clone)]
-pub(crate) struct Notice {
-    pub key: String,
-    pub text: String,
-}
 
 #[derive(Default)]
 pub(crate) struct News {
     /// The checks whose earlier result is known. The very first only shows what was there before.
     pub has_run: BTreeSet<&'static str>,
-    unsent: VecDeque<Notice>,
-    tried_at: Option<Timestamp>,
+    /// The step takes these at its end.
+    pub unsent: Vec<Notice>,
 }
 
 impl News {
@@ -67,27 +60,10 @@ impl News {
             0 => String::new(),
             count => format!(", and {count} more"),
         };
-        if self.unsent.len() == UNSENT_MAX {
-            self.unsent.pop_front();
-        }
-        self.unsent.push_back(Notice {
+        self.unsent.push(Notice {
+            severity: Severity::Four,
             key: format!("{id}|{}", now.0),
             text: format!("New after a rollout, at {cluster}/{subject}: {summary}{more} (Next: picket finding show {id})"),
         });
-    }
-
-    /// Returns the notice to send now. Call [`Self::mark_sent`] when it has arrived.
-    pub fn due(&mut self, now: Timestamp) -> Option<Notice> {
-        let may_try = self
-            .tried_at
-            .is_none_or(|at| now.since_ms(at).abs() >= RETRY_INTERVAL_MS);
-        let notice = self.unsent.front().filter(|_| may_try)?;
-        self.tried_at = Some(now);
-        Some(notice.clone())
-    }
-
-    pub fn mark_sent(&mut self) {
-        self.unsent.pop_front();
-        self.tried_at = None;
     }
 }

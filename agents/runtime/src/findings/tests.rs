@@ -134,8 +134,7 @@ impl Notifier for &Ports {
     }
 }
 
-type Agents<'a> =
-    AgentGroup<InMemoryBus, ScriptedCoordinator, &'a Ports, AgentPolicyCheck, &'a Ports>;
+type Agents<'a> = AgentGroup<InMemoryBus, ScriptedCoordinator, &'a Ports, AgentPolicyCheck>;
 
 struct Mesh<'a> {
     bus: InMemoryBus,
@@ -162,7 +161,6 @@ fn start_agent<'a>(bus: &InMemoryBus, ports: &'a Ports, now: Timestamp) -> Agent
         policy: AgentPolicyCheck {
             rules: LimitRules::default(),
         },
-        notifier: ports,
     };
     let settings = AgentSettings {
         name: now.0.to_string(),
@@ -194,6 +192,8 @@ impl<'a> Mesh<'a> {
             self.publish_objects().await;
             self.publish_telemetry().await;
             self.agents.step(self.now).await.unwrap();
+            let mut sender = self.agents.page_sender();
+            sender.send_all(&self.bus, &self.ports, None).await.unwrap();
         }
     }
 

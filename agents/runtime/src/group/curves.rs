@@ -29,7 +29,7 @@ const BASIC_SYMPTOMS: [Symptom; 5] = [
     Symptom::TrafficHigh,
 ];
 
-impl<B, C, D, P, N> AgentGroup<B, C, D, P, N> {
+impl<B, C, D, P> AgentGroup<B, C, D, P> {
     /// Returns what the detector still has of an incident, or `None` if no agent knows it.
     #[must_use]
     pub fn curves_of(&self, id: &IncidentId) -> Option<IncidentCurves> {

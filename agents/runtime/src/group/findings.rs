@@ -4,19 +4,16 @@ use super::AgentGroup;
 use crate::agent::Agent;
 use crate::cluster::ClusterView;
 use crate::left_open::InheritedIncidents;
+use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::policy::Policy;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 use picket_detection::{Acceptance, IncidentEvent};
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    AgentGroup<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGroup<B, C, D, P> {
     /// Applies the settings in the policy to the checks and to the detection. All agents share the
     /// detection, which follows the settings of the SRE agent.
     pub fn apply_policy(&mut self, policy: &Policy) {
@@ -65,20 +62,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
             let published = view.findings.publish(&self.agents[0].ports.bus).await;
             result = result.and(stepped).and(published);
-            if let Some(notice) = view.findings.news.due(now) {
-                let sent = self.agents[0]
-                    .ports
-                    .notifier
-                    .notify(&notice.key, &notice.text)
-                    .await;
-                result = result.and(sent.map(|()| view.findings.news.mark_sent()));
+            for notice in view.findings.news.unsent.drain(..) {
+                self.agents[0].queue_notice(Digest::of(notice.key.as_bytes()).0, notice);
             }
         }
         result
     }
 
     async fn update_episodes(
-        agent: &mut Agent<B, C, D, P, N>,
+        agent: &mut Agent<B, C, D, P>,
         view: &mut ClusterView,
         inherited: &mut InheritedIncidents,
         taken_over: &mut Vec<LedgerEntry>,

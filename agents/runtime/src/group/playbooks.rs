@@ -2,11 +2,9 @@
 
 use super::AgentGroup;
 use picket_core::playbook::{PlaybookRecord, Playbooks};
-use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, Notifier, SafetyPolicyEngine};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, SafetyPolicyEngine};
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    AgentGroup<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGroup<B, C, D, P> {
     /// Takes the playbooks of a status. A step reads one itself only while it has work.
     pub fn set_playbooks(&mut self, playbooks: &Playbooks) {
         let Some(agent) = self.agents.iter_mut().find(|one| one.runs_playbooks()) else {

@@ -3,18 +3,14 @@
 use super::AgentGroup;
 use picket_core::action_query::ActionQuery;
 use picket_core::ids::AgentKind;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 
 /// The others wait for the next step, so that queries cannot hold up detection.
 const QUERIES_PER_STEP_MAX: usize = 32;
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    AgentGroup<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGroup<B, C, D, P> {
     pub(super) async fn answer_queries(&mut self, now: Timestamp) -> PortResult<()> {
         let Some(agent) = self
             .agents

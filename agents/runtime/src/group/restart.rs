@@ -4,14 +4,10 @@ use super::AgentGroup;
 use crate::cluster::ClusterView;
 use crate::{AgentSettings, ReplicaLease};
 use picket_core::ids::ClusterName;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::topics;
 
-impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
-    AgentGroup<B, C, D, P, N>
-{
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGroup<B, C, D, P> {
     /// Watches the clusters of this replica's lease from the next step on, and returns them if they
     /// have changed. Under a new lease it starts over, because another replica may have worked
     /// meanwhile; `new_name` gives the arguments for that.
@@ -45,6 +41,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// Watches exactly these clusters from the next step on. Call [`Self::apply_policy`] afterwards.
     pub fn set_clusters(&mut self, names: &[ClusterName]) {
         let before = self.clusters.len();
+        self.outbox.set_clusters(names);
         // The previous replica of a cluster may have left a query unanswered.
         self.query_revision = 0;
         self.clusters.retain(|name, _| names.contains(name));
@@ -75,7 +72,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             ..self.settings.clone()
         };
         let agents = std::mem::take(&mut self.agents).into_iter();
-        *self = Self::new(agents.map(|a| (a.profile, a.ports)), settings, nonce);
+        let members = agents.map(|a| (a.profile, a.ports));
+        *self = Self::with_outbox(members, settings, self.outbox.clone(), nonce);
     }
 
     /// Writes the incidents, pages and post-mortems again. The next steps write the findings.

@@ -32,14 +32,7 @@ impl DiagnosticEngine for &IdlePorts {
     }
 }
 
-impl Notifier for &IdlePorts {
-    async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
-        panic!("unexpected page {text}")
-    }
-}
-
-type TestGroup<'a> =
-    AgentGroup<InMemoryBus, ScriptedCoordinator, &'a IdlePorts, AgentPolicyCheck, &'a IdlePorts>;
+type TestGroup<'a> = AgentGroup<InMemoryBus, ScriptedCoordinator, &'a IdlePorts, AgentPolicyCheck>;
 
 /// Seconds between two reports of the certificate's remaining lifetime.
 const REPORT_INTERVAL_S: usize = 5;
@@ -57,7 +50,6 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
             policy: AgentPolicyCheck {
                 rules: LimitRules::default(),
             },
-            notifier: idle,
         };
         (profile, ports)
     });

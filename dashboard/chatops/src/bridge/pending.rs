@@ -115,14 +115,18 @@ pub enum EnqueueOutcome {
     Full,
 }
 
+/// After this many attempts in a row, a page lets one other message go first. It may be the only one
+/// that the channel fails to take.
+const ATTEMPTS_IN_A_ROW_MAX: u32 = 8;
+
 /// The queue of one channel.
 #[derive(Debug)]
 pub struct PendingItems {
     max: usize,
     order: VecDeque<EntryId>,
     items: BTreeMap<EntryId, QueueItem>,
-    /// It lets the others go first, so that a page that always fails does not block them.
-    last_taken: Option<EntryId>,
+    /// The last item that was taken, and how many times in a row.
+    last_taken: Option<(EntryId, u32)>,
 }
 
 impl PendingItems {
@@ -194,12 +198,25 @@ impl PendingItems {
         let due = items.filter(|item| item.due.is_none_or(|due| due <= now));
         let next = due.map(|item| &item.subject).min_by_key(|subject| {
             let is_page = matches!(subject, MessageSubject::Problem(_));
-            let is_retry = is_page && self.last_taken.as_ref() == Some(subject.id());
-            (is_retry, Reverse(subject.rank()))
+            let attempts = if is_page {
+                self.attempts_at(subject.id())
+            } else {
+                0
+            };
+            (
+                attempts >= ATTEMPTS_IN_A_ROW_MAX,
+                Reverse(subject.rank()),
+                attempts,
+            )
         });
         let id = next?.id().clone();
-        self.last_taken = Some(id.clone());
+        self.last_taken = Some((id.clone(), self.attempts_at(&id).saturating_add(1)));
         self.remove(&id)
+    }
+
+    fn attempts_at(&self, id: &EntryId) -> u32 {
+        let last = self.last_taken.as_ref().filter(|(last, _)| last == id);
+        last.map_or(0, |(_, attempts)| *attempts)
     }
 
     /// Removes the messages about workloads' pages.

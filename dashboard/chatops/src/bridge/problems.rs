@@ -111,7 +111,6 @@ pub(super) fn enqueue(
     let mutes = surroundings.mutes.as_ref().map(|(all, now)| (all, *now));
     for queue in queues {
         let (receiver, channel) = (queue.receiver(), queue.channel());
-        adopt_earlier_pages(&needs, store, queue);
         let is_routed = |need: &Need, place: &ServiceId| {
             let event = Event {
                 place: place.clone(),
@@ -133,38 +132,5 @@ pub(super) fn enqueue(
             let before = told.iter().find(|told| told.workload == step.told.workload);
             MessageSubject::Problem(Box::new(ProblemUpdate::new(step, before.cloned())))
         }));
-    }
-}
-
-/// An earlier release recorded only that a workload's page is open, so this finds out which page.
-fn adopt_earlier_pages(needs: &[Need], store: &SentMessageLogFile, queue: &ChannelQueue) {
-    let (receiver, channel) = (queue.receiver(), queue.channel());
-    let adopted = store.read(|all| {
-        let sent = all.of(receiver);
-        let earlier = sent.ids().filter(|id| sent.is_open(id, channel));
-        let earlier = earlier.filter(|id| sent.page(id, channel).is_none());
-        Vec::from_iter(earlier.filter_map(|id| {
-            let name = id.as_str().strip_prefix(ID_PREFIX)?;
-            let workload = ServiceId::try_from(name.to_owned()).ok()?;
-            let pages = needs.iter().filter(|need| need.page.workload == workload);
-            // The observer's page came first, unless it repeats an agent's.
-            let first = pages.min_by_key(|need| {
-                let page = &need.page;
-                (
-                    page.over_at.is_some(),
-                    page.sent_by_agent,
-                    need.is_observers,
-                )
-            })?;
-            Some((id.clone(), Told::by_earlier_release(first)))
-        }))
-    });
-    if !adopted.is_empty() {
-        // The worker reports a file that cannot be written.
-        _ = store.update_and_save(|all| {
-            for (id, told) in adopted {
-                all.of_mut(receiver).keep_page(&id, channel, &told);
-            }
-        });
     }
 }

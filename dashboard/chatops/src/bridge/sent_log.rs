@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 /// The kind of the last chat message about a ledger entry.
@@ -157,7 +158,7 @@ impl SentMessageLog {
         entries.filter_map(move |sent| sent.pages.get(&channel))
     }
 
-    pub(super) fn keep_page(&mut self, id: &EntryId, channel: NotificationChannel, told: &Told) {
+    fn keep_page(&mut self, id: &EntryId, channel: NotificationChannel, told: &Told) {
         if let Some(sent) = self.entries.get_mut(id) {
             if told.state == ToldState::Open {
                 sent.pages.insert(channel, told.clone());
@@ -249,6 +250,8 @@ impl SentMessageLog {
 pub struct SentMessageLogFile {
     path: PathBuf,
     sent_log: Mutex<SentMessageLog>,
+    /// True while the file lacks a change.
+    is_unsaved: AtomicBool,
 }
 
 /// Maximum size of the file, far more than [`ENTRIES_MAX`] entries need.
@@ -286,6 +289,7 @@ impl SentMessageLogFile {
         Ok(Self {
             path,
             sent_log: Mutex::new(sent_log),
+            is_unsaved: AtomicBool::new(false),
         })
     }
 
@@ -307,9 +311,17 @@ impl SentMessageLogFile {
             what: self.path.display().to_string(),
             why: e.to_string(),
         })?;
-        replace_file_atomically(&self.path, &bytes)
-            .map_err(|e| file_unavailable_error(&self.path, &e))?;
+        let saved = replace_file_atomically(&self.path, &bytes);
+        self.is_unsaved.store(saved.is_err(), Ordering::Relaxed);
+        saved.map_err(|e| file_unavailable_error(&self.path, &e))?;
         Ok(result)
+    }
+
+    /// Returns what the file should hold, if it could not be written.
+    #[must_use]
+    pub fn unsaved_text(&self) -> Option<String> {
+        let is_unsaved = self.is_unsaved.load(Ordering::Relaxed);
+        is_unsaved.then(|| self.read(|log| serde_json::to_string(log).ok()))?
     }
 
     /// Records a message about an entry.

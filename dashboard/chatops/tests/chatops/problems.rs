@@ -91,25 +91,16 @@ async fn reports_broken_workload_once_then_resolves() {
 }
 
 #[tokio::test]
-async fn a_page_of_an_earlier_release_is_not_repeated_but_raised_and_closed() {
+async fn a_page_is_raised_and_closed_on_every_channel() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let paged = json!({"stage": "paged", "step": 0});
-    let in_slack = json!({"stage": "paged", "step": 0, "post": {"channel": "C1", "ts": "1.2"}});
-    let earlier = json!({"noted": 4, "entries": {"problem-east/shop/cart": {
-        "chats": {"slack": in_slack, "teams": paged, "webhook": paged},
-        "alarm": {"looks": false, "step": 0},
-        "noted": 4,
-    }}});
     let log = folder.path().join("state/told-of-parts.json");
-    std::fs::create_dir(folder.path().join("state")).unwrap();
-    std::fs::write(&log, earlier.to_string()).unwrap();
     let page = Arc::new(Mutex::new(ProblemPage {
         severity: Severity::Three,
         ..problem("east/shop/cart")
     }));
     let stop = start(folder.path(), &mock, &page).await;
     let count = |text| std::fs::read_to_string(&log).unwrap().matches(text).count();
-    eventually("the pages are taken over", async || {
+    eventually("the pages are sent", async || {
         (count(r#""severity":3"#) == 4).then_some(())
     })
     .await;
@@ -118,7 +109,7 @@ async fn a_page_of_an_earlier_release_is_not_repeated_but_raised_and_closed() {
     worse.severity = Severity::One;
     worse.summary = "No pod runs".into();
     *page.lock().unwrap() = worse;
-    mock.wait_for_requests("/pagerduty", 2).await;
+    mock.wait_for_requests("/pagerduty", 3).await;
     let replaced = mock.wait_for_requests("/api/chat.update", 1).await;
     assert!(all_text(&replaced[0].body).contains("Now Sev-1"));
     page.lock().unwrap().over_at = Some(START_TIME);
@@ -134,14 +125,19 @@ async fn a_page_of_an_earlier_release_is_not_repeated_but_raised_and_closed() {
         "picket-problem-east/shop/cart|2",
     );
     assert_eq!(
-        said("/pagerduty", 3, ["event_action", "dedup_key"]).await,
-        [["trigger", new], ["resolve", old], ["resolve", new]]
+        said("/pagerduty", 4, ["event_action", "dedup_key"]).await,
+        [
+            ["trigger", old],
+            ["trigger", new],
+            ["resolve", old],
+            ["resolve", new]
+        ]
     );
     assert_eq!(
-        said("/hook", 2, ["status", "key"]).await,
-        [["firing", old], ["resolved", old]]
+        said("/hook", 3, ["status", "key"]).await,
+        [["firing", old], ["firing", old], ["resolved", old]]
     );
-    let raised = &mock.requests_to("/hook")[0].body;
+    let raised = &mock.requests_to("/hook")[1].body;
     assert_eq!(
         (&raised["severity"], &raised["text"]),
         (&json!(1), &json!("No pod runs"))

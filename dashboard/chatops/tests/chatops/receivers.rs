@@ -184,7 +184,17 @@ fn a_node_is_no_other_team() {
     let step = Step {
         kind: StepKind::Send,
         key: 1,
-        told: Told::by_earlier_release(&Need::new(page.clone(), false)),
+        told: Told {
+            incident: page.incident.clone(),
+            workload: page.workload.clone(),
+            agent: None,
+            is_observers: false,
+            since: page.since,
+            severity: page.severity,
+            key: 1,
+            oldest_open_key: 1,
+            state: picket_core::pages::ToldState::Open,
+        },
         page,
     };
     let subject = MessageSubject::Problem(Box::new(ProblemUpdate::new(step, None)));

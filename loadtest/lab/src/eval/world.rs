@@ -23,6 +23,7 @@ use picket_core::config::{Config, Span};
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::PageUrlSender;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
@@ -79,7 +80,7 @@ fn lock_cluster(cluster: &SharedSimCluster) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, SimEngine, AgentPolicyCheck, SimOnCall>;
+type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, SimEngine, AgentPolicyCheck>;
 type SimObserver = Observer<InMemoryBus, InMemoryHandle, WatchingReader>;
 type SimActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
@@ -133,6 +134,8 @@ pub struct SimulatedWorld {
     observers: Vec<SimObserver>,
     actuators: Vec<SimActuator>,
     agents: SimAgents,
+    page_sender: PageUrlSender,
+    person: SimOnCall,
     pending_since: BTreeMap<EntryId, Timestamp>,
     /// Sends the observers the changes of their clusters' objects.
     change_feeds: BTreeMap<ClusterName, ChangeFeed>,
@@ -290,7 +293,6 @@ impl SimulatedWorld {
                     evidence: picket_assembly::built_in_engine(&config, retriever.clone()),
                 },
                 policy: AgentPolicyCheck { rules },
-                notifier: person.clone(),
             };
             (agent_profile(kind), ports)
         });
@@ -317,6 +319,7 @@ impl SimulatedWorld {
             operator.clone(),
             earns.then_some((EARN_SCENARIO_DAY_S * 1000.0) as i64),
         );
+        let agents = picket_assembly::agents(&config, process, agents);
         Ok(Self {
             now,
             bus,
@@ -336,7 +339,9 @@ impl SimulatedWorld {
             clusters,
             observers,
             actuators,
-            agents: picket_assembly::agents(&config, process, agents),
+            page_sender: agents.page_sender(),
+            person,
+            agents,
             pending_since: BTreeMap::new(),
             denies: false,
             keeps_assist: false,
@@ -396,6 +401,9 @@ impl SimulatedWorld {
                 retries.record(observer.step(now).await)?;
             }
             retries.record(self.agents.step(now).await)?;
+            self.page_sender
+                .send_all(&self.bus, &self.person, None)
+                .await?;
             self.record_incidents(now).await?;
             let clock = {
                 let now = self.now.clone();

@@ -148,7 +148,6 @@ impl RoleContext {
             policy: AgentPolicyCheck {
                 rules: self.rules.clone(),
             },
-            notifier: lease.guard(OnCallNotifier(self.site.clone())),
         };
         let process = AgentProcess {
             name: name.clone(),
@@ -160,7 +159,8 @@ impl RoleContext {
         };
         let profile = without_waiting_for_other_incidents(agent_profile(kind));
         let mut agent = picket_assembly::agents(&self.config(), process, [(profile, ports)]);
-        let mut terms = 0;
+        let (mut page_sender, mut terms) = (agent.page_sender(), 0);
+        let pager = lease.guard(OnCallNotifier(self.site.clone()));
         let stepping = async {
             steps!(self.world, &name, STEP_INTERVAL_MS, async {
                 if replica.is_some() {
@@ -169,7 +169,8 @@ impl RoleContext {
                         (format!("{name}-{terms}"), 1000 * incarnation + terms)
                     });
                 }
-                agent.step(World::wall_time()).await
+                let stepped = agent.step(World::wall_time()).await;
+                stepped.and(page_sender.send_all(&self.site.bus, &pager, None).await)
             });
         };
         if replica.is_none() {
@@ -181,7 +182,10 @@ impl RoleContext {
             steps!(self.world, &name, 2 * STEP_INTERVAL_MS, async {
                 match is_paused.load(Ordering::Relaxed) {
                     true => Ok(()),
-                    false => lease.renew(&coordinator).await,
+                    false => {
+                        let renewed = lease.renew(&coordinator).await;
+                        renewed.and(lease.meet_peers(&self.site.bus, kind).await)
+                    }
                 }
             });
         };

@@ -79,11 +79,8 @@ topics! {
     INCIDENT: IncidentRecord = "incident." Other, Agent Observer => Any;
     /// An agent's page about an incident. It ends with the incident.
     INCIDENT_PAGE: ProblemPage = "incident-page." Other, Agent => Agent Notifier;
-    /// Marks the page about a requested action or a suspended playbook as sent. Agents of earlier
-    /// releases mark incidents here too.
+    /// Marks a notice to `mesh.page_url` as sent.
     PAGED: Unbound = "paged." Other, Agent => Agent Notifier;
-    /// The key of the observer's last page that an earlier release sent to `mesh.page_url`.
-    PAGE_SENT: Unbound = "page-sent." InCluster, Notifier => Agent Notifier;
     /// What `mesh.page_url` has heard of a page. The hub sends the pages of a joined cluster, so its
     /// observer has no access.
     TOLD: Told = "told." InCluster, Agent Notifier => Agent Notifier;
@@ -105,7 +102,8 @@ topics! {
         Agent => Dashboard CommandLine;
     /// The senders of telemetry that belongs to no workload.
     UNATTRIBUTED: Unbound = "unattributed." Cluster, Agent => Dashboard CommandLine;
-    /// The loss of `agents.marker` tells the agents that the bus has lost all its values.
+    /// The loss of `agents.marker` tells the agents that the bus has lost all its values. Under
+    /// `agents.replicas.`, each replica says which clusters it watches.
     AGENTS: Unbound = "agents." Other, Agent => Agent;
     /// `model-spend.all` holds what all processes have spent on models.
     MODEL_SPEND: Unbound = "model-spend." Other, Any => Any;
@@ -226,7 +224,7 @@ mod tests {
              inventory.a_b. logs.a_b. log-query.a_b. log-answer.a_b. \
              marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
              week.a_b. week-read.a_b \
-             stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. page-sent.a_b. \
+             stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. \
              told.a_b. action-query.a_b. action-answer.a_b. investigation. \
              post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \
              requests.a_b. detection-lag.a_b telemetry-coverage.a_b unattributed.a_b agents. \

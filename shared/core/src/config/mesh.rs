@@ -41,6 +41,10 @@ pub struct Mesh {
     pub separate_roles: Vec<SeparableRole>,
     /// URL that receives on-call pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
+    /// URL of a dead man's switch. Picket calls it by HTTP GET every minute, but only while it could
+    /// detect incidents and send their pages.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub heartbeat_url: String,
     /// How often the agents compare telemetry with its baselines.
     pub look_interval: Span,
     /// The agents that are expected to run. A listed agent that sends no reports is shown as
@@ -67,6 +71,7 @@ impl Default for Mesh {
             dashboard_proxy_authenticates: false,
             separate_roles: Vec::new(),
             page_url: String::new(),
+            heartbeat_url: String::new(),
             look_interval: Span::from_s(5),
             agents: AgentKind::ALL.to_vec(),
             clusters: Vec::new(),

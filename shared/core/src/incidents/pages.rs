@@ -3,12 +3,14 @@
 //! calls it for each of its channels, and [`PageUrlSender`] for `mesh.page_url`.
 
 mod due;
+mod outbox;
 mod page_url;
 mod published;
 #[cfg(test)]
 mod tests;
 
 pub use due::{Author, Medium, Mutes, Need, Recipient, Step, StepKind, Told, ToldState, due_steps};
+pub use outbox::{Notice, Outbox};
 pub use page_url::PageUrlSender;
 pub use published::PublishedPages;
 
@@ -60,10 +62,6 @@ pub struct ProblemPage {
 pub struct PageContext {
     /// The agent of the incident.
     pub agent: Option<AgentKind>,
-    /// The severity with which the page began.
-    pub first_severity: Option<Severity>,
-    /// True if the page's author raises it when the incident worsens.
-    pub is_kept_current: bool,
     /// All workloads of an agent's incident.
     pub workloads: Vec<ServiceId>,
     /// True while the agent handles the incident, for example in a repair. The page stays open.
@@ -100,17 +98,9 @@ impl ProblemPage {
         self.workload.name.is_empty()
     }
 
-    /// Returns the severity with which the page began.
-    #[must_use]
-    pub fn first_severity(&self) -> Severity {
-        self.context.first_severity.unwrap_or(self.severity)
-    }
-
     /// Makes this page the successor of `earlier`, whose highest severity it keeps.
     #[must_use]
     pub fn following(mut self, earlier: Option<&Self>) -> Self {
-        self.context.is_kept_current = true;
-        self.context.first_severity = Some(earlier.unwrap_or(&self).first_severity());
         self.severity = self.severity.max(earlier.unwrap_or(&self).severity);
         self
     }

@@ -67,6 +67,12 @@ impl PortError {
         }
     }
 
+    /// Returns true if the other side gave no answer.
+    #[must_use]
+    pub const fn is_outage(&self) -> bool {
+        matches!(self, Self::Unavailable { .. } | Self::Timeout { .. })
+    }
+
     #[must_use]
     pub const fn is_missing_permission(&self) -> bool {
         matches!(

@@ -35,6 +35,16 @@ impl BlindSpot {
         }
     }
 
+    /// A role goes on without the coordinator, and reports that in this way.
+    #[must_use]
+    pub fn without_coordinator(error: &crate::ports::PortError) -> Self {
+        Self::new(
+            "no_coordinator",
+            format!("Picket pages, but repairs nothing and learns of no new mute: {error}."),
+            "Start the coordinator, or check the network to it.",
+        )
+    }
+
     #[must_use]
     pub fn in_cluster(mut self, cluster: &ClusterName) -> Self {
         self.cluster = Some(cluster.clone());

@@ -64,6 +64,9 @@ impl Detector {
             if anomaly.is_about_connections() {
                 return !self.connections.lasts(anomaly);
             }
+            if self.alerts.inherited.may_still_fire(anomaly, now) {
+                return false;
+            }
             let state = self.services.get(&anomaly.service);
             !needs_evidence_of_recovery(anomaly)
                 || state.is_none_or(|state| state.has_recovered(anomaly, now, &self.settings))
@@ -79,6 +82,7 @@ impl Detector {
     /// Continues an anomaly of an incident that was open before a restart. Its series is judged
     /// against the level from before that incident, whatever this detector has learned.
     pub fn inherit_anomaly(&mut self, anomaly: &Anomaly) {
+        self.alerts.inherited.add(anomaly);
         if anomaly.is_about_connections() {
             self.connections.inherit(anomaly);
         } else if needs_evidence_of_recovery(anomaly)

@@ -17,6 +17,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::Digest;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::ids::ClusterName;
+use picket_core::pages::{Author, PageUrlSender};
 use picket_core::ports::{Coordinator as _, PortResult};
 use picket_nats::JetStreamBus;
 use quota::Budget;
@@ -48,6 +49,7 @@ struct Member {
     reads: Arc<Semaphore>,
     /// Sends the cluster's pages, so that it needs no address of a pager.
     paging: AbortHandle,
+    paging_spots: watch::Receiver<Vec<BlindSpot>>,
 }
 
 impl Drop for Member {
@@ -109,7 +111,8 @@ impl Hub {
     pub fn blind_spots(&self) -> Vec<BlindSpot> {
         let mut all = Vec::new();
         for (cluster, member) in self.members.borrow().iter() {
-            let spots = member.relay.blind_spots.current(wall_clock());
+            let mut spots = member.relay.blind_spots.current(wall_clock());
+            spots.extend_from_slice(&member.paging_spots.borrow());
             all.extend(spots.into_iter().map(|spot| spot.in_cluster(cluster)));
         }
         all
@@ -117,12 +120,14 @@ impl Hub {
 
     fn admit(&self, cluster: &ClusterName, keys: Digest) -> Arc<Member> {
         let mesh = &self.wiring.config.mesh;
+        let (report, paging_spots) = watch::channel(Vec::new());
         let pager = InstrumentedPort(Pager::new(&mesh.page_url));
         let paging = crate::roles::notifier::pages::forward_pages(
+            PageUrlSender::new(cluster.clone(), Author::Observer),
             self.bus.clone(),
-            cluster.clone(),
             pager,
             self.coordinator.clone(),
+            move |spots| drop(report.send_replace(spots)),
         );
         Arc::new(Member {
             keys,
@@ -131,6 +136,7 @@ impl Hub {
             queue: Semaphore::new(QUEUE_PER_CLUSTER_MAX),
             calls: Semaphore::new(CALLS_PER_CLUSTER_MAX),
             reads: Arc::new(Semaphore::new(READS_PER_CLUSTER_MAX)),
+            paging_spots,
             paging: tokio::spawn(paging).abort_handle(),
         })
     }

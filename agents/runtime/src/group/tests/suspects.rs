@@ -19,7 +19,7 @@ use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::PriorityClass;
 use picket_core::pods::WorkloadPods;
-use picket_core::ports::Readings;
+use picket_core::ports::{Notifier, Readings};
 use picket_core::proposal::Proposal;
 use picket_core::revert::{BAD_CHANGE, Revert};
 use picket_core::revisions::{Revision, TemplateId};
@@ -72,7 +72,8 @@ impl SafetyPolicyEngine for &Recorder {
 }
 
 struct Mesh<'a, D> {
-    agents: AgentGroup<InMemoryBus, ScriptedCoordinator, D, &'a Recorder, &'a Recorder>,
+    agents: AgentGroup<InMemoryBus, ScriptedCoordinator, D, &'a Recorder>,
+    recorder: &'a Recorder,
     bus: InMemoryBus,
     second: i64,
     facts: ServiceFacts,
@@ -101,11 +102,11 @@ impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
                 EngineSettings::default(),
             )),
             policy: recorder,
-            notifier: recorder,
         };
         let settings = AgentSettings::for_tests(&"east".into());
         Self {
             agents: AgentGroup::new([(profile, ports)], settings, 0),
+            recorder,
             bus,
             second: 0,
             facts: ServiceFacts {
@@ -133,6 +134,10 @@ impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
             self.bus.put(&topic, value).await.unwrap();
             let now = CHANGED_AT.plus_ms(self.second * 1000);
             self.agents.step(now).await.unwrap();
+            let status = self.recorder.coordinator.lock().status.clone();
+            let (mut sender, mutes) = (self.agents.page_sender(), (&status.steering, status.now));
+            let sent = sender.send_all(&self.bus, &self.recorder, Some(mutes));
+            sent.await.unwrap();
         }
         let records = self
             .bus

@@ -57,9 +57,9 @@ struct Mesh {
     ledger: ScriptedLedger,
     changes: ChangeSink,
     observer: Observer<InMemoryBus, ScriptedLedger, VariedReader>,
-    agents: AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, Pager>,
+    agents: AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck>,
     pager: Pager,
-    page_sender: PageUrlSender,
+    page_senders: [PageUrlSender; 2],
     retries: RetryBudget,
     incident_revision: u64,
 }
@@ -118,7 +118,6 @@ impl Mesh {
                 policy: AgentPolicyCheck {
                     rules: rules.clone(),
                 },
-                notifier: pager.clone(),
             };
             (picket_built_in_agents::agent_profile(kind), ports)
         });
@@ -130,8 +129,11 @@ impl Mesh {
             stopwatch: Arc::new(|| 0.0),
             check_acceptance: Arc::new(|_, _| None),
         };
+        let agents = picket_assembly::agents(&config, process, members);
+        let of_observer = PageUrlSender::new(CLUSTER.into(), Author::Observer);
         Self {
-            agents: picket_assembly::agents(&config, process, members),
+            page_senders: [agents.page_sender(), of_observer],
+            agents,
             retries: RetryBudget::default(),
             incident_revision: 0,
             time,
@@ -141,7 +143,6 @@ impl Mesh {
             changes,
             observer,
             pager,
-            page_sender: PageUrlSender::new(CLUSTER.into(), Author::Observer),
         }
     }
 
@@ -153,8 +154,9 @@ impl Mesh {
             tokio::task::yield_now().await;
         }
         self.retries.record(self.agents.step(now).await)?;
-        self.page_sender.read(&self.bus).await?;
-        self.page_sender.send(&self.bus, &self.pager, None).await?;
+        for sender in &mut self.page_senders {
+            sender.send_all(&self.bus, &self.pager, None).await?;
+        }
         let incidents = topics::INCIDENT.all();
         for record in incidents
             .read_new(&self.bus, &mut self.incident_revision)

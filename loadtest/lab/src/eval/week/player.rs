@@ -130,7 +130,6 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
         coordinator: coordinator.handle_for(Principal::Agent(AgentKind::Sre)),
         engine: picket_assembly::built_in_engine(&config, Arc::new(retriever)),
         policy: AgentPolicyCheck { rules },
-        notifier: pager.clone(),
     };
     let process = AgentProcess {
         name: "eval".to_owned(),
@@ -142,6 +141,7 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
     };
     let profile = picket_built_in_agents::agent_profile(AgentKind::Sre);
     let mut agent = picket_assembly::agents(&config, process, [(profile, ports)]);
+    let mut page_sender = agent.page_sender();
     let exporters: Vec<_> = period.services.iter().map(Exporter::new).collect();
     let (mut alarms, mut revision) = (Alarms::default(), 0);
     let (mut open, mut newest) = (BTreeSet::new(), BTreeMap::new());
@@ -173,6 +173,7 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
             time.store(now.0, Ordering::SeqCst);
             coordinator.tick();
             agent.step(now).await?;
+            page_sender.send_all(&bus, &pager, None).await?;
             let minute = now.since_ms(START) as f64 / MINUTE_MS as f64;
             for record in topics::INCIDENT.all().read_new(&bus, &mut revision).await? {
                 let incident = &record.incident;

@@ -40,8 +40,7 @@ const CLUSTER: &str = "east";
 const CALL_TIMEOUT_MS: u64 = 60_000;
 
 type Cluster = Arc<Mutex<SimCluster>>;
-type Agents =
-    AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, RecordingPager>;
+type Agents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck>;
 type ClusterActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
@@ -69,6 +68,7 @@ pub struct TestMesh {
     bus: InMemoryBus,
     now: Arc<Mutex<Timestamp>>,
     pager: RecordingPager,
+    agents_pages: PageUrlSender,
     observers_pages: PageUrlSender,
     _journal: TempDir,
 }
@@ -94,10 +94,12 @@ impl TestMesh {
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
         let source = ClusterSource::watched(reader);
+        let agents = build_agents(&config, &coordinator, &bus);
         let mesh = Self {
             step_s: 5,
             telemetry_lag_s: 0,
-            agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
+            agents_pages: agents.page_sender(),
+            agents: Some(agents),
             actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
             observer: picket_assembly::observer(
                 &config,
@@ -168,8 +170,7 @@ impl TestMesh {
     /// Sends the observer's pages to the agents' pager, as the notifier does.
     pub async fn send_observers_pages(&mut self) {
         let sender = &mut self.observers_pages;
-        sender.read(&self.bus).await.unwrap();
-        sender.send(&self.bus, &self.pager, None).await.unwrap();
+        sender.send_all(&self.bus, &self.pager, None).await.unwrap();
     }
 
     /// Returns the current state of an object.
@@ -225,6 +226,8 @@ impl TestMesh {
         self.observer.step(now).await.unwrap();
         if let Some(agents) = &mut self.agents {
             agents.step(now).await.unwrap();
+            let sent = self.agents_pages.send_all(&self.bus, &self.pager, None);
+            sent.await.unwrap();
         }
         if let Some(actuator) = &mut self.actuator {
             actuator.step(&move || now, 0).await.unwrap();
@@ -344,12 +347,7 @@ fn build_actuator(
     picket_assembly::actuator(&config.timing, CLUSTER.into(), key, true, ports, None)
 }
 
-fn build_agents(
-    config: &Config,
-    coordinator: &InMemoryCoordinator,
-    bus: &InMemoryBus,
-    pager: &RecordingPager,
-) -> Agents {
+fn build_agents(config: &Config, coordinator: &InMemoryCoordinator, bus: &InMemoryBus) -> Agents {
     let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
     let members = AgentKind::ALL.map(|kind| {
         let rules = config.limit_rules();
@@ -358,7 +356,6 @@ fn build_agents(
             coordinator: coordinator.handle_for(Principal::Agent(kind)),
             engine: picket_assembly::built_in_engine(config, retriever.clone()),
             policy: AgentPolicyCheck { rules },
-            notifier: pager.clone(),
         };
         (agent_profile(kind), ports)
     });

@@ -104,7 +104,8 @@ impl Part {
             } => "new threats are not detected".to_owned(),
             Self::Agent { kind } => format!("the checks of the {kind} agent do not run"),
             Self::Coordinator { .. } => {
-                "the coordinator tolerates fewer additional node failures".to_owned()
+                "Picket still pages, but it repairs only while most coordinator nodes run"
+                    .to_owned()
             }
             Self::Actuator { cluster } => format!("no actions can run in {cluster}"),
             Self::Dashboard => "the web UI and its controls are unavailable".to_owned(),

@@ -115,15 +115,6 @@ impl Told {
         }
     }
 
-    /// Returns the record of a page that an earlier release has sent. That release never raised it.
-    #[must_use]
-    pub fn by_earlier_release(need: &Need) -> Self {
-        Self {
-            severity: need.page.first_severity(),
-            ..Self::first(need)
-        }
-    }
-
     /// Returns true if it began with this page.
     #[must_use]
     pub fn is_of(&self, page: &ProblemPage) -> bool {

@@ -2,47 +2,73 @@
 //! only one of them pages about a fault.
 
 use super::{
-    Author, Medium, Mutes, Need, PublishedPages, Recipient, Step, StepKind, Told, ToldState,
+    Author, Medium, Mutes, Outbox, PublishedPages, Recipient, Step, StepKind, Told, ToldState,
     due_steps,
 };
 use crate::action::Digest;
 use crate::ids::{ClusterName, IncidentId};
 use crate::ports::{Bus, Notifier, PortResult};
+use crate::steering::Steering;
+use crate::topic::Address;
 use crate::topics;
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Beyond this many records, those that have ended are forgotten. They only keep the key of an
 /// incident that opens again from repeating.
 const TOLD_MAX: usize = 4096;
 /// Each incident costs a request, so in a storm they take turns. Only the pages of authors that have
-/// gone, or are of an earlier release, depend on them.
+/// gone depend on them.
 const INCIDENTS_PER_READ: usize = 32;
 
-/// Sends the pages of one author about one cluster.
+/// Sends the pages of an observer, or of a process of agents. It reads no clock and never sleeps.
 #[derive(Debug)]
 pub struct PageUrlSender {
-    cluster: ClusterName,
-    author: Author,
+    authors: Vec<Author>,
+    outbox: Outbox,
+    /// `None` if the clusters in the outbox change, so that it reads those of all.
+    cluster: Option<ClusterName>,
     pages: PublishedPages,
     /// The last revision that was read of each incident with an open page.
     incident_revisions: BTreeMap<IncidentId, u64>,
     turn: usize,
+    /// True between two messages of a backlog, when only news is read.
+    is_busy: bool,
     /// By the first key.
     told: BTreeMap<String, Told>,
     told_revision: u64,
+    /// The mutes as last known, and the muted pages that were sent since. Without the coordinator, two
+    /// senders may know different mutes, and would otherwise mute and send a page in turn for ever.
+    unmuted: (Option<Steering>, BTreeSet<String>),
 }
 
 impl PageUrlSender {
+    /// Sends the pages of one author about one cluster.
     #[must_use]
     pub fn new(cluster: ClusterName, author: Author) -> Self {
+        let outbox = Outbox::default();
+        outbox.set_clusters(std::slice::from_ref(&cluster));
         Self {
             pages: PublishedPages::of_cluster(cluster.clone()),
-            cluster,
-            author,
+            cluster: Some(cluster),
+            ..Self::with_outbox(vec![author], outbox)
+        }
+    }
+
+    /// Sends the notices in `outbox`, and the pages of `authors` about its clusters.
+    #[must_use]
+    pub fn with_outbox(authors: Vec<Author>, outbox: Outbox) -> Self {
+        Self {
+            authors,
+            outbox,
+            cluster: None,
+            pages: PublishedPages::default(),
             incident_revisions: BTreeMap::new(),
             turn: 0,
+            is_busy: false,
             told: BTreeMap::new(),
             told_revision: 0,
+            unmuted: Default::default(),
         }
     }
 
@@ -52,102 +78,186 @@ impl PageUrlSender {
     /// Returns an error if the bus is unavailable.
     pub async fn read(&mut self, bus: &impl Bus) -> PortResult<()> {
         self.pages.read(bus).await?;
-        let known = |id: &IncidentId| self.incident_revisions.get(id).copied().unwrap_or(0);
-        let open = self.pages.open().map(|page| &page.incident);
-        let mut revisions = BTreeMap::from_iter(open.map(|id| (id.clone(), known(id))));
-        let mut records = Vec::new();
-        let turns = revisions.len() / INCIDENTS_PER_READ + 1;
-        self.turn = (self.turn + 1) % turns;
-        for (index, (id, revision)) in revisions.iter_mut().enumerate() {
-            if *revision == 0 || index % turns == self.turn {
-                records.extend(topics::INCIDENT.at(id).get_new(bus, revision).await?);
-            }
-        }
-        self.pages.follow_incidents(&records);
-        self.incident_revisions = revisions;
-        let topic = topics::TOLD.of(&self.cluster);
+        let has_time = !std::mem::take(&mut self.is_busy);
+        self.turn += usize::from(has_time);
+        self.read_incidents(bus, has_time).await?;
+        let topic = match &self.cluster {
+            Some(cluster) => topics::TOLD.of(cluster),
+            None => topics::TOLD.all(),
+        };
         for told in topic.read_new(bus, &mut self.told_revision).await? {
             self.told.insert(key_of(&told, 1), told);
         }
         if self.told.len() > TOLD_MAX {
             self.told.retain(|_, told| told.state != ToldState::Ended);
         }
+        if has_time {
+            self.restore_lost_records(bus).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_incidents(&mut self, bus: &impl Bus, takes_turn: bool) -> PortResult<()> {
+        let clusters = self.outbox.clusters();
+        let known = |id: &IncidentId| self.incident_revisions.get(id).copied().unwrap_or(0);
+        let open = self.pages.open();
+        let own = open.filter(|page| clusters.contains(&page.workload.cluster));
+        let mut revisions =
+            BTreeMap::from_iter(own.map(|page| (page.incident.clone(), known(&page.incident))));
+        let mut records = Vec::new();
+        let turns = revisions.len() / INCIDENTS_PER_READ + 1;
+        for (index, (id, revision)) in revisions.iter_mut().enumerate() {
+            let is_new = !self.incident_revisions.contains_key(id);
+            if is_new || (takes_turn && index % turns == self.turn % turns) {
+                records.extend(topics::INCIDENT.at(id).get_new(bus, revision).await?);
+            }
+        }
+        self.pages.follow_incidents(&records);
+        self.incident_revisions = revisions;
+        Ok(())
+    }
+
+    /// Writes the records again that the bus has lost, or the next process would repeat their pages.
+    /// One record in turn shows the loss.
+    async fn restore_lost_records(&self, bus: &impl Bus) -> PortResult<()> {
+        let lasting = self.told.values();
+        let lasting = Vec::from_iter(lasting.filter(|told| told.state != ToldState::Ended));
+        let Some(sample) = lasting.get(self.turn % lasting.len().max(1)) else {
+            return Ok(());
+        };
+        if bus.get(&topic_of(sample).name, 0).await?.is_some() {
+            return Ok(());
+        }
+        for told in lasting {
+            if bus.get(&topic_of(told).name, 0).await?.is_none() {
+                topic_of(told).put(bus, told).await?;
+            }
+        }
         Ok(())
     }
 
     #[must_use]
     pub fn has_open_page(&self) -> bool {
-        self.pages.open().next().is_some()
+        !self.incident_revisions.is_empty()
     }
 
-    /// Returns true if [`Self::send`] has something to do.
+    /// Returns true if [`Self::send_next`] has something to do.
     #[must_use]
     pub fn is_due(&self, mutes: Mutes<'_>) -> bool {
-        !self.steps(mutes).is_empty()
+        self.outbox.gravest().is_some() || !self.steps(mutes).is_empty()
     }
 
     fn steps(&self, mutes: Mutes<'_>) -> Vec<Step> {
-        let to = Recipient {
-            medium: Medium::PageUrl(self.author),
-            is_routed: &|_, _| true,
+        let (clusters, mut needs) = (self.outbox.clusters(), self.pages.needs());
+        needs.retain(|need| clusters.contains(&need.page.workload.cluster));
+        let told = self.told.values();
+        let told = told.filter(|told| clusters.contains(&told.workload.cluster));
+        let told = Vec::from_iter(told.cloned());
+        let of_author = |author: &Author| {
+            let to = Recipient {
+                medium: Medium::PageUrl(*author),
+                is_routed: &|_, _| true,
+            };
+            due_steps(&needs, mutes, to, &told)
         };
-        let told = Vec::from_iter(self.told.values().cloned());
-        due_steps(&self.pages.needs(), mutes, to, &told)
+        let has_same_mutes = self.unmuted.0.as_ref() == mutes.map(|(steering, _)| steering);
+        let is_disputed = |step: &Step| {
+            has_same_mutes && self.is_unmuting(step) && self.unmuted.1.contains(&step.first_key())
+        };
+        let steps = self.authors.iter().flat_map(of_author);
+        steps.filter(|step| !is_disputed(step)).collect()
     }
 
-    /// Sends what is due. `mutes` must be fresh, or this sender may undo what another has recorded.
+    fn is_unmuting(&self, step: &Step) -> bool {
+        let before = self.told.get(&step.first_key());
+        step.kind == StepKind::Send
+            && before.is_some_and(|told| {
+                told.state == ToldState::Muted && step.told.severity <= told.severity
+            })
+    }
+
+    /// Sends the gravest message that is due, and returns false if there was none. Call [`Self::read`]
+    /// before each call. `mutes` must be newer than that, or this sender may undo what another has
+    /// recorded.
     ///
     /// # Errors
     /// Returns an error if the bus or the pager is unavailable. The next call tries again.
-    pub async fn send(
+    pub async fn send_next(
+        &mut self,
+        bus: &impl Bus,
+        pager: &impl Notifier,
+        mutes: Mutes<'_>,
+    ) -> PortResult<bool> {
+        let steering = mutes.map(|(steering, _)| steering);
+        if self.unmuted.0.as_ref() != steering {
+            self.unmuted = (steering.cloned(), BTreeSet::new());
+        }
+        let steps = self.steps(mutes).into_iter();
+        let (silent, loud): (Vec<_>, Vec<_>) = steps.partition(|s| s.kind == StepKind::Record);
+        for step in silent {
+            if self.told.get(&step.first_key()) != Some(&step.told) {
+                self.record(bus, step.told).await?;
+            }
+        }
+        let next = loud
+            .into_iter()
+            .min_by_key(|step| Reverse(step.page.severity));
+        let is_first = |severity| next.as_ref().is_none_or(|at| severity >= at.page.severity);
+        let notice = self.outbox.gravest();
+        if let Some((mark, notice)) = notice.filter(|(_, notice)| is_first(notice.severity)) {
+            let topic = topics::PAGED.at(&mark).name;
+            if bus.get(&topic, 0).await?.is_none() {
+                pager.notify(&notice.key, &notice.text).await?;
+                bus.put(&topic, b"{}".to_vec()).await?;
+            }
+            self.outbox.remove(&mark);
+        } else if let Some(step) = next {
+            let key = key_of(&step.told, step.key);
+            pager.notify(&key, &step.page.text()).await?;
+            if self.is_unmuting(&step) {
+                self.unmuted.1.insert(step.first_key());
+            }
+            self.record(bus, step.told).await?;
+        } else {
+            return Ok(false);
+        }
+        self.is_busy = true;
+        Ok(true)
+    }
+
+    /// Sends all that is due, and reads the bus before each message.
+    ///
+    /// # Errors
+    /// As for [`Self::send_next`].
+    pub async fn send_all(
         &mut self,
         bus: &impl Bus,
         pager: &impl Notifier,
         mutes: Mutes<'_>,
     ) -> PortResult<()> {
-        let mut steps = self.steps(mutes);
-        if steps.iter().any(|step| step.kind == StepKind::Send) {
-            self.adopt_earlier_marks(bus).await?;
-            steps = self.steps(mutes);
-        }
-        let mut result = Ok(());
-        for step in steps {
-            if step.kind != StepKind::Record {
-                // A pager that is down costs only one timeout, and the gravest page stays first.
-                if result.is_ok() {
-                    let key = key_of(&step.told, step.key);
-                    result = pager.notify(&key, &step.page.text()).await;
-                }
-                if result.is_err() {
-                    continue;
-                }
+        loop {
+            self.read(bus).await?;
+            if !self.send_next(bus, pager, mutes).await? {
+                return Ok(());
             }
-            self.record(bus, step.told).await?;
         }
-        result
     }
 
     async fn record(&mut self, bus: &impl Bus, told: Told) -> PortResult<()> {
-        let key = key_of(&told, 1);
-        let name = topics::TOLD.of(&self.cluster).name + &Digest::of(key.as_bytes()).0;
-        self.told.insert(key, told.clone());
-        topics::TOLD.named(name).put(bus, &told).await
+        self.told.insert(key_of(&told, 1), told.clone());
+        topic_of(&told).put(bus, &told).await
     }
+}
 
-    /// Takes over what a process of an earlier release has sent or muted.
-    async fn adopt_earlier_marks(&mut self, bus: &impl Bus) -> PortResult<()> {
-        for need in self.pages.needs() {
-            let told = Told::by_earlier_release(&need);
-            let key = key_of(&told, 1);
-            if need.page.over_at.is_none()
-                && !self.told.contains_key(&key)
-                && let Some(state) = earlier_mark(bus, &need, &key).await?
-            {
-                self.record(bus, Told { state, ..told }).await?;
-            }
-        }
-        Ok(())
+impl Step {
+    fn first_key(&self) -> String {
+        key_of(&self.told, 1)
     }
+}
+
+fn topic_of(told: &Told) -> Address<Told> {
+    let digest = Digest::of(key_of(told, 1).as_bytes());
+    topics::TOLD.named(topics::TOLD.of(&told.workload.cluster).name + &digest.0)
 }
 
 /// Receivers drop a page whose key they know.
@@ -156,19 +266,4 @@ fn key_of(told: &Told, number: u32) -> String {
         1 => format!("{}|{}", told.incident, told.workload),
         _ => format!("{}|{}|{number}", told.incident, told.workload),
     }
-}
-
-/// An agent wrote `{}` after a page, and the observer its key. A mute added its end to either.
-async fn earlier_mark(bus: &impl Bus, need: &Need, key: &str) -> PortResult<Option<ToldState>> {
-    let (topic, sent, muted) = if need.page.sent_by_agent {
-        (topics::PAGED.at(&need.page.incident), "{}", String::new())
-    } else {
-        let topic = topics::PAGE_SENT.of_service(&need.page.workload);
-        (topic, key, format!("{key}|"))
-    };
-    Ok(match bus.get(&topic.name, 0).await? {
-        Some(mark) if mark.value == sent.as_bytes() => Some(ToldState::Open),
-        Some(mark) if mark.value.starts_with(muted.as_bytes()) => Some(ToldState::Muted),
-        _ => None,
-    })
 }

@@ -6,7 +6,6 @@ use crate::incident::IncidentStatus;
 use crate::incident_record::IncidentRecord;
 use crate::ports::{Bus, PortResult};
 use crate::topics;
-use crate::words::IncidentWords;
 use std::collections::BTreeMap;
 
 /// Beyond this many pages of agents, the older half of those that are over is forgotten. A channel
@@ -70,32 +69,20 @@ impl PublishedPages {
         }
     }
 
-    /// An agent's page ends with its incident, also if the agent has gone. Authors of earlier releases
-    /// publish a page only once, so its incident raises it.
+    /// An agent's page ends with its incident, also if the agent has gone.
     pub fn follow_incidents(&mut self, records: &[IncidentRecord]) {
         let records = BTreeMap::from_iter(records.iter().map(|new| (&new.incident.id, new)));
-        let observers = self.of_observers.values_mut().map(|page| (page, true));
-        let agents = self.of_agents.values_mut().map(|page| (page, false));
-        for (page, is_observers) in observers.chain(agents) {
-            let Some(record) = records.get(&page.incident) else {
-                continue;
-            };
-            let incident = &record.incident;
-            if page.over_at.is_some() {
-                continue;
+        for page in self.of_observers.values_mut() {
+            if let Some(record) = records.get(&page.incident) {
+                page.context.agent.get_or_insert(record.incident.agent);
             }
-            page.context.agent.get_or_insert(incident.agent);
-            if incident.status == IncidentStatus::Resolved && !is_observers {
-                page.end_with(record);
-            } else if incident.severity > page.severity
-                && record.needs_person_since.is_some()
-                && !page.context.is_kept_current
+        }
+        for (id, record) in records {
+            if record.incident.status == IncidentStatus::Resolved
+                && let Some(page) = self.of_agents.get_mut(id)
+                && page.over_at.is_none()
             {
-                let words = IncidentWords::of(record);
-                page.context.first_severity = Some(page.first_severity());
-                page.severity = incident.severity;
-                page.summary = words.text();
-                page.next_step = words.next().unwrap_or_else(|| page.next_step.clone());
+                page.end_with(record);
             }
         }
     }

@@ -96,7 +96,7 @@ pub struct BreakerView {
 }
 
 /// A summary of the coordinator's state.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CoordinatorStatus {
     /// The coordinator's replicated clock. Observers and agents use it to timestamp cluster
     /// snapshots and evidence.

@@ -1,6 +1,7 @@
 //! Tracks the alerts of the user's own rules until they are resolved.
 
 mod heartbeat;
+mod inherited;
 mod meaning;
 mod nodes;
 pub(crate) mod signed;
@@ -94,6 +95,7 @@ pub(crate) struct AlertTracker {
     /// The name of each playbook's alert, with its workloads.
     awaited: Vec<(String, Selector)>,
     heartbeats: BTreeMap<(ClusterName, String), Heartbeat>,
+    pub inherited: inherited::InheritedAlerts,
     /// Whether an alert was dropped since the last tick.
     pub is_full: bool,
 }
@@ -116,6 +118,8 @@ impl AlertTracker {
         let key = (log.resource.service.cluster.clone(), fingerprint.to_owned());
         let name = label(log, "alertname").unwrap_or_default();
         let is_over = status == STATUS_RESOLVED;
+        let workload = (!log.resource.service.name.is_empty()).then(|| workload_of(&log.resource));
+        self.inherited.hear(log, name, workload.as_ref());
         if is_heartbeat(name) {
             self.observe_heartbeat(
                 (key.0, truncate(name, ALERT_NAME_CHARS_MAX)),
@@ -128,8 +132,8 @@ impl AlertTracker {
                 time_attribute(log, ENDS_AT_ATTRIBUTE).unwrap_or(log.at),
                 log.at,
             );
-        } else if !log.resource.service.name.is_empty() {
-            self.record_firing_alert(key, log, name, workload_of(&log.resource));
+        } else if let Some(workload) = workload {
+            self.record_firing_alert(key, log, name, workload);
         }
         true
     }

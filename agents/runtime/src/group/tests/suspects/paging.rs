@@ -2,6 +2,7 @@
 
 use super::*;
 use picket_core::pages::{Author, PageContext, PageUrlSender, ProblemPage};
+use picket_core::steering::{Mute, MutedPages, Steering};
 
 fn left_to_person() -> Readings {
     crashing(vec![Suspect {
@@ -29,8 +30,7 @@ fn observers_page(severity: Severity) -> ProblemPage {
 /// Runs the observer's sender as a new process.
 async fn forward(bus: &InMemoryBus, pager: &Recorder) {
     let mut sender = PageUrlSender::new("east".into(), Author::Observer);
-    sender.read(bus).await.unwrap();
-    sender.send(bus, &pager, None).await.unwrap();
+    sender.send_all(bus, &pager, None).await.unwrap();
 }
 
 fn severities(recorder: &Recorder) -> Vec<String> {
@@ -72,29 +72,80 @@ async fn agent_and_observer_page_once_and_the_observer_raises_alone() {
 }
 
 #[tokio::test]
-async fn page_that_an_earlier_release_has_sent_is_not_repeated() {
-    let key = format!("api-1|{}", api());
-    for (mark, expected) in [
-        (key.clone(), 0),
-        (format!("{key}|9"), 1),
-        ("api-0|x".into(), 1),
-    ] {
-        let recorder = Recorder::default();
-        let mut mesh = Mesh::new(&recorder);
-        let mut earlier = serde_json::json!(observers_page(Severity::Two));
-        earlier.as_object_mut().unwrap().remove("context");
-        let (page, sent) = (
-            ProblemPage::topic(&api()),
-            topics::PAGE_SENT.of_service(&api()),
-        );
-        mesh.bus
-            .put(&page, earlier.to_string().into())
-            .await
-            .unwrap();
-        mesh.bus.put(&sent.name, mark.into()).await.unwrap();
-        forward(&mesh.bus, &recorder).await;
-        let record = mesh.run_until(200, &left_to_person()).await.unwrap();
-        assert!(record.needs_person_since.is_some());
-        assert_eq!(severities(&recorder).len(), expected);
+async fn pages_without_the_coordinator_and_proposes_when_it_returns() {
+    let recorder = Recorder::default();
+    let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+    let broken = crashing(vec![edit_of("Service", &["spec", "ports"], true)]);
+    coordinator.lock().is_down = true;
+    mesh.run_until(200, &broken).await;
+    let pages = recorder.pages.lock().unwrap().clone();
+    assert_eq!(pages.len(), 1);
+    assert!(
+        pages[0].contains("coordinator does not answer"),
+        "{pages:?}"
+    );
+    assert_eq!(mesh.agents.blind_spots()[0].kind, "no_coordinator");
+    mesh.agents.start_over("second".into(), 1);
+    mesh.run_until(400, &broken).await;
+    assert!(coordinator.commands().is_empty());
+
+    coordinator.lock().is_down = false;
+    mesh.run_until(430, &broken).await;
+    assert_eq!(coordinator.proposals().len(), 1);
+    assert_eq!(severities(&recorder).len(), 1);
+    assert_eq!(mesh.agents.blind_spots(), []);
+}
+
+async fn publish(bus: &InMemoryBus, name: &str, severity: Severity) {
+    let page = ProblemPage {
+        workload: ServiceId::new("east", "shop", name),
+        incident: name.into(),
+        ..observers_page(severity)
+    };
+    page.publish(bus).await.unwrap();
+}
+
+#[tokio::test]
+async fn grave_page_overtakes_a_backlog_and_a_lost_bus_repeats_none() {
+    let (recorder, bus) = (Recorder::default(), InMemoryBus::default());
+    let mut sender = PageUrlSender::new("east".into(), Author::Observer);
+    for name in ["a", "b", "c"] {
+        publish(&bus, name, Severity::Three).await;
     }
+    sender.read(&bus).await.unwrap();
+    assert!(sender.send_next(&bus, &&recorder, None).await.unwrap());
+    publish(&bus, "d", Severity::One).await;
+    sender.send_all(&bus, &&recorder, None).await.unwrap();
+    assert_eq!(severities(&recorder), ["Sev-3", "Sev-1", "Sev-3", "Sev-3"]);
+
+    let emptied = InMemoryBus::default();
+    sender.read(&emptied).await.unwrap();
+    publish(&emptied, "a", Severity::Three).await;
+    forward(&emptied, &recorder).await;
+    assert_eq!(severities(&recorder).len(), 4);
+}
+
+#[tokio::test]
+async fn senders_that_know_different_mutes_repeat_a_page_only_once() {
+    let (recorder, bus) = (Recorder::default(), InMemoryBus::default());
+    let mut steering = Steering::default();
+    steering.mutes.push(Mute {
+        id: "mute-1".into(),
+        pages: MutedPages::Workloads(Default::default()),
+        scopes: BTreeSet::from([Default::default()]),
+        by: "kim".into(),
+        why: "known".into(),
+        since: CHANGED_AT,
+        until: CHANGED_AT.plus_ms(60_000),
+        is_partial: false,
+    });
+    publish(&bus, "a", Severity::Three).await;
+    let mut senders = [None, Some((&steering, CHANGED_AT))]
+        .map(|mutes| (PageUrlSender::new("east".into(), Author::Observer), mutes));
+    for _ in 0..5 {
+        for (sender, mutes) in &mut senders {
+            sender.send_all(&bus, &&recorder, *mutes).await.unwrap();
+        }
+    }
+    assert_eq!(severities(&recorder).len(), 2);
 }
