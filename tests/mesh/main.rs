@@ -35,6 +35,7 @@ mod sdk;
 mod signed_in_run;
 mod silence;
 mod store;
+mod stress;
 mod suggestions;
 mod support_bundle;
 mod tutorials;

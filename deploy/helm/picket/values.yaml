@@ -42,6 +42,8 @@ join:
 
 # The URL that receives the text of all pages by HTTP POST. For routes and resolutions, use notifier.channels.
 pageUrl: ""
+# The URL of a dead man's switch. Picket calls it every minute while it could page (docs/guides/monitoring.md).
+heartbeatUrl: ""
 # Keys of picket.yaml (docs/reference/configuration-reference.md). They override those that the chart sets.
 config: {}
 # Further files, by name. Every pod of Picket has them in /etc/picket/config.

@@ -1,4 +1,4 @@
-//! Checks how people reach the mesh: sign-in and chat.
+//! Checks how people reach the mesh and hear of it: sign-in, chat and the heartbeat.
 
 use super::report::CheckResult;
 use super::with_timeout;
@@ -12,7 +12,6 @@ use picket_core::config::{Mesh, SeparableRole};
 use picket_core::ids::Principal;
 use std::net::SocketAddr;
 
-/// Returns no checks for a dashboard on loopback without sign-in and chat.
 pub async fn check_people(wiring: &Wiring) -> Vec<CheckResult> {
     let mut checks = Vec::new();
     if wiring.config.sign_in.is_on() {
@@ -22,7 +21,26 @@ pub async fn check_people(wiring: &Wiring) -> Vec<CheckResult> {
         checks.extend(check_exposure(&wiring.config.mesh));
     }
     checks.extend(check_chat(wiring).await);
+    checks.push(check_heartbeat(&wiring.config.mesh));
     checks
+}
+
+/// A call from here would hide a dead mesh from the switch. The agents report why theirs are missing.
+fn check_heartbeat(mesh: &Mesh) -> CheckResult {
+    let advice =
+        "set mesh.heartbeat_url to the address of a dead man's switch (docs/guides/monitoring.md)";
+    match reqwest::Url::parse(&mesh.heartbeat_url) {
+        _ if mesh.heartbeat_url.is_empty() => CheckResult::warning(
+            "heartbeat",
+            "off, so nobody is told if Picket stops",
+            advice,
+        ),
+        Ok(url) if matches!(url.scheme(), "http" | "https") => {
+            let host = url.host_str().unwrap_or_default();
+            CheckResult::ok("heartbeat", format!("configured for {host}"))
+        }
+        _ => CheckResult::failed("heartbeat", "its address is no HTTP URL", advice),
+    }
 }
 
 fn check_exposure(mesh: &Mesh) -> Option<CheckResult> {
@@ -105,6 +123,22 @@ mod tests {
         assert!(check_exposure(&mesh).is_some());
         mesh.dashboard_proxy_authenticates = true;
         assert!(check_exposure(&mesh).is_none());
+    }
+
+    #[test]
+    fn checks_the_heartbeat_without_showing_its_secret() {
+        for (url, status) in [
+            ("", "Warning"),
+            ("https://a.example/hush", "Ok"),
+            ("hush", "Failed"),
+        ] {
+            let mesh = Mesh {
+                heartbeat_url: url.to_owned(),
+                ..Mesh::default()
+            };
+            let shown = format!("{:?}", check_heartbeat(&mesh));
+            assert!(shown.contains(status) && !shown.contains("hush"), "{shown}");
+        }
     }
 
     #[test]

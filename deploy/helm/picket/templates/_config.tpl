@@ -7,6 +7,9 @@ mesh:
   otlp_grpc_listen: "[::]:4317"
   otlp_http_listen: "[::]:4318"
   page_url: {{ quote .Values.pageUrl }}
+  {{- with .Values.heartbeatUrl }}
+  heartbeat_url: {{ quote . }}
+  {{- end }}
   {{- $cluster := dict "name" .Values.cluster.name "in_cluster" true "namespaces" .Values.cluster.namespaces }}
   {{- $_ := set $cluster "prometheus_url" .Values.cluster.prometheusUrl }}
   {{- if include "picket.usesOpenShiftMetrics" . }}

@@ -317,3 +317,26 @@ async fn attests_an_error_pattern_only_with_harm_and_a_recent_line_of_that_workl
     attested(&mut observer, 80).await;
     assert_eq!(attested(&mut observer, 85).await, "");
 }
+
+#[tokio::test]
+async fn one_observer_publishes_facts_without_the_coordinator() {
+    let (mut first, mut second) = (observer(Vec::new()), observer(Vec::new()));
+    (second.bus, second.coordinator) = (first.bus.clone(), first.coordinator.clone());
+    first.coordinator.lock().is_down = true;
+    for now in (0..20).map(at) {
+        Box::pin(first.step(now)).await.unwrap();
+        Box::pin(second.step(now.plus_ms(500))).await.unwrap();
+    }
+    let services = topics::SERVICE.all().read(&first.bus).await.unwrap();
+    assert_eq!(services.count(), 3);
+    assert_eq!((first.seq, second.seq), (20, 0));
+    assert_eq!(first.blind_spots()[0].kind, "no_coordinator");
+
+    for now in (20..35).map(at) {
+        Box::pin(second.step(now)).await.unwrap();
+    }
+    assert!(second.seq > 0, "it must replace the one that has stopped");
+    second.coordinator.lock().is_down = false;
+    Box::pin(second.step(at(35))).await.unwrap();
+    assert!(second.posted.is_some() && second.blind_spots().is_empty());
+}

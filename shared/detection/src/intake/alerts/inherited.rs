@@ -37,7 +37,7 @@ impl InheritedAlerts {
                 || (is_part && anomaly.service.namespace == named.namespace)
         };
         self.unheard.retain(|anomaly| {
-            anomaly.last_seen < log.at
+            anomaly.last_seen <= log.at
                 && !(anomaly.alert.as_deref() == Some(name) && is_about(anomaly))
         });
     }

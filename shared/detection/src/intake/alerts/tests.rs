@@ -1,5 +1,6 @@
 //! Tests how alerts become incidents.
 
+mod inherited;
 mod triggers;
 
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
