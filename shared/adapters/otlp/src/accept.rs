@@ -1,12 +1,14 @@
 //! Request handling that gRPC and HTTP share: authentication, the concurrency limit and publishing.
 
-use super::batches::Rejected;
+use super::batches::{Rejected, SignalBatcher};
+use super::decoded_size::{self, Shape};
 use super::gateway::{GatewayConfig, TokenGrant};
-use super::logs::normalise_logs;
-use super::metrics::normalise_metrics;
+use super::logs::add_logs;
+use super::metrics::add_metrics;
 use super::priority::Priority;
 use super::rejections::{RejectionCounters, RejectionReason};
-use super::traces::normalise_traces;
+use super::room::{Room, Slots};
+use super::traces::add_spans;
 use axum::http::header::{AUTHORIZATION, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderValue};
 use base64::Engine as _;
@@ -31,17 +33,23 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The retry delay for senders if the bus does not specify one.
 const RETRY_AFTER_MS: u64 = 2_000;
 
 /// The rejection of a whole request.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct RequestRefusal {
     pub(super) reason: RejectionReason,
     pub(super) message: String,
     pub(super) retry_after_ms: Option<u64>,
+}
+
+/// Parsers report a malformed body as text.
+impl From<String> for RequestRefusal {
+    fn from(why: String) -> Self {
+        Self::new(RejectionReason::Malformed, why)
+    }
 }
 
 impl RequestRefusal {
@@ -56,6 +64,12 @@ impl RequestRefusal {
     /// Returns a retryable refusal for a request that timed out.
     pub(super) fn too_slow(message: &str) -> Self {
         Self::retryable(RejectionReason::TooSlow, message, RETRY_AFTER_MS)
+    }
+
+    /// Returns a retryable refusal for a request that finds no free slot.
+    pub(super) fn busy() -> Self {
+        let why = "too many requests at once";
+        Self::retryable(RejectionReason::Full, why, RETRY_AFTER_MS)
     }
 
     fn retryable(reason: RejectionReason, message: impl Into<String>, retry_after_ms: u64) -> Self {
@@ -101,18 +115,19 @@ pub(super) struct RequestIntake<I> {
     /// Files with senders' tokens, whose contents may change while the gateway runs.
     token_files: Vec<(Arc<TokenFile>, TokenGrant)>,
     clock: RunClock,
-    requests: Arc<Semaphore>,
-    /// The part of `requests` that logs and spans may take.
-    bulk_requests: Arc<Semaphore>,
-    /// The part of `bulk_requests` that may wait for the bus. The rest keeps reading logs, because
-    /// only the body shows whether a request has events.
-    bulk_waiting: Arc<Semaphore>,
+    slots: Arc<Slots>,
     pub(super) body_max_bytes: usize,
     pub(super) rejections: Arc<RejectionCounters>,
 }
 
 impl<I: TelemetryIngestor> RequestIntake<I> {
     pub(super) fn new(config: &GatewayConfig, ingestor: Arc<I>) -> Self {
+        let rejections = Arc::<RejectionCounters>::default();
+        let slots = Slots::new(
+            config.requests_max,
+            config.body_max_bytes,
+            Arc::clone(&rejections),
+        );
         Self {
             ingestor,
             grants: config
@@ -127,21 +142,19 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
                 .collect(),
             token_files: config.token_files.clone(),
             clock: config.clock,
-            requests: Arc::new(Semaphore::new(config.requests_max.max(1))),
-            bulk_requests: Arc::new(Semaphore::new((config.requests_max * 3 / 4).max(1))),
-            bulk_waiting: Arc::new(Semaphore::new((config.requests_max / 2).max(1))),
+            slots: Arc::new(slots),
             body_max_bytes: config.body_max_bytes,
-            rejections: Arc::default(),
+            rejections,
         }
     }
 
-    /// Authenticates the sender and takes the permits that limit concurrent requests. `priority`
-    /// is what the route usually carries.
+    /// Authenticates the sender and gives the request its first slot. `priority` is what the route
+    /// usually carries.
     pub(super) fn admit(
         &self,
         headers: &HeaderMap,
         priority: Priority,
-    ) -> Result<(TokenGrant, Vec<OwnedSemaphorePermit>), RequestRefusal> {
+    ) -> Result<(TokenGrant, Room), RequestRefusal> {
         let grant =
             request_token(headers).and_then(|token| self.find_grant(&Digest::of(token.as_bytes())));
         let grant = grant.ok_or_else(|| {
@@ -149,27 +162,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
                        token as the password of basic authentication";
             RequestRefusal::new(RejectionReason::Unauthenticated, how)
         })?;
-        let mut slots = Vec::new();
-        if priority != Priority::Essential {
-            slots.push(self.take_slot(&self.bulk_requests, priority)?);
-        }
-        slots.push(self.take_slot(&self.requests, priority)?);
-        Ok((grant.clone(), slots))
-    }
-
-    fn take_slot(
-        &self,
-        slots: &Arc<Semaphore>,
-        priority: Priority,
-    ) -> Result<OwnedSemaphorePermit, RequestRefusal> {
-        Arc::clone(slots).try_acquire_owned().map_err(|_| {
-            self.rejections.count_excess_request(priority);
-            RequestRefusal::retryable(
-                RejectionReason::Full,
-                "too many requests at once",
-                RETRY_AFTER_MS,
-            )
-        })
+        Ok((grant.clone(), self.slots.admit(priority)?))
     }
 
     fn find_grant(&self, shown: &Digest) -> Option<&TokenGrant> {
@@ -193,9 +186,12 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
     pub(super) async fn export<R: ExportRequest>(
         &self,
         grant: &TokenGrant,
-        request: &R,
+        room: &Room,
+        request: R,
     ) -> Result<Rejected, RequestRefusal> {
-        let (batches, mut rejected) = request.normalise(&grant.cluster, self.now());
+        let (batches, mut rejected) = request.normalise(&grant.cluster, self.now(), room);
+        drop(request);
+        room.check()?;
         let mut groups = BTreeMap::<Priority, Vec<SignalBatch>>::new();
         for batch in batches {
             for (priority, part) in Priority::split(batch) {
@@ -205,7 +201,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         let (mut has_stored, mut without_room) = (false, 0_usize);
         for group in groups.into_values() {
             let signals: usize = group.iter().map(|batch| batch.signals.len()).sum();
-            match self.publish(grant, group).await {
+            match self.publish(grant, room, group).await {
                 Ok(()) => has_stored = true,
                 // OTLP calls this a partial success. Retries would repeat what is stored, and hold
                 // up the sender's next events.
@@ -225,14 +221,16 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
     pub(super) async fn publish(
         &self,
         grant: &TokenGrant,
+        room: &Room,
         mut batches: Vec<SignalBatch>,
     ) -> Result<(), RequestRefusal> {
+        room.check()?;
         if batches.is_empty() {
             return Ok(());
         }
         let _slot = match Priority::of_all(&batches) {
             Priority::Essential => None,
-            priority => Some(self.take_slot(&self.bulk_waiting, priority)?),
+            priority => Some(self.slots.admit_waiting(room, priority)?),
         };
         for batch in &mut batches {
             batch.replay = grant.replay;
@@ -275,25 +273,34 @@ pub(super) trait ExportRequest:
     prost::Message + Default + DeserializeOwned + Send + Sync + 'static
 {
     type Response: prost::Message + Default + Serialize + Send + 'static;
+    fn shape() -> &'static Shape;
+    /// The signals are incomplete if `room` is refused afterwards.
     fn normalise(
         &self,
         cluster: &ClusterName,
         received_at: Timestamp,
+        room: &Room,
     ) -> (Vec<SignalBatch>, Rejected);
     /// Sets `partial_success` only if signals were rejected.
     fn response(rejected: &Rejected) -> Self::Response;
 }
 
 macro_rules! export {
-    ($request:ident, $response:ident, $partial:ident, $rejected:ident, $normalise:ident) => {
+    ($request:ident, $response:ident, $partial:ident, $rejected:ident, $shape:ident, $add:ident) => {
         impl ExportRequest for $request {
             type Response = $response;
+            fn shape() -> &'static Shape {
+                &decoded_size::$shape
+            }
             fn normalise(
                 &self,
                 cluster: &ClusterName,
                 received_at: Timestamp,
+                room: &Room,
             ) -> (Vec<SignalBatch>, Rejected) {
-                $normalise(self, cluster, received_at)
+                let mut batches = SignalBatcher::within(cluster, room);
+                $add(self, cluster, received_at, &mut batches);
+                batches.finish()
             }
             fn response(rejected: &Rejected) -> $response {
                 let partial = $partial {
@@ -313,19 +320,22 @@ export!(
     ExportMetricsServiceResponse,
     ExportMetricsPartialSuccess,
     rejected_data_points,
-    normalise_metrics
+    METRICS,
+    add_metrics
 );
 export!(
     ExportTraceServiceRequest,
     ExportTraceServiceResponse,
     ExportTracePartialSuccess,
     rejected_spans,
-    normalise_traces
+    TRACES,
+    add_spans
 );
 export!(
     ExportLogsServiceRequest,
     ExportLogsServiceResponse,
     ExportLogsPartialSuccess,
     rejected_log_records,
-    normalise_logs
+    LOGS,
+    add_logs
 );

@@ -1,11 +1,13 @@
 //! Parses the webhooks of Alertmanager (version 4) and Grafana (version 1), which have the same
 //! format.
 
+use super::accept::RequestRefusal;
 use super::alert_subject::alert_subject;
 use super::attributes::{insert_text, sanitize};
 use super::batches::SignalBatcher;
-use super::json::body_text;
+use super::json::text_for_values;
 use super::logs::BODY_BYTES_MAX;
+use super::room::Room;
 use picket_core::action::Digest;
 use picket_core::alert::{
     ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
@@ -39,52 +41,57 @@ pub(super) fn parse_alerts(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,
-) -> Result<Vec<SignalBatch>, String> {
-    let message: Value = serde_json::from_str(&body_text(body)?)
+    room: &Room,
+) -> Result<Vec<SignalBatch>, RequestRefusal> {
+    let message: Value = serde_json::from_str(&text_for_values(body, room)?)
         .map_err(|error| format!("the body is not valid JSON: {error}"))?;
-    let message = message
-        .as_object()
-        .ok_or("expected one message from Alertmanager or Grafana as a JSON object")?;
+    let message = message.as_object().ok_or_else(|| {
+        "expected one message from Alertmanager or Grafana as a JSON object".to_owned()
+    })?;
     let version = text_field(message, "version");
     if !["4", "1", ""].contains(&version.as_str()) {
         return Err(format!(
             "version `{}` is not supported: expected 4 (Alertmanager) or 1 (Grafana)",
             sanitize(&version, 16)
-        ));
+        )
+        .into());
     }
     let alerts: &[Value] = match message.get("alerts") {
         Some(Value::Array(alerts)) => alerts,
         Some(Value::Null) => &[],
-        Some(_) => return Err("`alerts` is not a list".to_owned()),
+        Some(_) => return Err("`alerts` is not a list".to_owned().into()),
         None => {
             return Err(
                 "`alerts` is missing: expected a webhook message from Alertmanager or Grafana"
-                    .to_owned(),
+                    .to_owned()
+                    .into(),
             );
         }
     };
-    let mut batches = SignalBatcher::new(cluster);
+    let status = sanitize(&text_field(message, "status"), 255);
+    let mut batches = SignalBatcher::within(cluster, room);
     for (number, alert) in alerts.iter().enumerate() {
         let alert = alert
             .as_object()
             .ok_or_else(|| format!("alert {} of the message is not a JSON object", number + 1))?;
         batches.push(
             SignalKind::Logs,
-            Signal::Log(to_log_record(alert, message, cluster, received_at)),
+            Signal::Log(to_log_record(alert, &status, cluster, received_at)),
         );
+        room.check()?;
     }
     Ok(batches.finish().0)
 }
 
 fn to_log_record(
     alert: &Map<String, Value>,
-    message: &Map<String, Value>,
+    message_status: &str,
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> LogRecord {
     let (labels, annotations) = (map_field(alert, "labels"), map_field(alert, "annotations"));
     let ends_at = time_field(alert, "endsAt");
-    let status = [text_field(alert, "status"), text_field(message, "status")]
+    let status = [text_field(alert, "status"), message_status.to_owned()]
         .into_iter()
         .find(|status| !status.is_empty());
     let is_resolved = match &status {

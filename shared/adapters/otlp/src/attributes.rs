@@ -166,6 +166,9 @@ fn write_value(out: &mut String, value: &Value, bytes_max: usize, depth: usize) 
                     out.push(',');
                 }
                 write_item(out, item, bytes_max, depth);
+                if out.len() >= bytes_max {
+                    break;
+                }
             }
             out.push(']');
         }

@@ -1,5 +1,7 @@
 //! Groups signals into batches of limited size by namespace and kind, and counts rejected signals.
 
+use super::decoded_size::MAP_ENTRY_BYTES;
+use super::room::Room;
 use super::size::json_size_upper_bound;
 use picket_core::ids::ClusterName;
 use picket_core::signal::{Signal, SignalBatch, SignalKind};
@@ -45,6 +47,7 @@ pub struct SignalBatcher {
     open: foldhash::HashMap<String, Vec<OpenBatch>>,
     closed: Vec<SignalBatch>,
     pub(super) rejected: Rejected,
+    pub(super) room: Room,
 }
 
 struct OpenBatch {
@@ -65,16 +68,33 @@ fn signal_bytes(signal: &Signal) -> usize {
 
 impl SignalBatcher {
     pub fn new(cluster: &ClusterName) -> Self {
+        Self::within(cluster, &Room::default())
+    }
+
+    /// Stops collecting once `room` is refused.
+    pub(super) fn within(cluster: &ClusterName, room: &Room) -> Self {
         Self {
             cluster: cluster.clone(),
             open: foldhash::HashMap::default(),
             closed: Vec::new(),
             rejected: Rejected::default(),
+            room: room.clone(),
         }
     }
 
     pub fn push(&mut self, kind: SignalKind, signal: Signal) {
+        if self.room.is_refused() {
+            return;
+        }
+        // This counts the resource for each signal, as the bus and its readers may copy it.
         let bytes = signal_bytes(&signal);
+        let map_bytes = match &signal {
+            Signal::Event(event) => event.fields.len() * MAP_ENTRY_BYTES,
+            _ => 0,
+        };
+        if self.room.reserve(bytes + map_bytes).is_err() {
+            return;
+        }
         if bytes + BATCH_OVERHEAD_BYTES > BATCH_BYTES_MAX {
             return self.rejected.add("too_large");
         }

@@ -1,13 +1,15 @@
 //! Parses Falco events in JSON or text. They arrive from Falco's HTTP output, from Falcosidekick,
 //! or from a Collector that reads Falco's log file.
 
+use super::accept::RequestRefusal;
 use super::alertmanager::value_to_text;
 use super::attributes::{insert_text, sanitize, value_as_text};
 use super::batches::SignalBatcher;
 use super::falco_line::FalcoLine;
 use super::falco_subject::event_resource;
-use super::json::body_text;
+use super::json::text_for_values;
 use super::logs::BODY_BYTES_MAX;
+use super::room::Room;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as OtlpValue;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValueList};
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
@@ -27,47 +29,52 @@ const K8SMETA_TO_FALCO_FIELDS: [(&str, &str); 4] = [
     ("k8smeta.daemonset.name", "k8s.daemonset.name"),
 ];
 
-/// Parses all events in a body. Forwarders send several at once.
-pub fn parse_falco_events(
+/// Converts a body of Falco events to the batches that the gateway would publish.
+///
+/// # Errors
+/// Returns a message if the body is invalid.
+pub fn normalise_falco(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> Result<Vec<SignalBatch>, String> {
-    let body = body_text(body)?;
-    let mut batches = SignalBatcher::new(cluster);
-    for event in parse_events(&body, cluster, received_at)? {
-        batches.push(SignalKind::Events, Signal::Event(event));
-    }
-    Ok(batches.finish().0)
+    parse_falco_events(body, cluster, received_at, &Room::default())
+        .map_err(|refusal| refusal.message)
 }
 
-fn parse_events(
-    body: &str,
+/// Parses all events in a body. Forwarders send several at once.
+pub(super) fn parse_falco_events(
+    body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,
-) -> Result<Vec<SecurityEvent>, String> {
+    room: &Room,
+) -> Result<Vec<SignalBatch>, RequestRefusal> {
+    let body = text_for_values(body, room)?;
     let body = body.trim();
     if body.is_empty() {
-        return Err("the body is empty".to_owned());
+        return Err("the body is empty".to_owned().into());
     }
-    if !body.starts_with(['{', '[', '"']) {
-        let lines = body.lines().map(str::trim).filter(|line| !line.is_empty());
-        return lines
-            .map(|line| {
-                let read = FalcoLine::parse(line)
-                    .ok_or("expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`")?;
-                Ok(event_from_line(&read, cluster, received_at))
-            })
-            .collect();
+    let mut batches = SignalBatcher::within(cluster, room);
+    let mut add = |event: Result<SecurityEvent, String>| {
+        batches.push(SignalKind::Events, Signal::Event(event?));
+        room.check()
+    };
+    if body.starts_with(['{', '[', '"']) {
+        for event in serde_json::Deserializer::from_str(body).into_iter::<Value>() {
+            add(match event {
+                Ok(Value::Object(event)) => event_from_json(&event, cluster, received_at),
+                Ok(_) => Err("expected a Falco event as a JSON object".to_owned()),
+                Err(error) => Err(format!("the body is not valid JSON: {error}")),
+            })?;
+        }
+    } else {
+        let expected = "expected a Falco event in JSON or in the form `TIME: PRIORITY TEXT`";
+        for line in body.lines().map(str::trim).filter(|line| !line.is_empty()) {
+            let line = FalcoLine::parse(line).ok_or_else(|| expected.to_owned());
+            add(line.map(|line| event_from_line(&line, cluster, received_at)))?;
+        }
     }
-    serde_json::Deserializer::from_str(body)
-        .into_iter::<Value>()
-        .map(|event| match event {
-            Ok(Value::Object(event)) => event_from_json(&event, cluster, received_at),
-            Ok(_) => Err("expected a Falco event as a JSON object".to_owned()),
-            Err(error) => Err(format!("the body is not valid JSON: {error}")),
-        })
-        .collect()
+    Ok(batches.finish().0)
 }
 
 fn event_from_json(

@@ -43,7 +43,8 @@ pub struct GatewayConfig {
     pub token_files: Vec<(Arc<TokenFile>, TokenGrant)>,
     /// Maximum size of a body in bytes, before and after decompression.
     pub body_max_bytes: usize,
-    /// Maximum number of concurrent requests. The gateway asks further senders to retry later.
+    /// Maximum number of concurrent requests. One that unpacks to a multiple of `body_max_bytes`
+    /// counts as that many. The gateway asks further senders to retry later.
     pub requests_max: usize,
     /// If a certificate is set, both addresses accept only TLS connections.
     pub tls: Option<Arc<ServerCertificate>>,

@@ -2,9 +2,11 @@
 
 use super::accept::{ExportRequest, RequestIntake, RequestRefusal};
 use super::body::{BodyEncoding, read_body};
+use super::decoded_size::{self, Shape};
 use super::gateway::TokenGrant;
 use super::priority::Priority;
 use super::rejections::RejectionReason;
+use super::room::Room;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::header::CONTENT_LENGTH;
@@ -74,17 +76,26 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
     request: Request,
     next: Next,
 ) -> Response {
-    let priority = match request.uri().path() {
-        "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export" => Priority::Essential,
-        _ => Priority::Evidence,
+    let (priority, shape) = match request.uri().path() {
+        "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export" => {
+            (Priority::Essential, Some(&decoded_size::METRICS))
+        }
+        "/opentelemetry.proto.collector.trace.v1.TraceService/Export" => {
+            (Priority::Evidence, Some(&decoded_size::TRACES))
+        }
+        "/opentelemetry.proto.collector.logs.v1.LogsService/Export" => {
+            (Priority::Evidence, Some(&decoded_size::LOGS))
+        }
+        // The router answers that it does not know the method, and decodes nothing.
+        _ => (Priority::Evidence, None),
     };
     let admitted = async {
-        let (grant, slot) = intake.admit(request.headers(), priority)?;
-        let mut request = decompress_request(request, intake.body_max_bytes).await?;
-        request.extensions_mut().insert(grant);
-        Ok::<_, RequestRefusal>((request, slot))
+        let (grant, room) = intake.admit(request.headers(), priority)?;
+        let mut request = decompress_request(request, intake.body_max_bytes, shape, &room).await?;
+        request.extensions_mut().insert((grant, room));
+        Ok::<_, RequestRefusal>(request)
     };
-    let (request, _slot) = match admitted.await {
+    let request = match admitted.await {
         Ok(admitted) => admitted,
         Err(refusal) => {
             intake.count_refusal(&refusal);
@@ -114,8 +125,13 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
     response
 }
 
-/// Returns the request with its only message decompressed.
-async fn decompress_request(request: Request, bytes_max: usize) -> Result<Request, RequestRefusal> {
+/// Returns the request with its only message decompressed, and reserves room to decode it.
+async fn decompress_request(
+    request: Request,
+    bytes_max: usize,
+    shape: Option<&Shape>,
+    room: &Room,
+) -> Result<Request, RequestRefusal> {
     let (mut parts, body) = request.into_parts();
     let body_encoding = BodyEncoding::from_header(&parts.headers, &GRPC_ENCODING)?;
     let mut frame = read_body(body, bytes_max.saturating_add(FRAME_HEAD_BYTES)).await?;
@@ -136,6 +152,9 @@ async fn decompress_request(request: Request, bytes_max: usize) -> Result<Reques
             "the message is compressed, but grpc-encoding names no compression",
         )),
     }?;
+    if let Some(shape) = shape {
+        room.reserve(shape.decoded_bytes(&message)?)?;
+    }
     let length =
         u32::try_from(message.len()).map_err(|_| malformed("the message is too long for gRPC"))?;
     let mut plain = BytesMut::with_capacity(FRAME_HEAD_BYTES + message.len());
@@ -155,10 +174,10 @@ impl<I: TelemetryIngestor> OtlpService<I> {
         &self,
         request: tonic::Request<R>,
     ) -> Result<tonic::Response<R::Response>, Status> {
-        let Some(grant) = request.extensions().get::<TokenGrant>().cloned() else {
+        let Some((grant, room)) = request.extensions().get::<(TokenGrant, Room)>().cloned() else {
             return Err(Status::unauthenticated("the request was not admitted"));
         };
-        match self.0.export(&grant, request.get_ref()).await {
+        match self.0.export(&grant, &room, request.into_inner()).await {
             Ok(rejected) => Ok(tonic::Response::new(R::response(&rejected))),
             Err(refusal) => {
                 self.0.count_refusal(&refusal);

@@ -4,12 +4,12 @@ use super::accept::{ExportRequest, RequestIntake, RequestRefusal, request_token}
 use super::alertmanager::parse_alerts;
 use super::body::{BodyEncoding, read_body};
 use super::falco::parse_falco_events;
-use super::gateway::TokenGrant;
 use super::grpc::RpcStatus;
 use super::json;
 use super::priority::Priority;
 use super::rejections::RejectionReason;
 use super::remote_write;
+use super::room::Room;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Request, State};
@@ -74,10 +74,13 @@ impl Encoding {
             .map(|(_, encoding)| encoding)
     }
 
-    fn decode<M: ExportRequest>(self, body: &[u8]) -> Result<M, String> {
+    fn decode<M: ExportRequest>(self, body: Bytes, room: &Room) -> Result<M, RequestRefusal> {
         match self {
-            Self::Protobuf => M::decode(body).map_err(|error| error.to_string()),
-            Self::Json => json::decode(json::body_text(body)?.as_bytes()),
+            Self::Protobuf => {
+                room.reserve(M::shape().decoded_bytes(&body)?)?;
+                Ok(M::decode(body.as_ref()).map_err(|error| error.to_string())?)
+            }
+            Self::Json => json::decode(&body, room),
         }
     }
 
@@ -110,7 +113,7 @@ async fn handle_export<R: ExportRequest, I: TelemetryIngestor + 'static>(
         _ => Priority::Evidence,
     };
     let exported = async {
-        let (grant, _slot) = intake.admit(request.headers(), priority)?;
+        let (grant, room) = intake.admit(request.headers(), priority)?;
         let encoding = encoding.ok_or_else(|| {
             RequestRefusal::new(
                 RejectionReason::UnsupportedType,
@@ -118,10 +121,8 @@ async fn handle_export<R: ExportRequest, I: TelemetryIngestor + 'static>(
             )
         })?;
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
-        let decoded: R = encoding
-            .decode(&body)
-            .map_err(|why| RequestRefusal::new(RejectionReason::Malformed, why))?;
-        intake.export(&grant, &decoded).await
+        let decoded: R = encoding.decode(body, &room)?;
+        intake.export(&grant, &room, decoded).await
     };
     match exported.await {
         Ok(rejected) => encoding
@@ -145,7 +146,8 @@ async fn alerts_webhook<I: TelemetryIngestor + 'static>(
     handle_webhook(&intake, request, parse_alerts).await
 }
 
-type WebhookParser = fn(&[u8], &ClusterName, Timestamp) -> Result<Vec<SignalBatch>, String>;
+type WebhookParser =
+    fn(&[u8], &ClusterName, Timestamp, &Room) -> Result<Vec<SignalBatch>, RequestRefusal>;
 
 /// Accepts any content type, because Falco sends JSON with the type `text/plain` or without a type.
 async fn handle_webhook<I: TelemetryIngestor + 'static>(
@@ -154,19 +156,17 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
     read: WebhookParser,
 ) -> Response {
     let taken = async {
-        let (grant, _slot): (TokenGrant, _) =
-            intake.admit(request.headers(), Priority::Essential)?;
+        let (grant, room) = intake.admit(request.headers(), Priority::Essential)?;
         let token = request_token(request.headers()).unwrap_or_default();
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
-        let mut batches = read(&body, &grant.cluster, intake.now())
-            .map_err(|why| RequestRefusal::new(RejectionReason::Malformed, why))?;
+        let mut batches = read(&body, &grant.cluster, intake.now(), &room)?;
         // Logs that come over OTLP stay unsigned, because a collector forwards those of any pod.
         for signal in batches.iter_mut().flat_map(|batch| &mut batch.signals) {
             if let Signal::Log(alert) = signal {
                 alert_signature::sign(alert, &token);
             }
         }
-        intake.publish(&grant, batches).await
+        intake.publish(&grant, &room, batches).await
     };
     match taken.await {
         Ok(()) => StatusCode::OK.into_response(),

@@ -1,7 +1,9 @@
 //! Parses OTLP/JSON, in which senders may omit empty fields and add unknown ones.
 
-use super::accept::ExportRequest;
+use super::accept::{ExportRequest, RequestRefusal};
 use super::batches::Rejected;
+use super::decoded_size::json_bytes;
+use super::room::Room;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -14,27 +16,43 @@ use serde_json::{Map, Value, json};
 use std::borrow::Cow;
 
 /// Decodes a body in any text encoding that editors and shells commonly use.
-pub(super) fn body_text(body: &[u8]) -> Result<Cow<'_, str>, String> {
+fn body_text(body: &[u8]) -> Result<Cow<'_, str>, String> {
     text::decode(body).map_err(|error| format!("the body {error}"))
+}
+
+/// Like [`body_text`], and reserves room for the tree of `Value`s that the text becomes.
+pub(super) fn text_for_values<'a>(
+    body: &'a [u8],
+    room: &Room,
+) -> Result<Cow<'a, str>, RequestRefusal> {
+    let text = body_text(body)?;
+    room.reserve(2 * json_bytes(&text))?;
+    Ok(text)
 }
 
 /// Parses a message. The generated types require some fields that the protocol lets senders omit,
 /// so a slower second attempt fills them in.
-pub(super) fn decode<M: DeserializeOwned>(body: &[u8]) -> Result<M, String> {
-    serde_json::from_slice(body).or_else(|_| {
-        let mut value: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-        add_omitted_fields(&mut value);
-        serde_json::from_value(value).map_err(|error| error.to_string())
+pub(super) fn decode<M: DeserializeOwned>(body: &[u8], room: &Room) -> Result<M, RequestRefusal> {
+    let text = body_text(body)?;
+    let bytes = json_bytes(&text);
+    room.reserve(bytes)?;
+    serde_json::from_str(&text).or_else(|_| {
+        room.reserve(bytes)?;
+        let mut value: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+        add_omitted_fields(&mut value, room)?;
+        Ok(serde_json::from_value(value).map_err(|error| error.to_string())?)
     })
 }
 
 /// Adds the empty fields that the sender omitted.
-fn add_omitted_fields(value: &mut Value) {
+fn add_omitted_fields(value: &mut Value, room: &Room) -> Result<(), RequestRefusal> {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(add_omitted_fields),
+        Value::Array(items) => items
+            .iter_mut()
+            .try_for_each(|item| add_omitted_fields(item, room)),
         Value::Object(fields) => {
             for list in ["arrayValue", "kvlistValue"] {
-                insert_defaults(fields.get_mut(list), &[("values", json!([]))]);
+                insert_defaults(fields.get_mut(list), &[("values", json!([]))], room)?;
             }
             if let Some(Value::Array(entities)) = fields.get_mut("entityRefs") {
                 let empty = [
@@ -45,20 +63,30 @@ fn add_omitted_fields(value: &mut Value) {
                 ];
                 entities
                     .iter_mut()
-                    .for_each(|entity| insert_defaults(Some(entity), &empty));
+                    .try_for_each(|entity| insert_defaults(Some(entity), &empty, room))?;
             }
-            fields.values_mut().for_each(add_omitted_fields);
+            fields
+                .values_mut()
+                .try_for_each(|field| add_omitted_fields(field, room))
         }
-        _ => {}
+        _ => Ok(()),
     }
 }
 
-fn insert_defaults(value: Option<&mut Value>, fields: &[(&str, Value)]) {
+fn insert_defaults(
+    value: Option<&mut Value>,
+    fields: &[(&str, Value)],
+    room: &Room,
+) -> Result<(), RequestRefusal> {
     if let Some(Value::Object(object)) = value {
         for (name, empty) in fields {
-            object.entry(*name).or_insert_with(|| empty.clone());
+            if !object.contains_key(*name) {
+                room.reserve(2 * size_of::<(String, Value)>())?;
+                object.insert((*name).to_owned(), empty.clone());
+            }
         }
     }
+    Ok(())
 }
 
 /// Converts an OTLP/JSON request of any kind to the batches that the gateway would publish.
@@ -89,7 +117,9 @@ fn decode_and_normalise<R: ExportRequest>(
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> Result<(Vec<SignalBatch>, Rejected), String> {
-    Ok(decode::<R>(body)?.normalise(cluster, received_at))
+    let room = Room::default();
+    let request: R = decode(body, &room).map_err(|refusal| refusal.message)?;
+    Ok(request.normalise(cluster, received_at, &room))
 }
 
 #[cfg(test)]

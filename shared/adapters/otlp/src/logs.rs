@@ -23,6 +23,16 @@ pub fn normalise_logs(
     received_at: Timestamp,
 ) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = SignalBatcher::new(cluster);
+    add_logs(request, cluster, received_at, &mut batches);
+    batches.finish()
+}
+
+pub(super) fn add_logs(
+    request: &ExportLogsServiceRequest,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+    batches: &mut SignalBatcher,
+) {
     for sent in &request.resource_logs {
         let resource = convert_resource(sent.resource.as_ref(), cluster);
         for log in sent.scope_logs.iter().flat_map(|scope| &scope.log_records) {
@@ -35,7 +45,6 @@ pub fn normalise_logs(
             }
         }
     }
-    batches.finish()
 }
 
 fn normalise_log_record(

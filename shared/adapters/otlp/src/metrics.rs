@@ -2,6 +2,7 @@
 
 use super::attributes::{convert_attributes, insert_text, sanitize, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
+use super::decoded_size::MAP_ENTRY_BYTES;
 use super::flows::FlowNormaliser;
 use super::names;
 use super::points::{
@@ -35,6 +36,16 @@ pub fn normalise_metrics(
     received_at: Timestamp,
 ) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = SignalBatcher::new(cluster);
+    add_metrics(request, cluster, received_at, &mut batches);
+    batches.finish()
+}
+
+pub(super) fn add_metrics(
+    request: &ExportMetricsServiceRequest,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+    batches: &mut SignalBatcher,
+) {
     for sent in &request.resource_metrics {
         if crate::export::is_own_telemetry(sent.resource.as_ref()) {
             continue;
@@ -43,20 +54,19 @@ pub fn normalise_metrics(
         copy_status_reasons(sent, &mut resource);
         let mut flows = FlowNormaliser::new(&resource, received_at);
         for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics) {
-            if flows.take(metric, &mut batches) {
+            if flows.take(metric, batches) {
                 continue;
             }
             MetricNormaliser {
                 resource: &resource,
                 metric,
                 received_at,
-                batches: &mut batches,
+                batches,
             }
             .convert_metric();
         }
-        flows.finish(&mut batches);
+        flows.finish(batches);
     }
-    batches.finish()
 }
 
 /// Copies a container's status reasons to resource attributes, as collectors do. The semantic
@@ -293,6 +303,11 @@ impl MetricNormaliser<'_> {
             if !quantile.value.is_finite() || !quantile.quantile.is_finite() {
                 self.batches.rejected.add("not_finite");
                 continue;
+            }
+            // Each quantile gets its own copy of the attributes.
+            let copy_bytes = point.attributes.len() * MAP_ENTRY_BYTES;
+            if self.batches.room.reserve(copy_bytes).is_err() {
+                return;
             }
             let more = [("quantile", quantile.quantile.to_string())];
             let attributes = signal_attributes(&point.attributes, &more);

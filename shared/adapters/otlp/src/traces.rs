@@ -26,6 +26,16 @@ pub fn normalise_traces(
     received_at: Timestamp,
 ) -> (Vec<SignalBatch>, Rejected) {
     let mut batches = SignalBatcher::new(cluster);
+    add_spans(request, cluster, received_at, &mut batches);
+    batches.finish()
+}
+
+pub(super) fn add_spans(
+    request: &ExportTraceServiceRequest,
+    cluster: &ClusterName,
+    received_at: Timestamp,
+    batches: &mut SignalBatcher,
+) {
     for sent in &request.resource_spans {
         if crate::export::is_own_telemetry(sent.resource.as_ref()) {
             continue;
@@ -38,7 +48,6 @@ pub fn normalise_traces(
             }
         }
     }
-    batches.finish()
 }
 
 fn normalise_span(

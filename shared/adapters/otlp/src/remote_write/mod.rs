@@ -4,7 +4,6 @@
 //! requests. Detection sees all requests and assembles them. Native histograms arrive whole, and
 //! are published as the same buckets.
 
-mod fields;
 pub(super) mod messages;
 mod native;
 mod series;
@@ -13,6 +12,7 @@ pub use series::normalise_samples;
 
 use super::accept::{RequestIntake, RequestRefusal};
 use super::body::{read_body, too_large_refusal};
+use super::decoded_size::{REMOTE_WRITE_1, REMOTE_WRITE_2};
 use super::http::status_codes_for;
 use super::priority::Priority;
 use super::rejections::RejectionReason;
@@ -125,20 +125,25 @@ async fn ingest<I: TelemetryIngestor>(
     request: Request,
     version: &Result<ProtocolVersion, RequestRefusal>,
 ) -> Result<(WriteCounts, Option<String>), RequestRefusal> {
-    let (grant, _slot) = intake.admit(request.headers(), Priority::Essential)?;
-    let version = version
-        .as_ref()
-        .map_err(|refusal| RequestRefusal::new(refusal.reason, refusal.message.clone()))?;
+    let (grant, room) = intake.admit(request.headers(), Priority::Essential)?;
+    let version = version.clone()?;
     let packed = read_body(request.into_body(), intake.body_max_bytes).await?;
     let body = decompress_request(&packed, intake.body_max_bytes)?;
-    let mut samples = SampleConverter::new(&grant.cluster);
-    let (name, added) = match version {
-        ProtocolVersion::One => (V1_MESSAGE_NAME, samples.add_version_1(&body)),
-        ProtocolVersion::Two => (V2_MESSAGE_NAME, samples.add_version_2(&body)),
+    let (name, shape) = match version {
+        ProtocolVersion::One => (V1_MESSAGE_NAME, &REMOTE_WRITE_1),
+        ProtocolVersion::Two => (V2_MESSAGE_NAME, &REMOTE_WRITE_2),
     };
-    added.map_err(|why| malformed_refusal(format!("invalid {name}: {why}")))?;
+    let invalid = |why: String| format!("invalid {name}: {why}");
+    let bytes = shape.decoded_bytes(&body);
+    room.reserve(bytes.map_err(|refusal| invalid(refusal.message))?)?;
+    let mut samples = SampleConverter::new(&grant.cluster, &room);
+    let added = match version {
+        ProtocolVersion::One => samples.add_version_1(&body),
+        ProtocolVersion::Two => samples.add_version_2(&body),
+    };
+    added.map_err(invalid)?;
     let (batches, rejected, written) = samples.finish();
-    intake.publish(&grant, batches).await?;
+    intake.publish(&grant, &room, batches).await?;
     intake.rejections.count_invalid(&rejected);
     let wrong: Vec<_> = REJECTION_MESSAGES
         .iter()
@@ -147,10 +152,6 @@ async fn ingest<I: TelemetryIngestor>(
     // The valid samples are already published. Prometheus does not retry after the response that
     // reports the invalid ones.
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
-}
-
-fn malformed_refusal(why: String) -> RequestRefusal {
-    RequestRefusal::new(RejectionReason::Malformed, why)
 }
 
 /// Returns the version that the content type names. Without a message name, it is version 1.
@@ -195,11 +196,11 @@ fn parse_version(headers: &HeaderMap) -> Result<ProtocolVersion, RequestRefusal>
 }
 
 fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, RequestRefusal> {
-    let wrong = |error: snap::Error| malformed_refusal(format!("snappy: {error}"));
+    let wrong = |error: snap::Error| format!("snappy: {error}");
     if snap::raw::decompress_len(packed).map_err(wrong)? > bytes_max {
         return Err(too_large_refusal(bytes_max));
     }
-    snap::raw::Decoder::new()
+    Ok(snap::raw::Decoder::new()
         .decompress_vec(packed)
-        .map_err(wrong)
+        .map_err(wrong)?)
 }

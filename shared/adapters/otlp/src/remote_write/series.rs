@@ -1,12 +1,14 @@
 //! Reads the series of a request of either version, and converts their samples to points.
 
-use super::fields::Field;
 use super::messages::{NativeHistogram, Sample};
 use super::native::InconsistentHistogram;
 use super::{V2_MESSAGE_NAME, WriteCounts};
 use crate::attributes::{insert_text, pack_plain_pairs};
 use crate::batches::{Rejected, SignalBatcher};
+use crate::decoded_size::MAP_ENTRY_BYTES;
+use crate::fields::Field;
 use crate::resource::service_id;
+use crate::room::Room;
 use picket_core::ids::ClusterName;
 use picket_core::signal::{
     MetricPoint, MetricValue, Resource, SharedAttributes, Signal, SignalBatch, SignalKind,
@@ -88,7 +90,7 @@ pub fn normalise_samples(
     samples: impl IntoIterator<Item = (BTreeMap<String, String>, Timestamp, f64)>,
     cluster: &ClusterName,
 ) -> Vec<SignalBatch> {
-    let mut all = SampleConverter::new(cluster);
+    let mut all = SampleConverter::new(cluster, &Room::default());
     for (labels, Timestamp(timestamp), value) in samples {
         let pairs = labels.iter().map(|(k, v)| (k.as_bytes(), v.as_bytes()));
         let pairs: Vec<_> = pairs.collect();
@@ -106,10 +108,10 @@ pub(super) struct SampleConverter {
 }
 
 impl SampleConverter {
-    pub(super) fn new(cluster: &ClusterName) -> Self {
+    pub(super) fn new(cluster: &ClusterName, room: &Room) -> Self {
         Self {
             cluster: cluster.clone(),
-            batches: SignalBatcher::new(cluster),
+            batches: SignalBatcher::within(cluster, room),
             written: WriteCounts::default(),
         }
     }
@@ -165,6 +167,15 @@ impl SampleConverter {
 
     fn add_series(&mut self, series: &Series<'_>) -> Result<(), &'static str> {
         let (samples, histograms) = (&series.samples, &series.histograms);
+        // In version 2, any number of labels can refer to one long text.
+        let lengths = series
+            .labels
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        let room = &self.batches.room;
+        if room.is_refused() || room.reserve(lengths.sum()).is_err() {
+            return Ok(());
+        }
         if let Some(attributes) = pack_plain_pairs(&series.labels) {
             self.add_points(&series.labels, attributes, samples, histograms);
             return Ok(());
@@ -173,6 +184,9 @@ impl SampleConverter {
         let mut cleaned = BTreeMap::new();
         for &(name, value) in &series.labels {
             insert_text(&mut cleaned, text(name)?, text(value)?);
+        }
+        if room.reserve(cleaned.len() * MAP_ENTRY_BYTES).is_err() {
+            return Ok(());
         }
         let attributes = SharedAttributes::from(cleaned);
         let labels = attributes
@@ -220,6 +234,9 @@ impl SampleConverter {
         for sample in samples.iter().filter(|sample| sample.value.is_finite()) {
             let point = point(&attributes, name, sample.timestamp, sample.value);
             self.batches.push(SignalKind::Metrics, point);
+            if self.batches.room.is_refused() {
+                return;
+            }
         }
         self.written.samples +=
             (samples.len() as u64).saturating_sub(self.batches.rejected.count - before);
@@ -237,6 +254,9 @@ impl SampleConverter {
                         let labels = bucket_labels(&labels, bound);
                         let point = point(&labels, &name, histogram.timestamp, count);
                         self.batches.push(SignalKind::Metrics, point);
+                        if self.batches.room.is_refused() {
+                            return;
+                        }
                     }
                 }
                 Err(InconsistentHistogram) => {

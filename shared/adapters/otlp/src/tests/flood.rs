@@ -2,6 +2,7 @@
 
 use super::requests::{key_values, request_with_one_gauge, request_with_one_log};
 use crate::accept::RequestIntake;
+use crate::room::Room;
 use crate::{GatewayConfig, Priority, RejectionReason, TokenGrant};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
@@ -68,9 +69,10 @@ fn logs_leave_requests_for_metrics_and_their_refusal_is_reported_for_a_while() {
 async fn events_among_refused_logs_are_a_partial_success() {
     let (intake, grant) = intake_for(2);
     let errors = logs(&[(17, "a")]);
-    let mut stuck = Box::pin(intake.export(&grant, &errors));
+    let room = Room::default();
+    let mut stuck = Box::pin(intake.export(&grant, &room, errors.clone()));
     assert!((&mut stuck).now_or_never().is_none());
-    let refusal = intake.export(&grant, &errors).await.unwrap_err();
+    let refusal = intake.export(&grant, &room, errors).await.unwrap_err();
     assert_eq!(refusal.reason, RejectionReason::Full);
 
     let mixed = logs(&[
@@ -79,8 +81,11 @@ async fn events_among_refused_logs_are_a_partial_success() {
         (17, "a"),
         (9, "alert.status"),
     ]);
-    let rejected = intake.export(&grant, &mixed).await.unwrap();
+    let rejected = intake.export(&grant, &room, mixed).await.unwrap();
     assert_eq!(rejected.message(), "2 no_room");
     let metrics = request_with_one_gauge();
-    assert_eq!(intake.export(&grant, &metrics).await.unwrap().count, 0);
+    assert_eq!(
+        intake.export(&grant, &room, metrics).await.unwrap().count,
+        0
+    );
 }

@@ -9,6 +9,7 @@ mod remote_write;
 mod remote_write_2;
 mod requests;
 mod tls;
+mod unpacking;
 mod webhooks;
 
 use super::{BusIngestor, GatewayConfig, GatewayHandle, TokenGrant, serve};
