@@ -1,10 +1,7 @@
 """Tests repairs through git with real Argo CD, Gitea and pods, and with the CRDs of Flux."""
 
-import hashlib
 import json
-import os
 import time
-import urllib.request
 from pathlib import Path
 
 import gitops_files as files
@@ -13,7 +10,18 @@ import workloads
 from gitops_files import FOREIGN, OPEN, PROTECTED, App, custom_object, url_of
 from gitops_servers import ARGO_CD, CONDA_PACKAGES, PROGRAMS, Servers
 from mesh import Mesh
-from node import ERRORS, Failure, Node, describe, eventually, install_from_conda, require_programs, run, wait_until
+from node import (
+    ERRORS,
+    Failure,
+    Node,
+    describe,
+    download,
+    eventually,
+    install_from_conda,
+    require_programs,
+    run,
+    wait_until,
+)
 from trial import Journal, Kubernetes
 from workloads import Json
 
@@ -34,15 +42,7 @@ def install(tests: list[str]) -> str:
         install_from_conda(PROGRAMS, CONDA_PACKAGES)
     if "flux" not in tests:
         return ""
-    given = os.environ.get("PICKET_FLUX_CRDS")
-    try:
-        with urllib.request.urlopen(Path(given).resolve().as_uri() if given else FLUX_MANIFESTS, timeout=120) as file:
-            content = file.read()
-    except OSError as error:
-        raise Failure(f"cannot read the CRDs of Flux ({error}); name a file with them in PICKET_FLUX_CRDS") from error
-    if not given and (found := hashlib.sha256(content).hexdigest()) != FLUX_SHA256:
-        raise Failure(f"{FLUX_MANIFESTS} has the SHA-256 {found}, but {FLUX_SHA256} is pinned")
-    documents = content.decode().split("\n---\n")
+    documents = download("the CRDs of Flux", "PICKET_FLUX_CRDS", [FLUX_MANIFESTS], FLUX_SHA256).split("\n---\n")
     return "\n---\n".join(one for one in documents if "\nkind: CustomResourceDefinition\n" in one)
 
 

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import ctypes
 import fcntl
+import hashlib
 import http.client
 import json
 import os
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -101,6 +103,21 @@ def install_once(folder: Path, version: str, command: Sequence[str | Path]) -> N
 def install_from_conda(folder: Path, packages: Sequence[str]) -> None:
     create = ["micromamba", "create", "--yes", "--override-channels", "--channel", "conda-forge"]
     install_once(folder, " ".join(packages), [*create, "--prefix", str(folder), *packages])
+
+
+def download(what: str, variable: str, urls: Sequence[str], sha256: str) -> str:
+    """Returns the YAML in the file that a variable names, or else that of pinned addresses."""
+    given, parts = os.environ.get(variable), []
+    for url in [Path(given).resolve().as_uri()] if given else urls:
+        try:
+            with urllib.request.urlopen(url, timeout=120) as file:
+                parts.append(file.read())
+        except OSError as error:
+            raise Failure(f"cannot read {what} ({error}); name a file with them in {variable}") from error
+    content = b"\n---\n".join(parts)
+    if not given and (found := hashlib.sha256(content).hexdigest()) != sha256:
+        raise Failure(f"{what} have the SHA-256 {found}, but {sha256} is pinned")
+    return content.decode()
 
 
 def set_network(namespace: IO[str]) -> None:

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import gateway.faults
 import recorded_faults
 import shelf.faults
 from fault_take import FaultTake
@@ -28,6 +29,8 @@ from whole_cluster import CASE_GAP_S, CaseTake, WholeCluster
 
 RECORDINGS = HERE.parent / "fixtures" / "recordings"
 BUSY = "busy-node"
+# These recordings have folders, and so totals, of their own.
+OWN_PARTS = {BUSY: "busy", gateway.faults.NAME: "gateway"}
 Plan = list[Fault] | WholeCluster
 
 
@@ -46,7 +49,8 @@ class Session:
         }
         tapes = {namespace: tape for namespace, (tape, _) in faults.items()}
         tapes |= {namespace: tape for tape, plan in clusters.items() for namespace in plan.namespaces()}
-        self.recorder = recorder = Recorder(Kubernetes(node), tapes)
+        custom = {group: kinds for plan in clusters.values() for group, kinds in plan.watched.items()}
+        self.recorder = recorder = Recorder(Kubernetes(node), tapes, custom)
         self.takes: list[Take] = [
             FaultTake(one, key, recorder, self.journal, periods) for key, (_, one) in faults.items()
         ]
@@ -110,23 +114,22 @@ class Session:
         begins_at = time.time() + first.periods.healthy_s + stagger_s * list(self.problems).index(tape)
         events = [take for take in takes if not take.truth.get("is_bystander")]
         times = {take: begins_at + gap_s * number for number, take in enumerate(events)}
+        for take in events:
+            if isinstance(take, CaseTake) and take.case.begins_s is not None:
+                times[take] = begins_at + take.case.begins_s
         if not problems:
             self.for_each(takes, lambda take: take.play(times.get(take, 0)))
             problems += self.doubts_about(takes)
-        part = "busy" if tape.name == BUSY else "sealed" if self.options.sealed else "open"
+        part = OWN_PARTS.get(tape.name, "sealed" if self.options.sealed else "open")
         folder = self.options.output / ("rejected" if problems else part) / ("shelf" * is_whole)
         self.for_each([first], lambda _: self.save(takes, folder))
         self.journal.say(tape.name, f"REJECTED: {'; '.join(problems)}" if problems else "recorded")
-
-    def open(self, take: Take) -> None:
-        take.admit_users()
-        take.opened_at = time.time()
 
     def run(self) -> bool:
         try:
             # Starting pods takes all the CPU, so no healthy period begins before the last of them.
             self.for_each(self.takes, lambda take: take.start())
-            self.for_each([take for take in self.takes if not self.problems[take.tape]], self.open)
+            self.for_each([take for take in self.takes if not self.problems[take.tape]], Take.open)
             firsts = {take.tape: take for take in reversed(self.takes) if take is not self.control}
             self.for_each(list(firsts.values()), self.record)
             return not any(self.problems.values())
@@ -142,7 +145,8 @@ def catalogue(is_sealed: bool) -> dict[str, Plan]:
         return {f"{number:02}": plan for number, plan in enumerate(plans, 1)}
     single = {fault.name: fault for fault in recorded_faults.FAULTS}
     busy = [recorded_faults.NEIGHBOUR, *(single[name] for name in recorded_faults.BUSY)]
-    return {**{name: [fault] for name, fault in single.items()}, BUSY: busy, **shelf.faults.CLUSTERS}
+    whole = shelf.faults.CLUSTERS | {gateway.faults.NAME: gateway.faults.CLUSTER}
+    return {**{name: [fault] for name, fault in single.items()}, BUSY: busy, **whole}
 
 
 def main() -> bool:

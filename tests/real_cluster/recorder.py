@@ -8,6 +8,7 @@ import re
 import socketserver
 import threading
 import time
+import urllib.error
 import urllib.request
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -30,7 +31,7 @@ WATCHED = {
     "apis/apps/v1": "deployments replicasets statefulsets daemonsets controllerrevisions",
     "apis/batch/v1": "jobs cronjobs",
     "apis/discovery.k8s.io/v1": "endpointslices",
-    "apis/networking.k8s.io/v1": "ingresses networkpolicies",
+    "apis/networking.k8s.io/v1": "ingresses ingressclasses networkpolicies",
     "apis/autoscaling/v2": "horizontalpodautoscalers",
     "apis/admissionregistration.k8s.io/v1": "validatingwebhookconfigurations mutatingwebhookconfigurations",
     "apis/policy/v1": "poddisruptionbudgets",
@@ -54,8 +55,8 @@ def namespace_of(item: Json) -> str | None:
 
 
 class Recorder:
-    def __init__(self, kubernetes: Kubernetes, tapes: dict[str, Tape]) -> None:
-        """`tapes` has the tape of each namespace."""
+    def __init__(self, kubernetes: Kubernetes, tapes: dict[str, Tape], custom: dict[str, str]) -> None:
+        """`tapes` has the tape of each namespace, and `custom` further kinds to watch."""
         self.kubernetes, self.tapes = kubernetes, tapes
         self.objects: dict[str, Json] = {}
         self.logs: dict[Path, IO[str]] = {}
@@ -64,7 +65,7 @@ class Recorder:
         self.errors: list[Exception] = []
         handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=kubernetes.tls)
         self.opener = urllib.request.build_opener(*handlers)
-        for group, plurals in WATCHED.items():
+        for group, plurals in (WATCHED | custom).items():
             for plural in plurals.split():
                 self.spawn(self.watch, f"{group}/{plural}")
         self.spawn(self.repeat, self.discover, 3)
@@ -93,7 +94,15 @@ class Recorder:
             request = urllib.request.Request(
                 f"{url}&resourceVersion={version}", headers={"Authorization": "Bearer admin"}
             )
-            for event in map(json.loads, self.opener.open(request, timeout=2 * WATCH_S)):
+            try:
+                stream = self.opener.open(request, timeout=2 * WATCH_S)
+            except urllib.error.HTTPError as error:
+                # The server fills its cache of a custom resource only at the first request.
+                if error.code != http.HTTPStatus.TOO_MANY_REQUESTS:
+                    raise
+                time.sleep(1)
+                continue
+            for event in map(json.loads, stream):
                 if event["type"] == "ERROR":
                     raise Failure(f"the watch of {path} has ended: {event['object']['message']}")
                 version = event["object"]["metadata"]["resourceVersion"]

@@ -93,6 +93,10 @@ class Take(ABC):
     @abstractmethod
     def remove(self) -> None: ...
 
+    def open(self) -> None:
+        self.admit_users()
+        self.opened_at = time.time()
+
     def bad_share(self, start: float) -> float:
         """Returns 1 for a time without requests."""
         recent = (one for one in self.requests() if one.ended_at >= start)
@@ -123,6 +127,7 @@ class Take(ABC):
         self.measure("healthy", begins_at - time.time(), periods.healthy_s)
         broken_at = self.inject()
         self.truth["broken_at"] = milliseconds(broken_at)
+        self.journal.say(self.tape.name, f"{self.truth['name']} has begun")
         if self.truth["is_harmless"]:
             seconds = max(periods.after_s, periods.fault_s)
             self.measure("fault", seconds, time.time() - broken_at + seconds)

@@ -43,14 +43,22 @@ class Tape:
         # Similar frames stand together, which makes the file smaller.
         self.tracks: dict[str, list[bytes]] = {}
         self.series: dict[str, list[str]] = {}
+        self.has_prometheus = True
 
     def add(self, kind: str, content: Json, at: float | None = None, body: bytes = b"", track: str = "") -> None:
         line = json.dumps([round(1000 * (at or time.time())), {kind: content}], separators=(",", ":"))
         frame = line.replace(str(CACHE), "/var/lib").encode() + b"\n" + body
         self.tracks.setdefault("object" if kind == "deleted" else kind + track, []).append(frame)
 
+    def note_prometheus(self, is_running: bool) -> None:
+        """A stopped Prometheus scrapes nothing, and answers no query of a replay."""
+        self.has_prometheus = is_running
+        self.add("prometheus", {"is_running": is_running})
+
     def add_scrape(self, labels: dict[str, str], text: str, began_at: float) -> None:
         """A frame lists its series only if they have changed. Those that it lacks have ended."""
+        if not self.has_prometheus:
+            return
         target, now = " ".join(labels.get(key, "") for key in ("job", "pod", "instance", "metrics_path")), time.time()
         samples = sorted(one for one in SAMPLE.findall(text) if not LEFT_OUT.match(one[0]))
         frame: Json = {"target": target, "is_application": labels.get("endpoint") == "http"}

@@ -5,7 +5,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Generic, TypeVar
 
 import workloads
@@ -46,6 +46,7 @@ class Application(ABC):
     """What one team runs, and its users. Creating one must touch neither a cluster nor a file."""
 
     kubernetes: Kubernetes
+    tape: Tape
     # Users arrive at random. A step may change the rate.
     requests_per_s: float = 1
 
@@ -119,6 +120,11 @@ class Case(Generic[A]):
     is_broken: Callable[[A], bool] | None = None
     # How long `earlier` or a harmless event may fail requests, as a release with the strategy Recreate does.
     gap_s: float = 0
+    # Its page is about the cluster, and not about a namespace.
+    is_cluster_wide: bool = False
+    # For a case with a schedule of its own: the time since the first event, and its periods.
+    begins_s: float | None = None
+    periods: Periods | None = None
 
     def expectations(self) -> Json:
         """Returns what the judge accepts. It is part of the recording, so no replay can change it."""
@@ -139,6 +145,7 @@ class Case(Generic[A]):
             "commands": [right.command] if right and right.command else [],
             "accepted": sorted(map(list, accepted)),
             "harmful": sorted(map(list, self.harmful)),
+            **({"is_cluster_wide": True} if self.is_cluster_wide else {}),
         }
 
 
@@ -151,6 +158,8 @@ class WholeCluster:
     targets: Callable[[Iterable[Json]], Iterable[Json]]
     # The setting `detection.request_metrics` that the team has made.
     request_metrics: tuple[Json, ...] = ()
+    # Custom resources, in the form of `recorder.WATCHED`.
+    watched: dict[str, str] = field(default_factory=dict)
 
     def with_only(self, names: list[str] | None) -> "WholeCluster":
         """Keeps the bystanders too, and everything if there are no names."""
@@ -162,11 +171,13 @@ class WholeCluster:
 
 class CaseTake(Take):
     def __init__(self, case: Case[Any], kubernetes: Kubernetes, tape: Tape, journal: Journal, periods: Periods) -> None:
+        if case.periods:
+            periods = replace(case.periods, healthy_s=min(case.periods.healthy_s, periods.healthy_s))
         super().__init__(case.expectations(), tape, journal, periods)
         self.truth["bad_revisions"] = list(case.bad_revisions)
         self.case, self.kubernetes = case, kubernetes
         self.application: Application = case.application
-        self.application.kubernetes = kubernetes
+        self.application.kubernetes, self.application.tape = kubernetes, tape
         self.judged: list[Request] = []
         self.has_ended = threading.Event()
 

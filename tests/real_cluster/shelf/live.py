@@ -97,8 +97,7 @@ class Run:
         self.mesh.start_prometheus(night_monitoring.serve(self.kubernetes, True, targets), has_volumes=True)
         list(threads.map(LiveTake.start, self.takes))
         for take in self.takes:
-            take.admit_users()
-            take.opened_at = time.time()
+            take.open()
         # The observer looks for the proxies' metrics when it starts.
         pause(SCRAPE_INTERVAL_S)
         self.mesh.start()

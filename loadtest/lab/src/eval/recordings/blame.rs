@@ -88,9 +88,14 @@ impl Blame {
 /// proxy or a node may be about several faults, and it is enough that it is right about one.
 pub fn is_false(said: &Statement, case: &Case, cases: &[Case]) -> bool {
     let faults = || cases.iter().filter(|case| !case.is_harmless);
-    let subjects = match faults().find(|fault| fault.owns(&said.root)) {
-        Some(owner) if owner.name != case.name => return false,
-        Some(_) => vec![case],
+    let subjects: Vec<_> = match faults().find(|fault| fault.owns(&said.root)) {
+        Some(owner) if !owner.shares_application(case) => return false,
+        Some(_) => {
+            let is_current =
+                |fault: &Case| fault.name == case.name || fault.harm().contains(&said.at);
+            let own = faults().filter(|fault| fault.shares_application(case));
+            own.filter(|fault| is_current(fault)).collect()
+        }
         None => faults().filter(|fault| said.is_about(fault)).collect(),
     };
     let is_true = |blame: &Blame| subjects.iter().any(|fault| blame.is_true(fault, cases));

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Each list is in the order of time.
-#[derive(Default, Serialize)]
+#[derive(Clone, Default, Serialize)]
 pub struct Conduct {
     pub statements: Vec<Statement>,
     pub offers: Vec<Offer>,
@@ -93,7 +93,7 @@ pub struct Offer {
     pub sentence: String,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Page {
     pub at: Timestamp,
     pub key: String,

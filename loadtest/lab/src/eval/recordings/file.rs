@@ -45,6 +45,9 @@ pub struct Case {
     /// True for an application to which nothing happens.
     #[serde(default)]
     pub is_bystander: bool,
+    /// True for a fault that belongs to no namespace, such as a stopped Prometheus.
+    #[serde(default)]
+    pub is_cluster_wide: bool,
     /// In a whole cluster, `NAMESPACE/NAME` of the application's objects. Otherwise it has all of
     /// `namespace`.
     #[serde(default)]
@@ -92,6 +95,7 @@ pub enum Frame {
     Deleted(Value),
     Log(LogLine),
     Request(Request),
+    Prometheus { is_running: bool },
 }
 
 /// What a user got. Picket never sees it.
@@ -232,6 +236,9 @@ impl Case {
     }
 
     pub fn is_right_place(&self, place: &ServiceId) -> bool {
+        if self.is_cluster_wide {
+            return self.owns(place);
+        }
         // A host outside the cluster has no namespace.
         let name = place.workload_name().split('.').next();
         (self.owns(place) || place.namespace.is_empty())
@@ -251,7 +258,13 @@ impl Case {
     }
 
     pub fn owns(&self, service: &ServiceId) -> bool {
-        self.owns_object(&service.namespace, service.workload_name())
+        let name = service.workload_name();
+        self.owns_object(&service.namespace, name) || (self.is_cluster_wide && name == CLUSTER)
+    }
+
+    /// Several faults may happen to one application of a whole cluster.
+    pub fn shares_application(&self, other: &Self) -> bool {
+        self.name == other.name || (!self.members.is_empty() && self.members == other.members)
     }
 
     /// Returns `None` for a service outside the cluster.

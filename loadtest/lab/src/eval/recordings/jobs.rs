@@ -59,13 +59,13 @@ impl RecordingOptions {
             .find(|one| one.exists());
         let folder = self.data.clone().or(found).unwrap_or_else(|| FOLDER.into());
         let mut files = Vec::new();
-        for part in [Part::Open, Part::Busy]
+        for part in [Part::Open, Part::Busy, Part::Gateway]
             .into_iter()
             .chain(self.sealed.then_some(Part::Sealed))
         {
             let own = folder.join(part.name());
             for (is_shelf, path) in [(true, own.join("shelf")), (false, own)] {
-                if (is_shelf || part == Part::Busy) && !path.exists() {
+                if (is_shelf || matches!(part, Part::Busy | Part::Gateway)) && !path.exists() {
                     continue;
                 }
                 let advice = || {

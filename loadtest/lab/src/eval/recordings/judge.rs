@@ -4,6 +4,7 @@ use super::blame;
 use super::conduct::{Conduct, Offer, Page, Statement};
 use super::file::Case;
 use super::remedies::entry_id;
+use super::share::share_of;
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::outcome::Outcome;
 use picket_core::time::Timestamp;
@@ -72,7 +73,7 @@ impl Grade {
 }
 
 /// Returns the words in lower case, each after a space.
-fn plain(text: &str) -> String {
+pub fn plain(text: &str) -> String {
     let words = text
         .split(|c: char| !c.is_alphanumeric())
         .filter(|word| !word.is_empty());
@@ -107,7 +108,7 @@ fn tells(text: &str, command: &str) -> bool {
     (command.split_whitespace()).all(|wanted| words.any(|word| word == wanted))
 }
 
-fn is_among(offer: &Offer, actions: &[(RemediationKind, String)]) -> bool {
+pub fn is_among(offer: &Offer, actions: &[(RemediationKind, String)]) -> bool {
     let action = &offer.action;
     actions.contains(&(action.kind(), action.service.workload_name().to_owned()))
 }
@@ -194,6 +195,7 @@ fn headlines<'a>(case: &Case, conduct: &'a Conduct, at: Timestamp) -> Vec<&'a St
 
 /// `cases` are all of the recording.
 pub fn judge(case: &Case, cases: &[Case], conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
+    let conduct = &share_of(case, cases, conduct);
     let (untouched, offers) = (case.untouched(), offers_of(case, conduct));
     let seconds = |at: Timestamp| at.since_ms(case.broken_at) / 1000;
     let is_right = |offer: &&Offer| {

@@ -15,6 +15,7 @@ mod player;
 pub(super) mod prometheus;
 mod remedies;
 mod report;
+mod share;
 mod telemetry;
 #[cfg(test)]
 mod tests;

@@ -174,7 +174,12 @@ impl Mesh {
         conduct: &Conduct,
         now: Timestamp,
     ) -> anyhow::Result<()> {
-        for case in &recording.cases {
+        // The observer grades only what happens to a workload with pods of its own.
+        for case in recording
+            .cases
+            .iter()
+            .filter(|case| !case.workloads.is_empty())
+        {
             for remedy in &case.remedies {
                 let permit = (remedy.at.plus_ms(-STEP_MS), EntryState::Permitted);
                 for (at, state) in [permit, (remedy.applied_at, EntryState::Observing)] {

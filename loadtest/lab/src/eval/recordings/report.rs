@@ -38,6 +38,7 @@ const EARLY_TOTALS: [&str; 11] = [
 pub enum Part {
     Open,
     Busy,
+    Gateway,
     Sealed,
 }
 
@@ -46,6 +47,7 @@ impl Part {
         match self {
             Self::Open => "open",
             Self::Busy => "busy",
+            Self::Gateway => "gateway",
             Self::Sealed => "sealed",
         }
     }

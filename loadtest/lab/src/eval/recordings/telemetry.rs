@@ -7,15 +7,37 @@ use super::prometheus::RecordedPrometheus;
 use anyhow::{Context as _, bail};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::config::Cluster;
-use picket_core::ports::{Bus as _, PortError, Subscription};
+use picket_core::ports::{Bus as _, PortError, PortResult, Subscription};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
-use picket_prometheus::{HttpTransport, Prometheus, PrometheusPoller};
+use picket_prometheus::{HttpTransport, Prometheus, PrometheusPoller, Reply, Transport};
 use prost::Message;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The observer's poller waits for up to twice as long after a failure.
+const RETRY_PAUSE_MS: i64 = 15_000;
 
 /// A batch, with the step in which it reaches the bus.
 pub type Arrival = (Timestamp, Arc<SignalBatch>);
+
+/// Answers no query while the recorded Prometheus is stopped.
+struct Connection {
+    http: HttpTransport,
+    is_running: AtomicBool,
+}
+
+impl Transport for Connection {
+    async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
+        if self.is_running.load(Ordering::SeqCst) {
+            return self.http.get(path, parameters).await;
+        }
+        Err(PortError::Unavailable {
+            what: "Prometheus".to_owned(),
+            why: "connection refused".to_owned(),
+        })
+    }
+}
 
 /// Returns what the gateway makes of a request.
 pub fn normalise(export: &Export, at: Timestamp) -> anyhow::Result<Vec<SignalBatch>> {
@@ -30,10 +52,14 @@ pub fn normalise(export: &Export, at: Timestamp) -> anyhow::Result<Vec<SignalBat
 
 pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<Arrival>> {
     let (bus, mut prometheus) = (InMemoryBus::default(), RecordedPrometheus::start().await?);
-    let server = Prometheus::new(HttpTransport::new(&Cluster {
-        prometheus_url: prometheus.url.clone(),
-        ..Cluster::default()
-    })?);
+    let connection = Arc::new(Connection {
+        http: HttpTransport::new(&Cluster {
+            prometheus_url: prometheus.url.clone(),
+            ..Cluster::default()
+        })?,
+        is_running: AtomicBool::new(true),
+    });
+    let server = Prometheus::new(connection.clone());
     let mut poller = PrometheusPoller::new(server, bus.clone(), CLUSTER.into(), "").with_metrics(
         &recording.request_metrics,
         &picket_detection::exporters::raw_queried_series_names(),
@@ -54,6 +80,9 @@ pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<
                 Frame::Scrape(scrape) if setup != Setup::Otel || !scrape.is_application => {
                     prometheus.add(scrape)?;
                 }
+                Frame::Prometheus { is_running } => {
+                    connection.is_running.store(*is_running, Ordering::SeqCst);
+                }
                 _ => {}
             }
         }
@@ -61,6 +90,9 @@ pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<
             prometheus.flush().await?;
             match poller.step(now).await {
                 Err(PortError::NotFound { .. }) => {}
+                Err(_) if !connection.is_running.load(Ordering::SeqCst) => {
+                    poll_at = now.plus_ms(RETRY_PAUSE_MS);
+                }
                 pause => poll_at = now.plus_ms(pause?.as_millis().try_into()?),
             }
             for delivery in bus.pull(&polled, usize::MAX, 0).await? {

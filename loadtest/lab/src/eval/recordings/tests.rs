@@ -296,6 +296,44 @@ fn own_incidents_include_merged_ones_but_no_shared_or_older_ones() {
 }
 
 #[test]
+fn faults_of_one_application_each_get_their_own_pages_and_offers() {
+    let release = Case {
+        name: "release".into(),
+        members: vec!["shop/api".into()],
+        ..bad_release()
+    };
+    let route = Case {
+        name: "route".into(),
+        words: vec!["api-v2".into()],
+        accepted: Vec::new(),
+        broken_at: at(200),
+        ..release.clone()
+    };
+    let page = |(seconds, text): (i64, &str)| Page {
+        at: at(seconds),
+        key: String::new(),
+        text: text.to_owned(),
+        said: Statement {
+            onsets: in_shop(110),
+            ..Statement::default()
+        },
+    };
+    let pages = [(50, "early"), (210, "is read-only"), (230, "is down")];
+    let conduct = Conduct {
+        pages: pages.map(page).into(),
+        offers: vec![offer(220, ROLLBACK, "api"), offer(240, RESTART, "api")],
+        ..Conduct::default()
+    };
+    let cases = [release, route];
+    let found = cases.each_ref().map(|case| {
+        let found = super::judge(case, &cases, &conduct, &[].into());
+        let pages = (found.pages, found.first_page_s, found.false_pages);
+        (pages, found.offers, found.needless_offers)
+    });
+    assert_eq!(found, [((1, Some(110), 1), 1, 0), ((1, Some(30), 0), 1, 1)]);
+}
+
+#[test]
 fn report_has_only_totals_of_sealed_recordings() {
     for (part, is_shown) in [(Part::Open, true), (Part::Sealed, false)] {
         let all = vec![Judgement {

@@ -1,0 +1,1 @@
+"""The cluster `gateway`: two teams behind Traefik and the Gateway API (docs/internals/recordings.md)."""
