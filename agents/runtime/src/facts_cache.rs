@@ -64,6 +64,10 @@ impl ClusterStateCache {
                 services.insert(update.service.clone(), known);
                 self.readings.insert(update.service, update.readings);
             }
+            // A failing Job or CronJob has a problem, but no facts.
+            None if update.readings.api.is_some() => {
+                self.readings.insert(update.service, update.readings);
+            }
             None => {
                 services.remove(&update.service);
                 self.readings.remove(&update.service);

@@ -176,7 +176,7 @@ fn is_same_fault(earlier: &Incident, later: &Incident) -> bool {
 /// Returns true if the observer has published that the workload no longer exists.
 async fn is_deleted<B: Bus>(bus: &B, service: &ServiceId) -> PortResult<bool> {
     let mut values = topics::SERVICE.of_service(service).read(bus).await?;
-    Ok(values.any(|published| published.facts.is_none()))
+    Ok(values.any(|published| published.facts.is_none() && published.readings.api.is_none()))
 }
 
 #[cfg(test)]

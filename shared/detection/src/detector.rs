@@ -269,6 +269,7 @@ impl Detector {
             self.limits.record(Limit::Alerts, now, "");
         }
         self.alerts.place_awaited(&self.directory);
+        self.alerts.mark_outdated(&self.directory);
         self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
         self.active
             .extend(self.alerts.anomalies(now, &self.services));

@@ -6,7 +6,7 @@ use crate::record::{
     Job, Node, Pod, Quota, Record, ReplicaSet, Service, VolumeClaim,
 };
 use crate::wiring::{self, Links};
-use crate::{History, Kind, ProblemSubject};
+use crate::{History, Kind, PastRuns, ProblemSubject};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -29,6 +29,8 @@ pub struct Inventory {
     pub rollouts: Objects<Controller>,
     pub jobs: Objects<Job>,
     pub cron_jobs: Objects<CronJob>,
+    /// By CronJob.
+    pub past_runs: Objects<PastRuns>,
     pub nodes: Objects<Node>,
     pub services: Objects<Service>,
     pub slices: Objects<EndpointSlice>,
@@ -155,7 +157,10 @@ impl Inventory {
         let is_kept = self.links.get().is_some() && self.keeps_links(kind, &key, object);
         let kept = is_kept.then(|| std::mem::take(&mut self.links));
         if let Some(table) = self.table_for_kind(kind) {
-            table.put(key, object);
+            table.put(key.clone(), object);
+        }
+        if kind == Kind::Job {
+            self.remember_run(&key);
         }
         if let Some(links) = kept {
             self.links = links;
@@ -165,6 +170,11 @@ impl Inventory {
     /// Removes an object that was deleted.
     pub fn remove(&mut self, kind: Kind, key: &NamespacedName) {
         self.history.remove(kind, key);
+        match kind {
+            Kind::Job => self.remember_run(key),
+            Kind::CronJob => drop(self.past_runs.remove(key)),
+            _ => {}
+        }
         if let Some(table) = self.table_for_kind(kind) {
             table.remove(key);
         }
@@ -183,6 +193,8 @@ impl Inventory {
                 namespace.is_some_and(|namespace| key.0 != namespace) || listed.contains(key)
             });
         }
+        self.past_runs
+            .retain(|key, _| self.cron_jobs.contains_key(key));
         self.history.finish_list(kind, namespace, listed);
         self.read.insert(kind);
     }

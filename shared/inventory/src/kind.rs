@@ -111,6 +111,10 @@ pub enum Kind {
     WorkloadConfigurationScanSummary,
     /// `gateway.networking.k8s.io/v1`, where the Gateway API is installed. Read only.
     HttpRoute,
+    /// `gateway.networking.k8s.io/v1`, where the Gateway API is installed. Read only.
+    Gateway,
+    /// `networking.k8s.io/v1`; cluster-scoped. Read only.
+    IngressClass,
     /// `v1`; cluster-scoped. Read only.
     PersistentVolume,
 }
@@ -130,7 +134,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 54] = [
+    pub const ALL: [Self; 56] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -184,6 +188,8 @@ impl Kind {
         Self::WorkloadConfigurationScan,
         Self::WorkloadConfigurationScanSummary,
         Self::HttpRoute,
+        Self::Gateway,
+        Self::IngressClass,
         Self::PersistentVolume,
     ];
 
@@ -310,6 +316,8 @@ impl Kind {
             Self::ClusterIssuer => ("ClusterIssuer", "clusterissuers", "cert-manager.io", "v1"),
             Self::Ingress => ("Ingress", "ingresses", "networking.k8s.io", "v1"),
             Self::HttpRoute => ("HTTPRoute", "httproutes", "gateway.networking.k8s.io", "v1"),
+            Self::Gateway => ("Gateway", "gateways", "gateway.networking.k8s.io", "v1"),
+            Self::IngressClass => ("IngressClass", "ingressclasses", "networking.k8s.io", "v1"),
             Self::ServiceAccount => ("ServiceAccount", "serviceaccounts", "", "v1"),
             Self::Role => ("Role", "roles", RBAC, "v1"),
             Self::RoleBinding => ("RoleBinding", "rolebindings", RBAC, "v1"),
@@ -413,6 +421,7 @@ impl Kind {
             Self::Namespace
                 | Self::ClusterNetworkPolicy
                 | Self::Node
+                | Self::IngressClass
                 | Self::PersistentVolume
                 | Self::ValidatingWebhookConfiguration
                 | Self::MutatingWebhookConfiguration
@@ -442,6 +451,7 @@ impl Kind {
                 | Self::CiliumNetworkPolicy
                 | Self::CiliumClusterwideNetworkPolicy
                 | Self::HttpRoute
+                | Self::Gateway
                 | Self::Issuer
                 | Self::ClusterIssuer
         ) || self.is_report()

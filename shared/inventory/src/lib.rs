@@ -7,6 +7,7 @@
 pub mod activity;
 mod addresses;
 pub mod fields;
+pub mod gateway;
 mod history;
 mod inventory;
 mod kind;
@@ -14,6 +15,7 @@ mod listing;
 mod live_objects;
 mod names;
 mod objects;
+mod past_runs;
 mod pod_spec;
 mod problem;
 pub mod published;
@@ -35,6 +37,7 @@ pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
 pub use live_objects::LiveObjects;
 pub use objects::{ClusterObjects, Object};
+pub use past_runs::PastRuns;
 pub use picket_knowledge::logs::last_messages;
 pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{

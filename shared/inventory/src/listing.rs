@@ -1,7 +1,7 @@
 //! Tracks the problems of a cluster over time: which are new, which existed before Picket, and
 //! which have ended.
 
-use crate::{Problem, ProblemReason, ProblemSubject};
+use crate::{Impact, Problem, ProblemReason, ProblemSubject};
 use picket_core::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub struct ListedProblem {
 #[derive(Debug, Default)]
 pub struct ProblemTracker {
     problems: BTreeMap<ProblemSubject, ListedProblem>,
-    is_initialized: bool,
+    first_update: Option<Timestamp>,
 }
 
 impl ProblemTracker {
@@ -36,8 +36,9 @@ impl ProblemTracker {
     pub fn update(&mut self, found: Vec<Problem>, now: Timestamp) {
         for mut problem in found {
             let known = self.problems.get(&problem.workload);
-            let was_there_before =
-                known.map_or(!self.is_initialized, |known| known.was_there_before);
+            let was_there_before = known.map_or(self.first_update.is_none(), |known| {
+                known.was_there_before && !self.is_new_fault(&problem, &known.problem)
+            });
             // A pod's status forgets all crashes but the last.
             let is_loop = |problem: &Problem| problem.reason == ProblemReason::CrashLoop;
             if let Some(known) = known.filter(|known| is_loop(&known.problem) && is_loop(&problem))
@@ -55,7 +56,17 @@ impl ProblemTracker {
         }
         self.problems
             .retain(|_, listed| now.since_ms(listed.last_seen) < UNSEEN_PROBLEM_EXPIRY_MS);
-        self.is_initialized = true;
+        self.first_update.get_or_insert(now);
+    }
+
+    /// Returns true if a workload with an old problem has lost its route, or its runs now fail in a
+    /// row. Problems of pods never count, because one fault shows as several of them in turn.
+    fn is_new_fault(&self, problem: &Problem, known: &Problem) -> bool {
+        let is_other = problem.reason != known.reason && Some(problem.since) > self.first_update;
+        let is_of_pods = problem.reason.symptom().is_some();
+        !is_of_pods
+            && problem.impact != Impact::AtRisk
+            && (known.impact == Impact::AtRisk || is_other)
     }
 
     /// Returns the reason with this name, if a listed problem has it.

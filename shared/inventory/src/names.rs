@@ -120,6 +120,9 @@ impl Inventory {
                 }
             }
         }
+        for (workload, jobs) in self.outdated_jobs() {
+            names.entry(workload).or_default().outdated_jobs = jobs;
+        }
         let named = |(workload, names): (ProblemSubject, WorkloadNames)| WorkloadNames {
             workload: workload.to_service_id(cluster),
             ..names

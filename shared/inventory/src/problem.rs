@@ -33,6 +33,9 @@ impl Inventory {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Problem {
     pub workload: ProblemSubject,
+    /// The other workloads that fail because of it, such as those behind a Gateway.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub affected: Vec<ProblemSubject>,
     /// The kind of problem, with the name that Kubernetes uses if it has one.
     pub reason: ProblemReason,
     pub impact: Impact,
@@ -69,6 +72,7 @@ impl Problem {
         let next = next_step.into();
         Self {
             workload,
+            affected: Vec::new(),
             reason,
             impact,
             summary,
@@ -183,6 +187,10 @@ pub enum ProblemReason {
     ForeignEndpoints,
     /// An Ingress or a route names a Service or a port that does not exist.
     MissingBackend,
+    /// A Gateway does not accept a route, or an Ingress names a class that does not exist.
+    RouteNotAccepted,
+    /// A Gateway no longer serves its routes.
+    GatewayNotServing,
     /// An admission webhook that fails closed has no pod to answer it.
     WebhookUnavailable,
     /// A PodDisruptionBudget allows no eviction, although all its pods are ready.
@@ -231,6 +239,8 @@ impl ProblemReason {
             Self::PortMismatch => "PortMismatch",
             Self::ForeignEndpoints => "ForeignEndpoints",
             Self::MissingBackend => "MissingBackend",
+            Self::RouteNotAccepted => "RouteNotAccepted",
+            Self::GatewayNotServing => "GatewayNotServing",
             Self::WebhookUnavailable => "WebhookUnavailable",
             Self::EvictionBlocked => "EvictionBlocked",
             Self::StuckOnFinalizer => "StuckOnFinalizer",
@@ -242,6 +252,13 @@ impl ProblemReason {
 }
 
 impl ProblemReason {
+    /// The reasons why requests from outside do not come to a Service.
+    pub const OF_ROUTES: [Self; 3] = [
+        Self::MissingBackend,
+        Self::RouteNotAccepted,
+        Self::GatewayNotServing,
+    ];
+
     /// Returns the matching symptom in the agents' catalogue.
     #[must_use]
     pub const fn symptom(self) -> Option<Symptom> {
@@ -274,6 +291,8 @@ impl ProblemReason {
             | Self::PortMismatch
             | Self::ForeignEndpoints
             | Self::MissingBackend
+            | Self::RouteNotAccepted
+            | Self::GatewayNotServing
             | Self::WebhookUnavailable
             | Self::EvictionBlocked
             | Self::StuckOnFinalizer

@@ -128,6 +128,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             &self.active,
             read_at,
         );
+        let problems = self.listed_problems.as_deref().unwrap_or_default();
+        readings.extend(super::published::readings_of_jobs(problems));
         self.published.update(&self.bus, &facts, &readings).await?;
         let published = PublishedFacts {
             facts: facts.without_services(),

@@ -6,7 +6,7 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::topics;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The bus deletes values after a week, so the observer republishes the time of the first scan
 /// every day.
@@ -20,6 +20,8 @@ pub(super) struct FirstScan {
     published_at: Option<Timestamp>,
     /// For each current problem, whether it began before Picket's first scan.
     decided: BTreeMap<ServiceId, bool>,
+    /// The current problems that the reader found when it started.
+    found_at_start: BTreeSet<ServiceId>,
 }
 
 impl FirstScan {
@@ -67,8 +69,12 @@ impl FirstScan {
                 .copied()
                 .or_else(|| earlier(workload))
                 .unwrap_or_else(by_time);
-            decided.insert(workload.clone(), was_there);
+            // A new fault has taken the place of an old problem.
+            let is_replaced = !problem.was_there_before && self.found_at_start.contains(workload);
+            decided.insert(workload.clone(), was_there && !is_replaced);
         }
+        let old = problems.iter().filter(|problem| problem.was_there_before);
+        self.found_at_start = old.map(|problem| problem.workload.clone()).collect();
         self.decided = decided;
         Ok(())
     }

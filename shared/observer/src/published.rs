@@ -3,6 +3,7 @@
 
 use super::outbox::CONCURRENT_PUTS;
 use picket_core::blind_spot::BlindSpot;
+use picket_core::cluster_problem::ClusterProblem;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};
@@ -39,7 +40,7 @@ impl ServicePublisher {
         if !self.has_read {
             let left = topics::SERVICE.of(cluster).read(bus).await?;
             self.services = left
-                .filter(|left| left.facts.is_some())
+                .filter(|left| !is_removal(left))
                 .map(|left| (left.service.clone(), (now, left)))
                 .collect();
             self.has_read = true;
@@ -87,7 +88,7 @@ impl ServicePublisher {
             futures::future::try_join_all(puts).await?;
             for service in together {
                 let id = &service.service;
-                if service.facts.is_none() {
+                if is_removal(service) {
                     self.services.remove(id);
                     continue;
                 }
@@ -132,7 +133,12 @@ impl ServicePublisher {
         facts: &ClusterFacts,
         readings: &BTreeMap<ServiceId, Readings>,
     ) -> Vec<PublishedService> {
-        let new = facts.services.iter().filter_map(|(service, known)| {
+        let workloads = facts.services.iter().map(|(id, known)| (id, Some(known)));
+        let jobs = readings
+            .keys()
+            .filter(|id| !facts.services.contains_key(*id));
+        let all = workloads.chain(jobs.map(|id| (id, None)));
+        let new = all.filter_map(|(service, known)| {
             let last = self.services.get(service);
             let readings = with_history(
                 readings.get(service).cloned().unwrap_or_default(),
@@ -142,19 +148,19 @@ impl ServicePublisher {
             );
             let is_known = last.is_some_and(|(at, put)| {
                 facts.echo.since_ms(*at) < REPUBLISH_INTERVAL_MS
-                    && put.facts.as_ref() == Some(known)
+                    && put.facts.as_ref() == known
                     && put.readings == readings
             });
             (!is_known).then(|| PublishedService {
                 service: service.clone(),
-                facts: Some(known.clone()),
+                facts: known.cloned(),
                 readings,
             })
         });
         let gone = self
             .services
             .keys()
-            .filter(|service| !facts.services.contains_key(*service));
+            .filter(|id| !facts.services.contains_key(*id) && !readings.contains_key(*id));
         let gone = gone.map(|service| PublishedService {
             service: service.clone(),
             facts: None,
@@ -162,6 +168,27 @@ impl ServicePublisher {
         });
         new.chain(gone).collect()
     }
+}
+
+/// A failing Job or CronJob has no facts either, but it has a problem.
+fn is_removal(service: &PublishedService) -> bool {
+    service.facts.is_none() && service.readings.api.is_none()
+}
+
+/// Returns the problems of Jobs and CronJobs as readings, so that the page about an alert has the
+/// error of the run.
+pub(super) fn readings_of_jobs(
+    problems: &[ClusterProblem],
+) -> impl Iterator<Item = (ServiceId, Readings)> {
+    let is_of_job =
+        |problem: &&ClusterProblem| matches!(problem.workload.kind(), Some("Job" | "CronJob"));
+    problems.iter().filter(is_of_job).filter_map(|problem| {
+        let readings = Readings {
+            api: Some(problem.facts.clone()?),
+            ..Readings::default()
+        };
+        Some((problem.workload.clone(), readings))
+    })
 }
 
 /// An observer of an earlier release has published only the pods.
@@ -249,6 +276,28 @@ mod tests {
             observer.update(&bus, &facts, &readings).await.unwrap();
         }
         assert_eq!(known, [None, None, Some(80), Some(80), Some(80), Some(10)]);
+    }
+
+    #[tokio::test]
+    async fn publishes_the_problem_of_a_cron_job_until_it_ends() {
+        let bus = InMemoryBus::default();
+        let id = ServiceId::new("east", "shop", "CronJob/backup");
+        let facts = ClusterFacts {
+            cluster: "east".into(),
+            ..ClusterFacts::default()
+        };
+        let failing = Readings {
+            api: Some(Box::default()),
+            ..Readings::default()
+        };
+        for readings in [BTreeMap::from([(id.clone(), failing)]), BTreeMap::new()] {
+            let mut observer = ServicePublisher::default();
+            let loaded = observer.load_from_bus(&bus, &facts.cluster, facts.echo);
+            loaded.await.unwrap();
+            observer.update(&bus, &facts, &readings).await.unwrap();
+            let mut all = topics::SERVICE.of_service(&id).read(&bus).await.unwrap();
+            assert_eq!(is_removal(&all.next().unwrap()), readings.is_empty());
+        }
     }
 
     #[test]

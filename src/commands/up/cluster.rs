@@ -151,5 +151,5 @@ impl WatchedCluster {
 }
 
 fn is_of_other_tool(kind: Kind) -> bool {
-    kind.is_report() || kind == Kind::HttpRoute
+    kind.is_report() || matches!(kind, Kind::HttpRoute | Kind::Gateway)
 }

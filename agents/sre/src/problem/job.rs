@@ -1,6 +1,6 @@
 //! Problems of Jobs, and of the CronJobs that start them.
 
-use super::cron_job::{find_schedule_problem, last_success};
+use super::cron_job::Runs;
 use super::pod::{PodContext, PodProblem, find_pod_problem, finished_pod_problem};
 use super::{Impact, Problem, ProblemReason, pluralise, with_reason};
 use picket_core::cluster_problem::Advice;
@@ -10,7 +10,7 @@ use picket_inventory::record::{Container, Job, Pod, RestartPolicy};
 use picket_inventory::{Kind, ProblemSubject};
 use std::collections::BTreeMap;
 
-/// A Job that failed longer ago than this is no longer reported as a problem.
+/// A Job that failed longer ago than this is no longer reported, unless a CronJob has started it.
 const FAILURE_AGE_MAX_MS: i64 = 24 * 60 * 60_000;
 /// A Job that is still retrying is reported once it has failed this many times.
 const FAILURES_TO_REPORT_RETRYING_JOB: u32 = 2;
@@ -45,16 +45,17 @@ pub fn find_job_problem(
             runs.entry(&owner.name).or_default().pods.push(pod);
         }
     }
-    let cron_job = context
-        .inventory
-        .cron_jobs
-        .get(&workload.key())
-        .filter(|_| workload.kind == Kind::CronJob.as_str());
-    let success = cron_job.and_then(|cron_job| last_success(cron_job, group));
-    let is_over = |failure: &Problem| {
-        context.now.since_ms(failure.since) > FAILURE_AGE_MAX_MS
-            || success.is_some_and(|success| success > failure.since)
-            || cron_job.is_some_and(|cron_job| cron_job.suspended)
+    let of_cron_job = Runs::of(workload, group, context);
+    for (name, job, pod) in of_cron_job.iter().flat_map(Runs::remembered) {
+        let run = runs.entry(name).or_default();
+        run.job.get_or_insert(job);
+        if run.pods.is_empty() {
+            run.pods.extend(pod);
+        }
+    }
+    let is_over = |failure: &Problem| match &of_cron_job {
+        Some(all) => all.success > Some(failure.since) || all.cron_job.suspended,
+        None => context.now.since_ms(failure.since) > FAILURE_AGE_MAX_MS,
     };
     let mut problems: Vec<Problem> = runs
         .iter()
@@ -66,12 +67,22 @@ pub fn find_job_problem(
         })
         .collect();
     problems.sort_by_key(|problem| (problem.impact, std::cmp::Reverse(problem.since)));
-    let overdue =
-        cron_job.and_then(|cron_job| find_schedule_problem(workload, cron_job, group, context));
+    let worst = summarise(problems);
+    match of_cron_job {
+        Some(all) => all.judge(worst),
+        // A single run that fails is urgent only at tier 1.
+        None if group.jobs.iter().any(|(_, job)| job.is_tier_one) => worst,
+        None => worst.map(|problem| Problem {
+            impact: Impact::AtRisk,
+            ..problem
+        }),
+    }
+}
+
+/// Returns the first problem, dated by the oldest one of its kind.
+fn summarise(problems: Vec<Problem>) -> Option<Problem> {
     let mut problems = problems.into_iter();
-    let Some(mut worst) = problems.next() else {
-        return overdue;
-    };
+    let mut worst = problems.next()?;
     let (reason, mut alike) = (worst.reason, 0);
     for other in problems.filter(|other| other.reason == reason) {
         worst.since = worst.since.min(other.since);
@@ -79,9 +90,6 @@ pub fn find_job_problem(
     }
     let alike = (alike > 0).then(|| format!("The same goes for {}", pluralise(alike, "other Job")));
     worst.evidence.extend(alike);
-    worst
-        .evidence
-        .extend(overdue.map(|overdue| overdue.summary));
     Some(worst)
 }
 

@@ -7,7 +7,7 @@ use super::service::{self, IndirectSymptom};
 use super::startup;
 use super::startup::StartingPods;
 use super::warnings::WarningEvents;
-use super::{Problem, ProblemReason, job, node, pluralise, volume, workload};
+use super::{Impact, Problem, ProblemReason, job, node, pluralise, volume, workload};
 use super::{budget, finalizer, port, route, selector, webhook};
 use crate::checks::suspected_settings;
 use picket_core::time::Timestamp;
@@ -71,7 +71,7 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
         .chain(selector::find_deleted_services(&relations))
         .chain(selector::find_foreign_pods(&relations))
         .chain(port::find_missing_ports(&relations))
-        .chain(route::find_missing_backends(&relations))
+        .chain(route::find_broken_routes(&relations))
         .chain(autoscalers)
         .chain(webhook::find_unanswered_webhooks(&relations))
         .chain(budget::find_blocking_budgets(&relations))
@@ -105,9 +105,16 @@ fn attach_symptom(symptom: IndirectSymptom, problems: &mut BTreeMap<ProblemSubje
         && let Some(known) = problems.get_mut(&alone.workload)
     {
         let mut lesser = alone.clone();
-        if lesser.impact < known.impact {
+        // Whoever repairs the pods must still hear that no request will reach them.
+        let outlasts_pods = alone.impact == Impact::Down
+            && ProblemReason::OF_ROUTES.contains(&alone.reason)
+            && known.reason.symptom().is_some();
+        if lesser.impact < known.impact || outlasts_pods {
             std::mem::swap(known, &mut lesser);
         }
+        known.affected.append(&mut lesser.affected);
+        known.affected.sort();
+        known.affected.dedup();
         known.evidence.push(lesser.summary);
         known.evidence.extend(lesser.evidence);
         return;

@@ -5,6 +5,7 @@ mod change;
 mod container;
 mod cron_job;
 mod finalizer;
+mod gateway;
 mod job;
 mod merge;
 mod node;

@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// A release changes related objects one after the other, within this time.
-const RELEASE_GRACE_MS: i64 = 10_000;
+pub const RELEASE_GRACE_MS: i64 = 10_000;
 /// An object that is new or was edited has this long until what it refers to must exist.
 pub const RISK_GRACE_MS: i64 = 90_000;
-/// After this time, the result of a change is taken as intended.
+/// After this time, the result of a change is taken as intended, unless a route leads nowhere.
 const OUTAGE_MS_MAX: i64 = 3_600_000;
 
 /// The pods behind a Service, by workload.
@@ -164,19 +164,28 @@ impl<'a> Relations<'a> {
             .collect()
     }
 
-    pub fn is_recent(&self, change: &ObjectChange) -> bool {
-        self.now.since_ms(change.at) < OUTAGE_MS_MAX
+    pub fn is_recent(&self, at: Timestamp) -> bool {
+        self.now.since_ms(at) < OUTAGE_MS_MAX
     }
 
-    /// Takes an object's recent changes back one by one, until `served` names a workload. An object
-    /// that did not exist is empty.
+    /// Like [`Self::last_held`], for a recent change.
     pub fn find_break(
         &self,
         subject: &ProblemSubject,
         served: impl Fn(&Value) -> Option<ProblemSubject>,
     ) -> Option<Break> {
-        let mut changes = self.changes_of(subject);
-        changes.retain(|change| self.is_recent(change));
+        let found = self.last_held(subject, served);
+        found.filter(|(at, _)| self.is_recent(*at))
+    }
+
+    /// Takes an object's changes back one by one until `served` has an answer, and returns it with
+    /// the time of the change that ended it. An object that did not exist is empty.
+    pub fn last_held<T>(
+        &self,
+        subject: &ProblemSubject,
+        served: impl Fn(&Value) -> Option<T>,
+    ) -> Option<(Timestamp, T)> {
+        let changes = self.changes_of(subject);
         changes.first()?;
         let mut state = self.object(subject).map_or_else(
             || json!({}),

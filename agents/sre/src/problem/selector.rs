@@ -49,7 +49,9 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
         .collect();
     let deleted: BTreeSet<_> = (namespaces.into_iter())
         .flat_map(|namespace| relations.inventory.history.changes_in(namespace))
-        .filter(|change| change.change_type == ChangeType::Deleted && relations.is_recent(change))
+        .filter(|change| {
+            change.change_type == ChangeType::Deleted && relations.is_recent(change.at)
+        })
         .map(|change| &change.object)
         .filter(|object| object.kind == Kind::Service.as_str())
         .map(|object| (object.namespace.clone(), object.name.clone()))
@@ -65,7 +67,7 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
         // If the workload ran without the Service a short time ago, the deletion only takes the
         // creation back. Should callers have come meanwhile, their telemetry shows it.
         let mut changes = relations.changes_of(&service).into_iter();
-        let added_at = (changes.rfind(|change| relations.is_recent(change)))
+        let added_at = (changes.rfind(|change| relations.is_recent(change.at)))
             .filter(|change| change.change_type == ChangeType::Created)
             .map(|change| change.at);
         let ran_without = |own: &Object| {

@@ -4,6 +4,8 @@ mod blocked;
 mod causes;
 mod cluster;
 mod config;
+mod cron_jobs;
+mod gateways;
 mod jobs;
 mod listing;
 mod merged;

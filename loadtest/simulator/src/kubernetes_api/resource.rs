@@ -125,6 +125,9 @@ pub(super) const RESOURCES: [Resource; 56] = [
     Resource::namespaced("", "v1", "replicationcontrollers", "ReplicationController"),
     Resource::namespaced("networking.k8s.io", "v1", "ingresses", "Ingress"),
     Resource::namespaced("gateway.networking.k8s.io", "v1", "httproutes", "HTTPRoute"),
+    Resource::namespaced("gateway.networking.k8s.io", "v1", "gateways", "Gateway"),
+    Resource::cluster_scoped("networking.k8s.io", "v1", "ingressclasses", "IngressClass")
+        .without_status(),
     Resource::namespaced("", "v1", "serviceaccounts", "ServiceAccount").without_status(),
     Resource::namespaced(RBAC, "v1", "roles", "Role").without_status(),
     Resource::namespaced(RBAC, "v1", "rolebindings", "RoleBinding").without_status(),

@@ -26,6 +26,10 @@ pub struct WorkloadNames {
     /// The names of the Secrets that its pods read.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub secrets: BTreeSet<String>,
+    /// The failed Jobs of a CronJob that has succeeded since. Kubernetes keeps them, so alerts about
+    /// them go on firing.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub outdated_jobs: BTreeSet<String>,
     /// Set if this is a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeState>,

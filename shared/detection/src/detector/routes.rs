@@ -19,6 +19,9 @@ const SAME_TIME_MS: i64 = 3 * 60_000;
 const MISSING_MIN: f64 = 12.0;
 /// Some clients give up, and the last report of the backend has taken a part of the refusals.
 const REFUSED_SHARE_MIN: f64 = 0.5;
+/// A backend has taken over the requests of another if it has gained between this share of them and
+/// its inverse. The gain must also be this share of its own usual requests, which vary by chance.
+const TAKEN_SHARE_MIN: f64 = 0.5;
 const DIRECT_SCORE: f64 = 10.0;
 
 /// The reports that have counted something, oldest first.
@@ -41,6 +44,13 @@ impl Counts {
 
     fn last_at(&self) -> Option<Timestamp> {
         self.0.back().map(|(at, _)| *at)
+    }
+
+    /// Returns the count that the usual rate before `last` predicts from then until `now`.
+    fn expected(&self, last: Timestamp, now: Timestamp) -> f64 {
+        let first = self.0.front().map_or(last, |(at, _)| *at);
+        let from = first.max(last.plus_ms(-USUAL_MS));
+        self.between(from, last) * now.since_ms(last) as f64 / last.since_ms(from).max(1) as f64
     }
 
     fn between(&self, from: Timestamp, until: Timestamp) -> f64 {
@@ -73,6 +83,28 @@ impl Backend {
         let missing = self.requests.between(from, last) * scale;
         let refused = not_found.between(last, now) - not_found.between(from, last) * scale;
         (missing >= MISSING_MIN && refused >= REFUSED_SHARE_MIN * missing).then_some(last)
+    }
+}
+
+impl Proxy {
+    /// Returns true if a backend's requests now go to another one of its namespace. The proxy counts
+    /// its refusals for all routes together, so those of another route look like this one's.
+    fn has_moved(&self, id: &ServiceId, backend: &Backend) -> bool {
+        let now = self.reported_at;
+        let last = backend.requests.last_at();
+        let Some(last) = last.filter(|last| (1..=SAME_TIME_MS).contains(&now.since_ms(*last)))
+        else {
+            return false;
+        };
+        let missing = backend.requests.expected(last, now);
+        let mut others = self.backends.iter();
+        others.any(|(other, heir)| {
+            let usual = heir.requests.expected(last, now);
+            let gained = heir.requests.between(last, now) - usual;
+            other.namespace == id.namespace
+                && gained > TAKEN_SHARE_MIN * missing.max(usual)
+                && gained <= missing / TAKEN_SHARE_MIN
+        })
     }
 }
 
@@ -148,6 +180,10 @@ impl Detector {
         for (proxy_id, proxy) in &mut self.proxies {
             proxy.totals.retain(|_, (at, _)| is_recent(*at));
             let goes_on = proxy.not_found.last_at().is_some_and(is_recent);
+            let all = proxy.backends.iter();
+            let moved = all.filter(|(id, backend)| proxy.has_moved(id, backend));
+            let moved: Vec<_> = moved.map(|(id, _)| id.clone()).collect();
+            proxy.backends.retain(|id, _| !moved.contains(id));
             proxy.backends.retain(|id, backend| {
                 let is_listed = services.get(id).is_some_and(|state| !state.is_deleted());
                 let loss = || {
@@ -227,6 +263,33 @@ mod tests {
             not_found.add(at, if report <= 20 { before } else { after });
         }
         backend.loss(&not_found, Timestamp(22 * 30_000)).is_some()
+    }
+
+    /// Returns whether a backend's 30 requests in each report have moved to a neighbour, which has
+    /// `before` requests from the report `first` on, and `after` once the backend has none.
+    fn has_moved(first: i64, before: f64, after: f64) -> bool {
+        let [old, new] = ["old", "new"].map(|name| ServiceId::new("east", "shop", name));
+        let mut proxy = Proxy::default();
+        for report in first..=22 {
+            proxy.reported_at = Timestamp(report * 30_000);
+            let counts = if report <= 20 {
+                [30.0, before]
+            } else {
+                [0.0, after]
+            };
+            for (id, count) in [&old, &new].into_iter().zip(counts) {
+                let backend = proxy.backends.entry(id.clone()).or_default();
+                backend.requests.add(proxy.reported_at, count);
+            }
+        }
+        proxy.has_moved(&old, &proxy.backends[&old])
+    }
+
+    #[test]
+    fn a_route_has_moved_if_a_neighbour_gains_its_requests() {
+        assert!(has_moved(1, 0.0, 30.0) && has_moved(1, 20.0, 50.0));
+        assert!(!has_moved(1, 30.0, 30.0) && !has_moved(17, 30.0, 30.0));
+        assert!(!has_moved(1, 900.0, 930.0), "chance");
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod tracked;
 mod writer;
 
 use crate::fields::{str_at, string_at, timestamp_at};
+use crate::gateway::Admission;
 use crate::{ClusterObjects, Kind, KindAccess, NamespacedName, Object, key_of};
 pub(crate) use difference::between as differences;
 use log::ChangeLog;
@@ -65,12 +66,15 @@ struct Version {
     content: Option<String>,
     /// The whole copy of a workload. As text, it takes a tenth of the memory.
     text: Option<Box<str>>,
+    /// What the controller says about a Gateway or an HTTPRoute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    admission: Option<Box<Admission>>,
     #[serde(skip)]
     parsed: OnceLock<Box<Value>>,
 }
 
 impl History {
-    pub const KINDS: [Kind; 25] = [
+    pub const KINDS: [Kind; 27] = [
         Kind::Deployment,
         Kind::StatefulSet,
         Kind::DaemonSet,
@@ -78,7 +82,9 @@ impl History {
         Kind::CronJob,
         Kind::Service,
         Kind::Ingress,
+        Kind::IngressClass,
         Kind::HttpRoute,
+        Kind::Gateway,
         Kind::NetworkPolicy,
         Kind::HorizontalPodAutoscaler,
         Kind::ResourceQuota,
@@ -170,6 +176,16 @@ impl History {
         self.versions.get(&version_key(object))?.state.clone()
     }
 
+    /// Returns what the controller says about a Gateway or an HTTPRoute, and what it said before.
+    #[must_use]
+    pub fn admission(&self, kind: Kind, namespace: &str, name: &str) -> Option<&Admission> {
+        let object = identity(self.objects.get(kind, namespace, name)?);
+        self.versions
+            .get(&version_key(&object))?
+            .admission
+            .as_deref()
+    }
+
     fn list_state(&self, kind: Kind, namespace: &str) -> Option<ListState> {
         let lists = self.lists.get(&kind)?;
         let own = lists.get(&Some(namespace.to_owned()));
@@ -211,6 +227,9 @@ impl History {
             self.remove(kind, &(new.namespace.clone(), new.name.clone()));
         }
         let earlier = self.versions.remove(&version_key(&object));
+        let known = earlier.as_ref().and_then(|old| old.admission.as_deref());
+        let seen_at = self.time_of_undated(kind, &new.namespace);
+        version.admission = Admission::read(kind, raw, known, seen_at).map(Box::new);
         let change = match self.objects.get(kind, &new.namespace, &new.name) {
             Some(old) => self.edit(old, &new, raw, [&earlier.unwrap_or_default(), &version]),
             None => self.creation(&new, raw),

@@ -2,7 +2,7 @@
 
 use super::{FieldWrite, Owner, Record, creation_time};
 use crate::Kind;
-use crate::fields::{Condition, bool_at, status_condition, str_at, timestamp_at, u32_at};
+use crate::fields::{Condition, array_at, bool_at, status_condition, str_at, timestamp_at, u32_at};
 use crate::schedule::longest_pause_ms;
 use crate::wiring::TemplateWiring;
 use picket_core::time::Timestamp;
@@ -24,12 +24,22 @@ pub struct Job {
     pub suspended: bool,
     /// Whether the Job is a Helm or Argo CD hook, or is named like a migration.
     pub is_release_step: bool,
+    pub is_tier_one: bool,
     pub(crate) wiring: TemplateWiring,
 }
 
 impl Job {
     pub fn is_unfinished(&self) -> bool {
         !self.is_complete && self.given_up.holds != Some(true)
+    }
+
+    pub fn failed_at(&self) -> Option<Timestamp> {
+        (self.given_up.holds == Some(true)).then(|| self.given_up.since.unwrap_or(self.created))
+    }
+
+    pub fn succeeded_at(&self) -> Option<Timestamp> {
+        self.is_complete
+            .then(|| self.completed.unwrap_or(self.created))
     }
 }
 
@@ -52,9 +62,14 @@ impl Record for Job {
             completed: complete.and_then(|condition| condition.since),
             suspended: bool_at(object, "/spec/suspend"),
             is_release_step: is_release_step(object),
+            is_tier_one: is_tier_one(object),
             wiring: TemplateWiring::read(object),
         }
     }
+}
+
+fn is_tier_one(object: &Value) -> bool {
+    object["metadata"]["labels"]["picket.dev/tier"] == "1"
 }
 
 fn is_release_step(job: &Value) -> bool {
@@ -76,6 +91,9 @@ pub struct CronJob {
     pub pause_ms_max: Option<i64>,
     /// Whether a new run deletes one that has not ended.
     pub replaces_runs: bool,
+    pub is_tier_one: bool,
+    /// The number of runs that have not ended, as far as its controller knows.
+    pub active: usize,
     pub last_schedule: Option<Timestamp>,
     pub last_success: Option<Timestamp>,
 }
@@ -93,6 +111,8 @@ impl Record for CronJob {
             edited: edited.filter(|edited| edited.since_ms(created) > 1000),
             pause_ms_max: str_at(object, "/spec/schedule").and_then(longest_pause_ms),
             replaces_runs: str_at(object, "/spec/concurrencyPolicy") == Some("Replace"),
+            is_tier_one: is_tier_one(object),
+            active: array_at(object, "/status/active").len(),
             last_schedule: timestamp_at(object, "/status/lastScheduleTime"),
             last_success: timestamp_at(object, "/status/lastSuccessfulTime"),
         }

@@ -6,6 +6,7 @@
 
 mod admission;
 mod config;
+mod entrance;
 mod network;
 mod past;
 mod release;
@@ -151,9 +152,11 @@ impl<'a> Case<'a> {
     }
 
     fn fit(&self) -> Option<Fit> {
-        let relations: [fn(&Case<'_>) -> Option<Fit>; 10] = [
+        let relations: [fn(&Case<'_>) -> Option<Fit>; 12] = [
             routing::service,
             routing::route,
+            entrance::gateway,
+            entrance::ingress_class,
             network::policy,
             admission::admits,
             admission::node,
@@ -381,6 +384,10 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
         return None;
     }
     let is_replaced = change.change_type == ChangeType::Deleted && !later.is_empty();
+    // A change that cuts a working route is no repair, even if it restores an earlier state.
+    let reason = scene.failing.reason;
+    let is_about_routes =
+        kind == Kind::Gateway || reason.is_some_and(|own| ProblemReason::OF_ROUTES.contains(&own));
     let candidates = scene.targets.iter().filter_map(|target| {
         let case = Case {
             scene,
@@ -399,7 +406,7 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
         };
         // A repair looks like any other change of a value, and takes away a wrong port.
         let may_be_repair = support < Support::Certain
-            || change.at >= scene.failing.since
+            || (change.at >= scene.failing.since && !is_about_routes)
             || repeat::is_by_picket(change);
         if may_be_repair && repeat::takes_back(past, step) {
             return None;

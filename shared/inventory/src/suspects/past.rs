@@ -1,6 +1,7 @@
 //! Rebuilds earlier states of the cluster by undoing recorded changes.
 
 use crate::Kind;
+use crate::gateway::gateways_of;
 use crate::history::History;
 use picket_core::change::{ChangeType, ObjectChange};
 use picket_core::time::Timestamp;
@@ -18,7 +19,8 @@ struct Step<'a> {
     before: OnceCell<Value>,
 }
 
-/// The changes of some namespaces and of the cluster's scope. Steps count from the oldest.
+/// The changes of some namespaces, of the Gateways of their routes, and of the cluster's scope. Steps
+/// count from the oldest.
 pub(super) struct Past<'a> {
     history: &'a History,
     steps: Vec<Step<'a>>,
@@ -29,10 +31,17 @@ impl<'a> Past<'a> {
     pub fn new(history: &'a History, mut namespaces: BTreeSet<&str>) -> Self {
         namespaces.insert("");
         let mut timed = Vec::new();
-        for namespace in namespaces {
+        let routes = namespaces.iter();
+        let routes = routes.flat_map(|own| history.objects().in_namespace(Kind::HttpRoute, own));
+        let gateways = routes.flat_map(|route| gateways_of(&route.namespace, &route.fields));
+        let of_gateways: BTreeSet<_> = gateways.map(|(namespace, _)| namespace).collect();
+        let all = of_gateways.iter().map(String::as_str);
+        for namespace in BTreeSet::from_iter(all.chain(namespaces.iter().copied())) {
             // Times come from two clocks, so the recorded order wins within a namespace.
             let mut latest = Timestamp(i64::MIN);
-            for change in history.changes_in(namespace) {
+            let is_own = namespaces.contains(namespace);
+            let changes = history.changes_in(namespace).iter();
+            for change in changes.filter(|it| is_own || it.object.kind == Kind::Gateway.as_str()) {
                 latest = latest.max(change.at);
                 timed.extend(Kind::from_name(&change.object.kind).map(|k| (latest, k, change)));
             }

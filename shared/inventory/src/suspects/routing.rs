@@ -273,6 +273,15 @@ pub(super) fn routes_in<'a>(moment: Moment<'a>, namespace: &'a str) -> Vec<Route
     objects.flat_map(|(_, object)| routes_of(object)).collect()
 }
 
+/// A caller that names the workload's Service does not depend on a route.
+pub(super) fn is_called_directly(case: &Case<'_>) -> bool {
+    let namespace = case.target.id.namespace.as_str();
+    case.scene.called.iter().any(|call| {
+        let service = case.before.get(Kind::Service, namespace, &call.name);
+        call.namespace == namespace && selects(service, case.target.template(case.before))
+    })
+}
+
 /// Fits a change after which requests from outside no longer come to the workload's Service.
 pub(super) fn route(case: &Case<'_>) -> Option<Fit> {
     let is_routing = is_route(case.kind) || case.kind == Kind::Service;
@@ -287,12 +296,7 @@ pub(super) fn route(case: &Case<'_>) -> Option<Fit> {
             template,
         ) && route.backend_port(moment, namespace).is_some()
     };
-    // A caller that names the workload's Service does not depend on a route.
-    let is_direct = case.scene.called.iter().any(|call| {
-        let service = case.before.get(Kind::Service, namespace, &call.name);
-        call.namespace == namespace && selects(service, template)
-    });
-    if is_direct {
+    if is_called_directly(case) {
         return None;
     }
     let (old, new) = (

@@ -109,6 +109,8 @@ impl<'a> Target<'a> {
                     | ProblemReason::PortMismatch
                     | ProblemReason::ForeignEndpoints
                     | ProblemReason::MissingBackend
+                    | ProblemReason::RouteNotAccepted
+                    | ProblemReason::GatewayNotServing
                     | ProblemReason::WebhookUnavailable
             )
         );

@@ -4,7 +4,7 @@ use super::cluster::{TestCluster, seconds_ago_rfc3339 as ago, terminated_state};
 use picket_inventory::Kind;
 use serde_json::{Value, json};
 
-fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
+pub fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
     let owners = json!([{"kind": kind, "name": owner, "controller": true}]);
     json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ago(age_s), "ownerReferences": owners},
         "status": status})

@@ -1,23 +1,26 @@
 //! Broken relations between objects, and the ordinary setups that look like them.
 
-use super::cluster::{NOW, ONE_HOUR_AGO, TestCluster, running_pod_status, seconds_ago_rfc3339};
+use super::cluster::{
+    NOW, ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
+    terminated_state,
+};
 use picket_core::time::Timestamp;
-use picket_inventory::{History, Kind};
+use picket_inventory::{History, Kind, ProblemTracker};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-fn object(name: &str, spec: Value) -> Value {
+pub fn object(name: &str, spec: Value) -> Value {
     json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": spec})
 }
 
-fn service(app: &str, target: Value) -> Value {
+pub fn service(app: &str, target: Value) -> Value {
     object(
         "api",
         json!({"selector": {"app": app}, "ports": [{"name": "http", "port": 80, "targetPort": target}]}),
     )
 }
 
-fn ingress(backend: &str) -> Value {
+pub fn ingress(backend: &str) -> Value {
     object(
         "web",
         json!({"rules": [{"http": {"paths": [{"backend": {"service": {"name": backend, "port": {"number": 80}}}}]}}]}),
@@ -33,7 +36,7 @@ fn autoscaler(target: &str) -> Value {
 
 impl TestCluster {
     /// Adds a workload with two ready pods.
-    fn add_server(&mut self, name: &str, app: &str, image: &str, port: u32) {
+    pub fn add_server(&mut self, name: &str, app: &str, image: &str, port: u32) {
         let spec = json!({"nodeName": "node-1", "containers": [{"name": "app", "image": image, "ports": [{"name": "web", "containerPort": port}]}]});
         let template = json!({"metadata": {"labels": {"app": app}}, "spec": spec});
         self.put(
@@ -59,7 +62,7 @@ impl TestCluster {
         );
     }
 
-    fn headlines(&self) -> String {
+    pub fn headlines(&self) -> String {
         let problems = self.problems().into_iter();
         problems
             .map(|one| format!("{} {} {:?}", one.workload.name, one.reason, one.impact))
@@ -68,7 +71,7 @@ impl TestCluster {
 }
 
 /// Returns a working application. Its next changes are `seconds` old.
-fn shop(seconds: i64) -> TestCluster {
+pub fn shop(seconds: i64) -> TestCluster {
     let mut cluster = TestCluster::new();
     for kind in History::KINDS {
         cluster.0.finish_list(kind, None, &BTreeSet::new());
@@ -126,7 +129,7 @@ fn a_change_that_cuts_a_workload_off_is_its_problem() {
         ),
         (
             |c| c.put(Kind::Ingress, &ingress("apii")),
-            "server MissingBackend Degraded",
+            "server MissingBackend Down",
             "Ingress web sends requests to Service apii",
         ),
         (
@@ -272,4 +275,101 @@ fn a_wrong_port_is_suspected_without_history() {
     cluster.put(Kind::Service, &service("api", json!(8081)));
     cluster.set_endpoints(&["server"]);
     assert_eq!(cluster.headlines(), "api PortMismatch AtRisk");
+}
+
+#[test]
+fn a_broken_route_stays_down_and_a_moved_one_is_well() {
+    let mut cluster = shop(5 * 3600);
+    cluster.put(Kind::Ingress, &ingress("apii"));
+    assert_eq!(cluster.headlines(), "server MissingBackend Down");
+
+    cluster.add_server("green", "green", "api:2", 8080);
+    let mut green = service("green", json!(8080));
+    green["metadata"]["name"] = json!("green");
+    green["metadata"]["creationTimestamp"] = json!(seconds_ago_rfc3339(60));
+    cluster.put(Kind::Service, &green);
+    cluster.put(Kind::Ingress, &ingress("green"));
+    assert_eq!(cluster.headlines(), "");
+}
+
+#[test]
+fn a_route_that_came_after_the_deletion_has_never_worked() {
+    let mut cluster = shop(5 * 3600);
+    cluster
+        .0
+        .remove(Kind::Ingress, &("shop".into(), "web".into()));
+    cluster
+        .0
+        .remove(Kind::Service, &("shop".into(), "api".into()));
+    let mut late = ingress("api");
+    late["metadata"]["creationTimestamp"] = json!(seconds_ago_rfc3339(300));
+    cluster.0.history.set_time(NOW);
+    cluster.put(Kind::Ingress, &late);
+    assert_eq!(cluster.headlines(), "web MissingBackend AtRisk");
+}
+
+#[test]
+fn a_broken_route_is_new_beside_an_old_problem_of_the_pods() {
+    let mut cluster = shop(20);
+    for index in 0..2 {
+        let mut pod = object(&format!("server-{index}"), json!({"nodeName": "node-1"}));
+        pod["metadata"]["ownerReferences"] =
+            json!([{"kind": "StatefulSet", "name": "server", "controller": true}]);
+        let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+        pod["status"] = pod_status("app", false, 4, &waiting, &terminated_state(1, "Error", 40));
+        cluster.put(Kind::Pod, &pod);
+    }
+    assert_eq!(cluster.headlines(), "server CrashLoopBackOff Down");
+    let mut tracker = ProblemTracker::default();
+    tracker.update(cluster.problems(), NOW.plus_ms(-30_000));
+    cluster.put(Kind::Ingress, &ingress("apii"));
+    tracker.update(cluster.problems(), NOW);
+    assert_eq!(cluster.headlines(), "server MissingBackend Down");
+    let listed = tracker.current_problems()[0];
+    assert!(!listed.was_there_before);
+    assert!(listed.problem.evidence.concat().contains("exit code 1"));
+}
+
+#[test]
+fn an_ingress_that_loses_its_class_is_down() {
+    fn of_class(class: &str) -> Value {
+        let mut ingress = ingress("api");
+        ingress["spec"]["ingressClassName"] = json!(class);
+        ingress
+    }
+    let cases: [(Edit, Option<&str>); 3] = [
+        (|c| c.put(Kind::Ingress, &of_class("traefik")), None),
+        (
+            |c| c.put(Kind::Ingress, &of_class("ngnix")),
+            Some("Ingress"),
+        ),
+        (
+            |c| {
+                c.0.remove(Kind::IngressClass, &(String::new(), "nginx".into()))
+            },
+            Some("IngressClass"),
+        ),
+    ];
+    for (edit, blamed) in cases {
+        let mut cluster = shop(3000);
+        for name in ["nginx", "traefik"] {
+            cluster.put(
+                Kind::IngressClass,
+                &json!({"metadata": {"name": name}, "spec": {}}),
+            );
+        }
+        cluster.put(Kind::Ingress, &of_class("nginx"));
+        cluster.0.history.set_time(NOW.plus_ms(-20_000));
+        edit(&mut cluster);
+        let headline = blamed.map_or("", |_| "server RouteNotAccepted Down");
+        assert_eq!(cluster.headlines(), headline);
+        let first = cluster
+            .problems()
+            .pop()
+            .map(|it| it.suspects(&cluster.0, &"east".into()));
+        assert_eq!(
+            first.as_ref().map(|all| all[0].change.object.kind.as_str()),
+            blamed
+        );
+    }
 }

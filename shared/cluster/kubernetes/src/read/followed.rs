@@ -305,8 +305,11 @@ impl WatchingReader {
             .for_workload(&problem.workload)
             .iter()
             .map(|line| format!("last output: {line}"));
+        let affected = problem.affected.iter();
         ClusterProblem {
-            affected: Vec::new(),
+            affected: affected
+                .map(|id| id.to_service_id(self.lists.cluster()))
+                .collect(),
             workload: problem.workload.to_service_id(self.lists.cluster()),
             reason: problem.reason.to_string(),
             symptom: problem.reason.symptom(),

@@ -263,7 +263,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
                 .any(|asked| asked.path.ends_with("/log"))
         };
         let is_read = |kind: &Kind| reader.object_source().objects(*kind).is_ok();
-        while watches() < 47
+        while watches() < 49
             || !Kind::FOR_CHECKS.iter().all(is_read)
             || reader.problems(Timestamp(0)).await.is_none()
             || !has_read_log()

@@ -65,7 +65,7 @@ impl WorkloadDirectory {
             self.book.release_pods(&before);
             self.update_indexes(&before, WorkloadNameIndex::remove);
         }
-        if names.pods.is_empty() && names.aliases.is_empty() {
+        if names.pods.is_empty() && names.aliases.is_empty() && names.outdated_jobs.is_empty() {
             self.learned.remove_workload(&workload);
             return;
         }

@@ -9,6 +9,7 @@ pub(crate) mod signed;
 mod tests;
 mod triggers;
 
+use crate::attribution::directory::WorkloadDirectory;
 use crate::detector::ServiceTable;
 use crate::intake::measure::values_of;
 use heartbeat::Heartbeat;
@@ -66,13 +67,17 @@ struct FiringAlert {
     subject: triggers::Subject,
     /// True if the alert counts only as the trigger of a playbook.
     is_ignored: bool,
+    /// The Job that it is about.
+    job: Option<String>,
+    /// True once a later run of that Job's CronJob has succeeded.
+    is_outdated: bool,
     /// True if a playbook names the alert.
     is_awaited: bool,
 }
 
 impl FiringAlert {
     const fn counts(&self) -> bool {
-        self.is_awaited || !self.is_ignored
+        !self.is_outdated && (self.is_awaited || !self.is_ignored)
     }
 
     /// Returns false for alerts about disks and certificates, which a node failure does not cause.
@@ -225,9 +230,24 @@ impl AlertTracker {
             taken_down_by: None,
             subject: triggers::Subject::of(log),
             is_ignored,
+            job: label(log, "exported_job_name")
+                .or_else(|| label(log, "job_name"))
+                .map(|job| truncate(job, ALERT_NAME_CHARS_MAX)),
+            is_outdated: false,
             is_awaited: false,
         };
         self.firing.insert(key, alert);
+    }
+
+    /// Sets aside the alerts about failed Jobs that a later success has outdated. They stay aside
+    /// after the Job is deleted, because its alert ends only some minutes later.
+    pub fn mark_outdated(&mut self, directory: &WorkloadDirectory) {
+        for alert in self.firing.values_mut().filter(|alert| !alert.is_outdated) {
+            if let Some(job) = &alert.job {
+                let mut near = directory.in_namespace_of(&alert.service);
+                alert.is_outdated = near.any(|names| names.outdated_jobs.contains(job));
+            }
+        }
     }
 
     /// Returns the firing alerts as anomalies, one per workload, rule and object.

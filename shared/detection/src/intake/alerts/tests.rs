@@ -1,6 +1,7 @@
 //! Tests how alerts become incidents.
 
 mod inherited;
+mod outdated;
 mod triggers;
 
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
