@@ -20,7 +20,7 @@ const OPEN_REPORTS: &str = "openreports.io";
 const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 56] = [
+pub(super) const RESOURCES: [Resource; 58] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::cluster_scoped("", "v1", "persistentvolumes", "PersistentVolume"),
