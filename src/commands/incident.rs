@@ -232,9 +232,10 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 true => steering::read_status(wiring).await,
                 false => None,
             };
+            let undelivered = steering::undelivered(wiring);
             let row = |r: &IncidentRecord| {
-                let marks = status.as_ref().filter(|_| is_open(r));
-                let marks = marks.map(|status| steering::describe_marks(status, &r.incident));
+                let marks =
+                    is_open(r).then(|| steering::describe_marks(undelivered, status.as_ref(), r));
                 [
                     r.incident.id.to_string(),
                     r.incident.severity.to_string(),

@@ -1,6 +1,6 @@
 //! `picket route`: shows which receivers get what, and sends them a test.
 
-use super::table;
+use super::{steering, table};
 use crate::setup::side_files;
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, ensure};
@@ -10,10 +10,14 @@ use picket_chatops::routing::channel::{ChannelOpener, ServiceClocks};
 use picket_chatops::routing::routes::{Event, Routes};
 use picket_chatops::routing::settings::{Receiver, Route};
 use picket_chatops::settings::ChatOpsSettings;
-use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::ids::{AgentKind, IncidentId, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::Quiet;
 use picket_core::selector::Matched;
 use picket_core::severity::Severity;
 use picket_core::topics;
+use picket_core::words::PagingWords;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -76,6 +80,36 @@ struct ShownChannel<'a> {
     test_error: Option<String>,
 }
 
+/// An open incident of the workload.
+#[derive(Serialize)]
+struct ShownIncident<'a> {
+    id: &'a IncidentId,
+    severity: Severity,
+    quiet: Option<Quiet>,
+    paging: String,
+}
+
+async fn show_incidents<'a>(wiring: &Wiring, open: &'a [IncidentRecord]) -> Vec<ShownIncident<'a>> {
+    if open.is_empty() {
+        return Vec::new();
+    }
+    let status = steering::read_status(wiring).await;
+    let undelivered = steering::undelivered(wiring);
+    let show = |record: &'a IncidentRecord| {
+        let mute = status
+            .as_ref()
+            .and_then(|status| record.mute(&status.steering, status.now));
+        let words = PagingWords::of(record, mute, undelivered);
+        ShownIncident {
+            id: &record.incident.id,
+            severity: record.incident.severity,
+            quiet: record.quiet_with(mute),
+            paging: words.map(|words| words.text).unwrap_or_default(),
+        }
+    };
+    open.iter().map(show).collect()
+}
+
 /// Runs the command.
 ///
 /// # Errors
@@ -85,10 +119,13 @@ pub async fn run(wiring: &Wiring, options: &RouteOptions) -> anyhow::Result<()> 
     let receivers = choose_receivers(&settings, options)?;
     let mut warnings = Vec::new();
     let read = tokio::time::timeout(BUS_TIMEOUT, read_workloads(wiring)).await;
-    let workloads = read
+    let (workloads, mut incidents) = read
         .unwrap_or_else(|_| Err(anyhow::anyhow!("the bus does not answer")))
         .map_err(|error| warnings.push(format!("cannot tell what the routes match: {error:#}")))
-        .ok();
+        .map_or((None, Vec::new()), |(all, open)| (Some(all), open));
+    let is_asked = |one: &ServiceId| Some(one) == options.workload.as_ref();
+    incidents.retain(|record| record.incident.services.iter().any(is_asked));
+    let incidents = show_incidents(wiring, &incidents).await;
     let mut routes = Vec::new();
     for route in &settings.routes {
         let (selector, name) = (route.selector(), &route.receiver);
@@ -138,13 +175,25 @@ pub async fn run(wiring: &Wiring, options: &RouteOptions) -> anyhow::Result<()> 
     let names = Vec::from_iter(receivers.iter().map(|one| one.name.as_str()));
     if options.json {
         super::print_json(&serde_json::json!({
-            "routes": routes, "receivers": names, "channels": channels, "warnings": warnings,
+            "routes": routes, "receivers": names, "channels": channels,
+            "incidents": incidents, "warnings": warnings,
         }))?;
     } else {
         print_routes(&routes);
         if let Some(workload) = &options.workload {
             let (severity, agent, names) = (options.severity, options.agent, names.join(", "));
-            println!("A {severity} incident of {agent} in {workload} goes to {names}.\n");
+            println!("A {severity} incident of {agent} in {workload} goes to {names}.");
+            println!("It pages unless a reason holds it back (docs/concepts/paging.md).");
+            for ShownIncident {
+                id,
+                severity,
+                paging,
+                ..
+            } in &incidents
+            {
+                println!("{id} is open as {severity}. {paging}");
+            }
+            println!();
         }
         print_channels(&channels);
         for warning in warnings {
@@ -188,8 +237,10 @@ fn choose_receivers(
     Ok(all)
 }
 
-/// Reads the bus, because the notifier's machine has no user's certificate for the coordinator.
-async fn read_workloads(wiring: &Wiring) -> anyhow::Result<BTreeSet<ServiceId>> {
+/// Returns the workloads and the open incidents. It reads the bus, because the notifier's machine has no user's certificate for the coordinator.
+async fn read_workloads(
+    wiring: &Wiring,
+) -> anyhow::Result<(BTreeSet<ServiceId>, Vec<IncidentRecord>)> {
     let bus = wiring.connect_bus().await?;
     let mut clusters = topics::FACTS.all().read(&bus).await?.peekable();
     clusters.peek().context("no cluster has reported yet")?;
@@ -200,7 +251,19 @@ async fn read_workloads(wiring: &Wiring) -> anyhow::Result<BTreeSet<ServiceId>> 
             .filter(|one| one.facts.is_some())
             .map(|one| one.service),
     );
-    Ok(all)
+    // Only the names have the workloads that Picket cannot change, such as CronJobs.
+    let names = topics::NAMES.all().read(&bus).await?;
+    all.extend(
+        names
+            .map(|names| names.workload)
+            .filter(|one| matches!(one.kind(), Some("CronJob" | "Job"))),
+    );
+    let records = topics::INCIDENT.all().read(&bus).await?;
+    let open = Vec::from_iter(records.filter(|record| {
+        record.incident.status == IncidentStatus::Open && !record.incident.is_episode()
+    }));
+    all.extend(open.iter().map(|record| record.incident.service.clone()));
+    Ok((all, open))
 }
 
 async fn show_channel<'a>(

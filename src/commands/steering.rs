@@ -4,6 +4,8 @@ use super::doctor::with_timeout;
 use super::incident::find_incident;
 use super::role::on_one_line;
 use super::{print_json, submit_with_client, user_client};
+use crate::commands::login::session::Login;
+use crate::roles::dashboard::receivers;
 use crate::setup::wiring::Wiring;
 use anyhow::{bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
@@ -13,6 +15,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::steering::{IncidentRef, Mute, Notes, Remark, SteeringStep};
 use picket_core::words::describe_state;
+use picket_core::words::{PagingWords, Undelivered};
 use serde::Serialize;
 
 /// More than the ledger keeps.
@@ -143,19 +146,26 @@ pub(super) async fn read_status(wiring: &Wiring) -> Option<CoordinatorStatus> {
 }
 
 /// Returns what follows an incident's state in a list.
-pub(super) fn describe_marks(status: &CoordinatorStatus, incident: &Incident) -> String {
-    let (named, mut marks) = (IncidentRef::from(incident), String::new());
-    if let Some(one) = status.steering.acknowledgement_of(&named, incident.onset) {
+pub(super) fn describe_marks(
+    undelivered: Option<Undelivered>,
+    status: Option<&CoordinatorStatus>,
+    record: &IncidentRecord,
+) -> String {
+    let (named, onset) = (IncidentRef::from(&record.incident), record.incident.onset);
+    let mut marks = String::new();
+    if let Some(one) = status.and_then(|status| status.steering.acknowledgement_of(&named, onset)) {
         marks = format!(", acknowledged by {}", on_one_line(&one.by));
     }
-    if status
-        .steering
-        .mute_of(&named, incident.onset, status.now)
-        .is_some()
-    {
-        marks += ", muted";
-    }
+    let mute = status.and_then(|status| record.mute(&status.steering, status.now));
+    let words = PagingWords::of(record, mute, undelivered);
+    marks.extend(words.and_then(|words| Some(format!(", {}", words.label?))));
     marks
+}
+
+/// Only the mesh's own configuration shows that it has no receiver.
+pub(super) fn undelivered(wiring: &Wiring) -> Option<Undelivered> {
+    let is_own = Login::active().is_none() && !wiring.config.mesh.clusters.is_empty();
+    is_own.then(|| receivers(wiring).obstacle(&[])).flatten()
 }
 
 /// An incident with what people have done about it.
@@ -165,6 +175,8 @@ pub(super) struct Responses {
     pub record: IncidentRecord,
     /// `None` if the coordinator does not answer.
     steering: Option<Steps>,
+    #[serde(skip)]
+    paging: Option<PagingWords>,
 }
 
 #[derive(Serialize)]
@@ -177,7 +189,8 @@ struct Steps {
 }
 
 impl Steps {
-    async fn read(wiring: &Wiring, incident: &Incident) -> anyhow::Result<Self> {
+    async fn read(wiring: &Wiring, record: &IncidentRecord) -> anyhow::Result<Self> {
+        let incident = &record.incident;
         let (client, named, onset) = (
             user_client(wiring)?,
             IncidentRef::from(incident),
@@ -204,11 +217,7 @@ impl Steps {
         });
         Ok(Self {
             acknowledgement: acknowledgements.rfind(is_own),
-            mute: status
-                .steering
-                .mute_of(&named, onset, status.now)
-                .filter(|_| is_open)
-                .cloned(),
+            mute: record.mute(&status.steering, status.now).cloned(),
             may_lack_notes: notes.dropped_until >= Some(onset),
             notes: notes.kept,
             requests,
@@ -217,12 +226,22 @@ impl Steps {
 }
 
 impl Responses {
-    pub async fn read(wiring: &Wiring, record: IncidentRecord) -> Self {
-        let steering = read_or_note(Steps::read(wiring, &record.incident)).await;
-        Self { record, steering }
+    pub async fn read(wiring: &Wiring, mut record: IncidentRecord) -> Self {
+        let steering = read_or_note(Steps::read(wiring, &record)).await;
+        let mute = steering.as_ref().and_then(|steps| steps.mute.as_ref());
+        let paging = PagingWords::of(&record, mute, undelivered(wiring));
+        record.quiet = record.quiet_with(mute);
+        Self {
+            record,
+            steering,
+            paging,
+        }
     }
 
     pub fn print(&self) {
+        if let Some(words) = &self.paging {
+            println!("page: {}", words.text);
+        }
         let Some(steps) = &self.steering else {
             return;
         };

@@ -97,7 +97,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     embedded
 }
 
-fn receivers(wiring: &Wiring) -> Receivers {
+pub(crate) fn receivers(wiring: &Wiring) -> Receivers {
     let has_channel = match crate::setup::side_files::read_chat_settings(&wiring.config) {
         Ok(mut settings) => {
             // Answers to other systems' alerts tell nobody about an incident.

@@ -308,10 +308,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
-        case.suspicion.is_page_due = false;
-        if !case.is_diagnosis_due(now) {
-            return self.publish_and_page(id, round.clusters, now).await;
-        }
         if case.awaits_recovery(now) {
             case.next_at = now.plus_ms(self.settings.again_ms);
             return Ok(());
@@ -384,7 +380,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 }
             }
         }
-        result.and(self.publish_and_page(id, round.clusters, now).await)
+        result.and(self.publish_case(id).await)
     }
 
     /// Returns the reason if an operator has denied the remedy.

@@ -9,14 +9,15 @@ mod paging;
 mod playbook;
 mod relapse;
 mod request;
+mod situation;
 mod steps;
 
 pub(crate) use lookup::is_incident_open;
 mod suspects;
 
 pub(crate) use blocked::has_blocker;
-pub(crate) use paging::is_context;
 pub(crate) use request::describe_request;
+pub(crate) use situation::is_context;
 pub(crate) use steps::is_step;
 
 use super::causes::CauseProfile;
@@ -132,6 +133,8 @@ pub struct IncidentCase {
     wait: Option<Wait>,
     /// The last time at which the agent waited for evidence.
     waited_at: Timestamp,
+    /// When the incident got the first symptom that no diagnosis has seen yet.
+    undiagnosed_since: Option<Timestamp>,
     /// A summary of similar earlier incidents, as text for operators.
     pub(super) seen_before: Option<String>,
     pub(super) next_at: Timestamp,
@@ -188,6 +191,7 @@ impl IncidentCase {
             usual_replicas: None,
             wait: None,
             waited_at: now,
+            undiagnosed_since: Some(now),
             seen_before: None,
             next_at: first_at,
             since: now,
@@ -235,6 +239,7 @@ impl IncidentCase {
             _ => false,
         }
         .then_some(Wait::Evidence);
+        self.undiagnosed_since = None;
         if self.wait.is_some() {
             self.waited_at = now;
         }
@@ -537,6 +542,7 @@ impl IncidentCase {
             CaseStage::Done
         };
         self.next_at = now;
+        self.undiagnosed_since = Some(now);
     }
 
     /// Returns the diagnosis as shown to operators, with similar earlier incidents added as
@@ -567,6 +573,7 @@ impl IncidentCase {
             decision: None,
             entry: self.entry.clone(),
             needs_person_since: self.needs_person_since.filter(|_| self.is_open()),
+            quiet: self.paging.quiet.clone().filter(|_| self.is_open()),
             worsened_at: self.worsened_at,
             was_there_before: false,
             has_recovered: self.has_recovered && !self.is_open(),

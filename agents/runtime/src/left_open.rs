@@ -153,7 +153,7 @@ impl InheritedIncidents {
     ) -> PortResult<()> {
         if let Some(mut record) = self.records.get(id).cloned() {
             (record.incident.status, record.incident.updated_at) = (IncidentStatus::Resolved, now);
-            record.needs_person_since = None;
+            (record.needs_person_since, record.quiet) = (None, None);
             topics::INCIDENT.at(id).put(bus, &record).await?;
             self.records.remove(id);
         }
@@ -223,6 +223,7 @@ mod tests {
                 decision: None,
                 entry: None,
                 needs_person_since: Some(Timestamp(5)),
+                quiet: None,
                 worsened_at: None,
                 was_there_before: false,
                 suspects: Vec::new(),

@@ -194,7 +194,7 @@ pub(crate) fn clears_rollout(failure: &SuspectedFailure, service: &ServiceId) ->
 /// release, or the same new values by the same writer. The writer and the time alone join nothing.
 pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTreeSet<String> {
     let (change, cluster) = (&suspect.change, &suspect.workload.cluster);
-    let mut keys = vec![format!("{:?} {}", change.object, change.at.0)];
+    let mut keys = Vec::new();
     if let Some(ManagingTool::Helm { release }) =
         known.and_then(|known| known.circumstances.owner.as_ref())
         && change.is_by_helm()
@@ -211,6 +211,7 @@ pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTr
     }
     keys.iter()
         .map(|key| Digest::of(format!("{cluster} {key}").as_bytes()).0)
+        .chain([suspect.cause_key()])
         .collect()
 }
 

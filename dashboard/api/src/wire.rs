@@ -349,6 +349,10 @@ pub struct Incident {
     /// Who takes care of it, while it is open.
     pub acknowledged_by: Option<String>,
     pub muted_until_ms: Option<i64>,
+    /// A sentence that says whether an open incident pages, and why not.
+    pub paging: String,
+    /// The reason in a few words, if it does not page.
+    pub not_paged: Option<String>,
 }
 
 /// An incident in the words that the command line and chat use too.

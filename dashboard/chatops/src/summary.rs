@@ -114,7 +114,7 @@ impl MessageContent {
             facts.extend(
                 state
                     .succeeded_at
-                    .map(|at| ("Last success", words::format_time_of_day(at))),
+                    .map(|at| ("Last success", at.time_of_day())),
             );
             facts.extend(state.failure.as_ref().map(|failure| {
                 (
@@ -170,7 +170,7 @@ impl MessageContent {
             body = why.map_or_else(|| lines.what.clone(), |(_, text)| text);
             facts.extend(labelled);
         }
-        facts.push(("Since", words::format_time_of_day(problem.since)));
+        facts.push(("Since", problem.since.time_of_day()));
         for (_, text) in &mut facts {
             *text = sanitize_line(text, FIELD_VALUE_CHARS_MAX);
         }
@@ -416,7 +416,7 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
         facts.push(("Approved by", sanitize_line(by, NAME_CHARS_MAX)));
         facts.extend(
             last_entered_at(entry, EntryState::Approved)
-                .map(|at| ("Approved at", words::format_time_of_day(at))),
+                .map(|at| ("Approved at", at.time_of_day())),
         );
     }
     if let Some(why) = entry.why_waiting() {
@@ -438,7 +438,7 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
         entry
             .history
             .last()
-            .map(|(at, _)| ("Since", words::format_time_of_day(*at))),
+            .map(|(at, _)| ("Since", at.time_of_day())),
     );
     MessageContent {
         title: format_title(words::state_label(entry), entry),

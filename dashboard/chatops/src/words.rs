@@ -78,18 +78,6 @@ pub fn format_duration(ms: i64) -> String {
     }
 }
 
-/// Formats a time as `10:15:00 UTC`.
-#[must_use]
-pub fn format_time_of_day(at: Timestamp) -> String {
-    let in_day = at.0.div_euclid(1000).rem_euclid(86_400);
-    format!(
-        "{:02}:{:02}:{:02} UTC",
-        in_day / 3600,
-        in_day % 3600 / 60,
-        in_day % 60
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,7 +94,7 @@ mod tests {
         ] {
             assert_eq!(Timestamp(s * 1000).to_rfc3339(), text);
         }
-        assert_eq!(format_time_of_day(Timestamp(45_296_000)), "12:34:56 UTC");
+        assert_eq!(Timestamp(45_296_000).time_of_day(), "12:34:56 UTC");
         // Extreme values must not cause a panic.
         let (_, _) = (
             Timestamp(i64::MAX).to_rfc3339(),

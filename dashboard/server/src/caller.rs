@@ -223,7 +223,10 @@ impl Caller {
             server.polled.borrow().clone(),
             server.inventory.borrow().clone(),
         );
-        View::new(self.access.clone(), polled, inventory, (server.clock)())
+        let undelivered = server.receivers.obstacle(&polled.parts);
+        let mut view = View::new(self.access.clone(), polled, inventory, (server.clock)());
+        view.undelivered = undelivered;
+        view
     }
 
     pub fn require(&self, permission: Permission, target: &Target) -> Result<(), Failure> {

@@ -73,6 +73,8 @@ pub fn to_incident_view(
         needs_person_since_ms: needs_person_since.map(|at| at.0),
         acknowledged_by: None,
         muted_until_ms: None,
+        paging: String::new(),
+        not_paged: None,
     }
 }
 

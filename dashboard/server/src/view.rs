@@ -19,6 +19,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::parts::{Part, merged_blind_spots};
 use picket_core::steering::{IncidentRef, Mute, Remark};
 use picket_core::time::Timestamp;
+use picket_core::words::{PagingWords, Undelivered};
 use picket_store::{NameMask, OwnPart, restrict_incident, services_named_in};
 use std::sync::Arc;
 
@@ -35,6 +36,8 @@ pub struct View {
     pub inventory: Arc<Inventory>,
     /// The time on the mesh's clock.
     pub now: Timestamp,
+    /// What keeps pages from people.
+    pub undelivered: Option<Undelivered>,
 }
 
 pub fn incident_target(record: &IncidentRecord) -> Target {
@@ -120,6 +123,7 @@ impl View {
             unfiltered,
             inventory,
             now,
+            undelivered: None,
         }
     }
 
@@ -175,7 +179,7 @@ impl View {
         match self.status() {
             Some(status) if whole.incident.status == IncidentStatus::Open => (
                 status.steering.acknowledgement_of(&named, onset),
-                status.steering.mute_of(&named, onset, self.now),
+                whole.mute(&status.steering, self.now),
             ),
             _ => (None, None),
         }
@@ -370,6 +374,10 @@ impl View {
         let (acknowledgement, mute) = self.response_to(record);
         shown.acknowledged_by = acknowledgement.map(|one| one.by.clone());
         shown.muted_until_ms = mute.map(|one| one.until.0);
+        if let Some(words) = PagingWords::of(record, mute, self.undelivered) {
+            shown.not_paged = words.label.map(str::to_owned);
+            shown.paging = words.text;
+        }
         if mute.is_some_and(|mute| record.worsened_at > Some(mute.since)) {
             let severity = record.incident.severity;
             shown.state.words += ", worse since the mute";

@@ -142,6 +142,7 @@ fn incident_record(incident: Incident, diagnosis: Option<Diagnosis>) -> Incident
         decision: None,
         entry: None,
         needs_person_since: None,
+        quiet: None,
         worsened_at: None,
         was_there_before: false,
         suspects: Vec::new(),

@@ -1,7 +1,7 @@
 //! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Picket
 //! pages an operator only for later ones.
 
-use picket_core::cluster_problem::ClusterProblem;
+use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The bus deletes values after a week, so the observer republishes the time of the first scan
 /// every day.
 const REPUBLISH_INTERVAL_MS: i64 = 24 * 60 * 60_000;
+/// A crash loop shows its worst within this time, because its pods restart every five minutes. An old
+/// problem that becomes worse later is a new one.
+const SWING_MS: i64 = 10 * 60_000;
 
 /// The time when Picket first scanned a cluster. The bus keeps it across restarts of the observer.
 #[derive(Debug, Default)]
@@ -22,6 +25,8 @@ pub(super) struct FirstScan {
     decided: BTreeMap<ServiceId, bool>,
     /// The current problems that the reader found when it started.
     found_at_start: BTreeSet<ServiceId>,
+    /// The worst impact of each old problem, and when this observer found it.
+    worst: BTreeMap<ServiceId, (Impact, Timestamp)>,
 }
 
 impl FirstScan {
@@ -71,8 +76,18 @@ impl FirstScan {
                 .unwrap_or_else(by_time);
             // A new fault has taken the place of an old problem.
             let is_replaced = !problem.was_there_before && self.found_at_start.contains(workload);
-            decided.insert(workload.clone(), was_there && !is_replaced);
+            let has_worsened = was_there && {
+                let first = (problem.impact, now);
+                let (worst, found_at) = self.worst.entry(workload.clone()).or_insert(first);
+                let may_swing = problem.symptom.is_some() && now.since_ms(*found_at) < SWING_MS;
+                let is_worse = problem.impact < *worst;
+                *worst = problem.impact.min(*worst);
+                is_worse && !may_swing && problem.since > at
+            };
+            decided.insert(workload.clone(), was_there && !has_worsened && !is_replaced);
         }
+        self.worst
+            .retain(|workload, _| decided.get(workload) == Some(&true));
         let old = problems.iter().filter(|problem| problem.was_there_before);
         self.found_at_start = old.map(|problem| problem.workload.clone()).collect();
         self.decided = decided;

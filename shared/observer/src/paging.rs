@@ -13,31 +13,31 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(super) struct OpenOnCallPages {
     open: BTreeMap<ServiceId, ProblemPage>,
-    has_read: bool,
     outbox: Outbox,
 }
 
 impl OpenOnCallPages {
-    /// Publishes what is new in the pages in `due`, and resolves the pages of workloads that have no
-    /// problem any more. Only one that `runs` has recovered.
-    pub async fn update<B: Bus>(
+    /// Takes over the pages that an earlier observer has left open.
+    pub async fn read_earlier<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
+        let earlier = ProblemPage::list_for_cluster(bus, cluster).await?;
+        let open = earlier.into_iter().filter(|page| page.over_at.is_none());
+        self.open = open.map(|page| (page.workload.clone(), page)).collect();
+        Ok(())
+    }
+
+    pub fn is_open(&self, workload: &ServiceId) -> bool {
+        self.open.contains_key(workload)
+    }
+
+    /// Takes what is new in the pages in `due`, and resolves the pages of workloads that work
+    /// again or are gone.
+    pub fn update(
         &mut self,
-        bus: &B,
-        cluster: &ClusterName,
         due: Vec<ProblemPage>,
-        is_healthy: impl Fn(&ServiceId) -> bool,
-        runs: impl Fn(&ServiceId) -> bool,
+        is_over: impl Fn(&ServiceId) -> bool,
+        has_recovered: impl Fn(&ServiceId) -> bool,
         now: Timestamp,
-    ) -> PortResult<()> {
-        if !self.has_read {
-            let earlier = ProblemPage::list_for_cluster(bus, cluster).await?;
-            self.open = earlier
-                .into_iter()
-                .filter(|page| page.over_at.is_none())
-                .map(|page| (page.workload.clone(), page))
-                .collect();
-            self.has_read = true;
-        }
+    ) {
         for mut page in due {
             let earlier = self.open.get(&page.workload);
             // Receivers know the page by these.
@@ -45,6 +45,8 @@ impl OpenOnCallPages {
                 page.incident = earlier.incident.clone();
                 page.since = earlier.since;
                 page.sent_by_agent = earlier.sent_by_agent;
+                let has_worsened = page.severity > earlier.severity;
+                page.context.worsened_at = has_worsened.then_some(now);
             }
             let page = page.following(earlier);
             if earlier != Some(&page) {
@@ -53,12 +55,15 @@ impl OpenOnCallPages {
             }
         }
         self.open.retain(|workload, page| {
-            if is_healthy(workload) {
-                (page.over_at, page.has_recovered) = (Some(now), runs(workload));
+            if is_over(workload) {
+                (page.over_at, page.has_recovered) = (Some(now), has_recovered(workload));
                 enqueue(&mut self.outbox, page);
             }
             page.over_at.is_none()
         });
+    }
+
+    pub async fn flush<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
         self.outbox.flush(bus).await
     }
 

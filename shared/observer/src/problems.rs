@@ -2,53 +2,45 @@
 //! workload is healthy again.
 
 mod agents;
+mod record;
 mod same_change;
+mod situation;
 
 use super::first_scan::FirstScan;
 use super::outbox::Outbox;
 use super::paging::OpenOnCallPages;
 use super::to_json_bytes;
 use agents::AgentIncidents;
-use picket_core::action::Digest;
-use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
-use picket_core::case_decision::CaseDecision;
-use picket_core::change::{Suspect, WayBack};
+use picket_core::change::Suspect;
 use picket_core::cluster_problem::{ApiFacts, ClusterProblem, Impact, SuspectedFailure};
-use picket_core::details::Details;
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::facts::ServiceFacts;
-use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
-use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{PageContext, ProblemPage};
+use picket_core::pages::{ProblemPage, Quiet, why_quiet};
 use picket_core::ports::{Bus, PortResult};
-use picket_core::severity::{Severity, assess_severity};
 use picket_core::time::Timestamp;
 use picket_core::topics;
+use record::{incident_for_problem, page_for_problem, severity_of};
+use situation::Circumstances;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// If agents can see a problem, they get this much time to open the incident themselves.
 const DIAGNOSIS_GRACE_MS: i64 = 60_000;
-/// If agents can see a problem, nobody is paged before this time, because an agent may still take over.
-const PAGE_GRACE_MS: i64 = 2 * 60_000;
-/// The SRE agent learns of a change that it can take back from the observer. It gets this share of
-/// each grace period from then on, however old the problem is.
-const SUSPECT_GRACE_DIVISOR: i64 = 2;
-/// A person is paged for a problem that lasts this long in the hands of an agent, which may have
-/// stopped. A repair and its grading take less.
-const REPAIR_MS_MAX: i64 = 15 * 60_000;
-/// The maximum number of open incidents. If there are more problems, the worst ones get an
-/// incident.
+/// The maximum number of open incidents. If there are more problems, the gravest ones have them.
 const INCIDENTS_MAX: usize = 500;
-/// The criticality tier of a service that has none configured.
-const DEFAULT_TIER: u8 = 2;
-/// The observer pages immediately for incidents of this severity or worse. Severity 1 is the most
-/// severe.
-const PAGING_SEVERITY_THRESHOLD: u8 = 2;
-/// The anomaly score given to problems that the cluster's API reports directly.
-const API_ANOMALY_SCORE: f64 = 10.0;
+
+type Facts = BTreeMap<ServiceId, ServiceFacts>;
+
+/// What the observer makes of one problem.
+struct Judgement {
+    /// `None` if the problem needs no incident of its own.
+    record: Option<IncidentRecord>,
+    page: Option<ProblemPage>,
+}
 
 /// The incidents that this observer publishes on the bus.
 #[derive(Debug, Default)]
@@ -70,6 +62,10 @@ pub(super) struct ProblemIncidents {
     outbox: Outbox,
     has_read: bool,
     revision: u64,
+    /// The number of problems that have given way to graver ones.
+    left_out: usize,
+    /// The workloads whose ready pods no request reaches.
+    cut_off: BTreeSet<ServiceId>,
 }
 
 impl ProblemIncidents {
@@ -86,11 +82,11 @@ impl ProblemIncidents {
     }
 
     pub fn blind_spot(&self) -> Option<BlindSpot> {
-        (self.open.len() >= INCIDENTS_MAX).then(|| {
+        (self.left_out > 0).then(|| {
             BlindSpot::new(
                 "problems_limit",
                 format!(
-                    "{INCIDENTS_MAX} broken workloads have an incident; further ones get none."
+                    "{} problems have no incident and no page, because {INCIDENTS_MAX} that are at least as severe have one.", self.left_out
                 ),
                 "Repair or delete broken workloads, or narrow `mesh.clusters[].namespaces`.",
             )
@@ -126,7 +122,18 @@ impl ProblemIncidents {
 
     fn covering(&self, problem: &ClusterProblem) -> Option<&IncidentRecord> {
         let best = self.suspects_of(&problem.workload).first();
-        self.agents.covering(problem, best)
+        let is_cut_off = self.cut_off.contains(&problem.workload);
+        self.agents.covering(problem, best, is_cut_off)
+    }
+
+    fn is_aftermath(&self, problem: &ClusterProblem, now: Timestamp) -> bool {
+        let is_cut_off = self.cut_off.contains(&problem.workload);
+        self.agents.has_resolved(problem, is_cut_off, now)
+    }
+
+    /// Returns true if an earlier observer, or this one, has an open incident about the workload.
+    pub fn is_open(&self, workload: &ServiceId) -> bool {
+        self.open.contains_key(workload)
     }
 
     /// Makes the next update publish the open incidents and pages again.
@@ -145,11 +152,91 @@ impl ProblemIncidents {
         bus: &B,
         cluster: &ClusterName,
         problems: &[ClusterProblem],
-        facts: Option<&BTreeMap<ServiceId, ServiceFacts>>,
-        is_seen_by_agents: bool,
+        facts: Option<&Facts>,
+        has_telemetry: bool,
         now: Timestamp,
     ) -> PortResult<()> {
         self.read_incidents(bus, cluster).await?;
+        self.follow_problems(problems, facts, now);
+        let earlier = |workload: &ServiceId| Some(self.open.get(workload)?.was_there_before);
+        self.first_scan
+            .update(bus, cluster, problems, earlier, self.oldest, now)
+            .await?;
+        let facts_of = |workload: &ServiceId| facts.and_then(|facts| facts.get(workload));
+        // The pods that replace broken ones show no problem while they start.
+        let is_healthy = |workload: &ServiceId| {
+            !self.seen_at.contains_key(workload)
+                && facts_of(workload).is_none_or(|facts| facts.ready >= facts.desired)
+        };
+        let runs = |workload: &ServiceId| facts_of(workload).is_some_and(|facts| facts.ready > 0);
+        let leads = self.leads(problems, now);
+        let judge = |problem| self.judge(problem, &leads, facts, has_telemetry, now);
+        let mut judged = Vec::from_iter(problems.iter().map(judge));
+        // An incident whose new pods still start keeps its place like any other.
+        let unlisted = self.open.values();
+        let unlisted = unlisted.filter(|known| !self.seen_at.contains_key(&known.incident.service));
+        judged.extend(unlisted.cloned().map(|mut record| {
+            if is_healthy(&record.incident.service) {
+                record.incident.status = IncidentStatus::Resolved;
+                record.has_recovered = record.incident.services.iter().any(runs)
+                    || (record.incident.service.is_metrics() && has_telemetry);
+            }
+            Judgement {
+                record: Some(record),
+                page: None,
+            }
+        }));
+        let left_out = make_room(&mut judged, &self.open);
+        let mut recovered = BTreeSet::new();
+        let mut due = Vec::new();
+        for Judgement { record, page } in judged {
+            due.extend(page);
+            let Some(mut record) = record else {
+                continue;
+            };
+            let workload = record.incident.service.clone();
+            if self.open.get(&workload) == Some(&record) {
+                continue;
+            }
+            record.incident.updated_at = now;
+            if record.incident.status == IncidentStatus::Open {
+                self.open.insert(workload, record.clone());
+            } else {
+                (record.needs_person_since, record.quiet) = (None, None);
+                self.open.remove(&workload);
+                recovered.extend(record.has_recovered.then_some(workload));
+            }
+            let topic = IncidentRecord::topic(&record.incident.id);
+            self.outbox.add(topic, to_json_bytes(&record));
+        }
+        if left_out > self.left_out {
+            tracing::warn!(%cluster, left_out, "too many problems; the least severe get no incident");
+        }
+        self.left_out = left_out;
+        let has_recovered = |workload: &ServiceId| runs(workload) || recovered.contains(workload);
+        // A crash loop is a mere risk whenever its pods are ready for a moment.
+        let risks = problems
+            .iter()
+            .filter(|problem| problem.impact == Impact::AtRisk && !is_crash(problem));
+        let risks = BTreeSet::from_iter(risks.map(|problem| &problem.workload));
+        let is_over = |workload: &ServiceId| is_healthy(workload) || risks.contains(workload);
+        self.paging.update(due, is_over, has_recovered, now);
+        // The incidents go first, because the notifier routes a page by its incident.
+        self.outbox.flush(bus).await?;
+        self.paging.flush(bus).await
+    }
+
+    fn follow_problems(
+        &mut self,
+        problems: &[ClusterProblem],
+        facts: Option<&Facts>,
+        now: Timestamp,
+    ) {
+        let facts_of = |problem: &ClusterProblem| facts?.get(&problem.workload);
+        let cut_off = problems
+            .iter()
+            .filter(|problem| is_cut_off(problem, facts_of(problem)));
+        self.cut_off = cut_off.map(|problem| problem.workload.clone()).collect();
         let evidence_of = |problem: &ClusterProblem| (problem.workload.clone(), problem.clone());
         // Only an incident needs it, and each change of it is a message on the bus.
         let in_incidents = problems
@@ -175,130 +262,79 @@ impl ProblemIncidents {
                 }
             }
         }
-        let earlier = |workload: &ServiceId| {
-            self.open
-                .get(workload)
-                .map(|record| record.was_there_before)
+    }
+
+    fn judge(
+        &self,
+        problem: &ClusterProblem,
+        leads: &BTreeMap<ServiceId, ServiceId>,
+        facts: Option<&Facts>,
+        has_telemetry: bool,
+        now: Timestamp,
+    ) -> Judgement {
+        let workload = &problem.workload;
+        let (known, covering) = (self.open.get(workload), self.covering(problem));
+        let was_there_before = self.first_scan.predates_first_scan(workload);
+        let suffering = std::iter::once(workload).chain(&problem.affected);
+        let suffering = suffering.filter_map(|workload| facts?.get(workload));
+        let most_critical = suffering.min_by_key(|facts| facts.tier);
+        // A node or a Gateway is down if a workload is down with it.
+        let carries_others = !problem.affected.is_empty() || workload.kind() == Some("Node");
+        let has_served = self.served.contains(workload) || (carries_others && !was_there_before);
+        let is_outage = problem.impact == Impact::Down && (has_served || problem.is_lost_metrics());
+        let severity = severity_of(problem, most_critical, is_outage);
+        let mut record = incident_for_problem(problem, was_there_before, known, severity, now);
+        record.suspects = self.suspects_of(workload).to_vec();
+        let led = leads.iter().filter(|(_, lead)| *lead == workload);
+        let services = &mut record.incident.services;
+        services.extend(
+            led.map(|(other, _)| other.clone())
+                .filter(|other| !problem.affected.contains(other)),
+        );
+        let lead = leads.get(workload).and_then(|lead| self.open.get(lead));
+        if let Some(lead) = lead {
+            record.incident.id = lead.incident.id.clone();
+        }
+        let circumstances = Circumstances {
+            severity,
+            is_outage,
+            has_telemetry,
+            covering,
+            has_paged: record.needs_person_since.is_some() || self.paging.is_open(workload),
         };
-        self.first_scan
-            .update(bus, cluster, problems, earlier, self.oldest, now)
-            .await?;
-        let facts_of = |workload: &ServiceId| facts.and_then(|facts| facts.get(workload));
-        // The pods that replace broken ones show no problem while they start.
-        let is_healthy = |workload: &ServiceId| {
-            !broken.contains(workload)
-                && facts_of(workload).is_none_or(|facts| facts.ready >= facts.desired)
-        };
-        let runs = |workload: &ServiceId| facts_of(workload).is_some_and(|facts| facts.ready > 0);
-        let leads = self.leads(problems, now);
-        let mut room = INCIDENTS_MAX.saturating_sub(self.open.len());
-        let (mut changed, mut due) = (Vec::new(), Vec::new());
-        for problem in problems {
-            let workload = &problem.workload;
-            let (known, covering) = (self.open.get(workload), self.covering(problem));
-            let was_there_before = self.first_scan.predates_first_scan(workload);
-            let suspects = self.suspects_of(workload);
-            let has_remedy = suspects.first().is_some_and(|best| {
-                matches!(best.way_back, WayBack::Revert(_) | WayBack::OwnRemedy)
-            });
-            let is_agents_turn = |grace_ms: i64| {
-                let is_visible = is_seen_by_agents || is_crash(problem) || has_remedy;
-                let is_handed_over = has_remedy
-                    && now.since_ms(self.seen_at[workload]) < grace_ms / SUSPECT_GRACE_DIVISOR;
-                !was_there_before
-                    && (is_handed_over || (is_visible && now.since_ms(problem.since) < grace_ms))
-            };
-            // A node is down if a workload is down with it.
-            let has_served = self.served.contains(workload)
-                || (workload.kind() == Some("Node") && !was_there_before);
-            let mut record =
-                incident_for_problem(problem, was_there_before, known, facts_of(workload), now);
-            let is_down = has_served && problem.impact == Impact::Down;
-            if is_down && record.incident.severity < Severity::Two {
-                record.incident.severity = Severity::Two;
-                record.worsened_at = known.map(|_| now);
-            }
-            record.suspects = suspects.to_vec();
-            let led = leads.iter().filter(|(_, lead)| *lead == workload);
-            let services = &mut record.incident.services;
-            services.extend(led.map(|(other, _)| other.clone()));
-            let lead = leads.get(workload).and_then(|lead| self.open.get(lead));
-            if let Some(lead) = lead {
-                record.incident.id = lead.incident.id.clone();
-            }
-            let is_handled = covering.is_some() || self.agents.is_acting_on(workload);
-            let is_overdue = now.since_ms(self.seen_at[workload]) >= REPAIR_MS_MAX;
-            let has_asked = known.is_some_and(|known| known.needs_person_since.is_some());
-            let is_left_to_person = match is_handled {
-                true => is_overdue,
-                false => has_asked || !is_agents_turn(PAGE_GRACE_MS),
-            };
-            let has_incident = known.is_some()
-                || (room > 0
-                    && covering.is_none()
-                    && !leads.contains_key(workload)
-                    && !is_agents_turn(DIAGNOSIS_GRACE_MS)
-                    && !self.agents.has_resolved(problem, now));
-            let is_escalated = covering.is_some_and(|agents| agents.needs_person_since.is_some());
-            // The page about the cause speaks for its victims.
-            let is_victim = is_escalated
-                && covering.is_some_and(|agents| {
-                    agents.incident.service != *workload
-                        && agents.incident.services.contains(workload)
-                });
-            if record.needs_person_since.is_some()
-                && !is_victim
-                && (has_incident || covering.or(lead).is_some())
-                && (is_left_to_person || is_escalated)
-            {
-                due.extend(page_for_problem(problem, &record, covering));
-            }
-            if let Some(agents) = covering {
-                let decision = format!("Continued in incident {}", agents.incident.id);
-                record = record.with_decision(Some(decision.into()));
-                // A person who was asked to help keeps the incident that they know.
-                if !has_asked && !was_there_before {
-                    record.incident.status = IncidentStatus::Resolved;
-                    record.incident.merged_into = Some(agents.incident.id.clone());
-                    record.needs_person_since = None;
-                }
-            }
-            record.needs_person_since.take_if(|_| !is_left_to_person);
-            if has_incident && known != Some(&record) {
-                room -= usize::from(known.is_none());
-                changed.push(record);
+        record.quiet = why_quiet(&self.situation(problem, circumstances, now), now);
+        let pages = !record
+            .quiet
+            .as_ref()
+            .is_some_and(Quiet::holds_for_all_receivers);
+        let is_agents_turn = !was_there_before
+            && !pages
+            && (self.handover_ends_at(problem).is_some_and(|at| now < at)
+                || (self.is_visible(problem, has_telemetry)
+                    && now.since_ms(problem.since) < DIAGNOSIS_GRACE_MS));
+        let has_incident = known.is_some()
+            || (covering.is_none()
+                && !leads.contains_key(workload)
+                && !is_agents_turn
+                && !self.is_aftermath(problem, now));
+        let page = (pages && (has_incident || covering.or(lead).is_some())).then(|| {
+            let facts = facts.and_then(|facts| facts.get(workload));
+            page_for_problem(problem, &record, covering, facts, now)
+        });
+        record.needs_person_since = pages.then(|| record.needs_person_since.unwrap_or(now));
+        if let Some(agents) = covering {
+            let decision = format!("Continued in incident {}", agents.incident.id);
+            record = record.with_decision(Some(decision.into()));
+            // A person who was asked to help keeps the incident that they know.
+            if !circumstances.has_paged && !was_there_before {
+                record.incident.status = IncidentStatus::Resolved;
+                record.incident.merged_into = Some(agents.incident.id.clone());
             }
         }
-        for record in self
-            .open
-            .values()
-            .filter(|record| is_healthy(&record.incident.service))
-        {
-            let incident = Incident {
-                status: IncidentStatus::Resolved,
-                ..record.incident.clone()
-            };
-            changed.push(IncidentRecord {
-                has_recovered: runs(&incident.service),
-                incident,
-                needs_person_since: None,
-                ..record.clone()
-            });
+        Judgement {
+            record: has_incident.then_some(record),
+            page,
         }
-        for mut record in changed {
-            record.incident.updated_at = now;
-            let topic = IncidentRecord::topic(&record.incident.id);
-            self.outbox.add(topic, to_json_bytes(&record));
-            let workload = record.incident.service.clone();
-            match record.incident.status {
-                IncidentStatus::Open => drop(self.open.insert(workload, record)),
-                IncidentStatus::Resolved => drop(self.open.remove(&workload)),
-            }
-        }
-        self.outbox.flush(bus).await?;
-        self.paging
-            .update(bus, cluster, due, is_healthy, runs, now)
-            .await
     }
 
     /// Reads the agents' incidents, and after a start also those that an earlier observer has left
@@ -324,6 +360,9 @@ impl ProblemIncidents {
                 self.agents.record(record);
             }
         }
+        if is_first {
+            self.paging.read_earlier(bus, cluster).await?;
+        }
         self.has_read = true;
         Ok(())
     }
@@ -337,160 +376,47 @@ fn is_crash(problem: &ClusterProblem) -> bool {
     )
 }
 
-/// Returns the on-call page for a problem, if its own incident or the agent's incident that covers
-/// it has severity 1 or 2.
-fn page_for_problem(
-    problem: &ClusterProblem,
-    own: &IncidentRecord,
-    covering: Option<&IncidentRecord>,
-) -> Option<ProblemPage> {
-    let incident = &covering.unwrap_or(own).incident;
-    let severity = incident.severity.more_severe(own.incident.severity);
-    let next_step = own.suspects.first().map(|suspect| {
-        let what = suspect.sentence(problem.since);
-        match (&suspect.repeated_by, &suspect.way_back) {
-            (Some(actor), _) => format!("stop {actor}, which repeats this change: {what}"),
-            (None, WayBack::Command(command)) => format!("{what}. To take it back: {command}"),
-            (None, _) => format!("{what}. Take it back as the incident shows"),
-        }
-    });
-    (severity.number() <= PAGING_SEVERITY_THRESHOLD).then(|| ProblemPage {
-        workload: problem.workload.clone(),
-        incident: incident.id.clone(),
-        severity,
-        summary: problem.summary.clone(),
-        next_step: next_step.unwrap_or_else(|| problem.next_step.clone()),
-        since: problem.since,
-        over_at: None,
-        sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
-        has_recovered: false,
-        is_about_action: false,
-        context: PageContext::default(),
-    })
+/// Returns true if the workload has ready pods, and no request reaches them.
+fn is_cut_off(problem: &ClusterProblem, facts: Option<&ServiceFacts>) -> bool {
+    problem.impact == Impact::Down
+        && problem.symptom.is_none()
+        && facts.is_some_and(|facts| facts.ready > 0)
 }
 
-/// Returns the incident of a problem. One that is `known` keeps its id, opening time and worst severity.
-fn incident_for_problem(
-    problem: &ClusterProblem,
-    was_there_before: bool,
-    known: Option<&IncidentRecord>,
-    facts: Option<&ServiceFacts>,
-    now: Timestamp,
-) -> IncidentRecord {
-    let workload = problem.workload.clone();
-    let new_id = || {
-        format!(
-            "{}{}-{}",
-            IncidentRecord::API_ID_PREFIX,
-            &Digest::of(workload.to_string().as_bytes()).0[..12],
-            now.0
-        )
-        .into()
-    };
-    let id: IncidentId = known.map_or_else(new_id, |known| known.incident.id.clone());
-    let opened_at = known.map_or(now, |known| known.incident.opened_at);
-    let is_ready = u32::from(problem.impact != Impact::Down);
-    let unknown = ServiceFacts {
-        tier: DEFAULT_TIER,
-        ready: is_ready,
-        total: 1,
-        desired: 1,
-        ..ServiceFacts::default()
-    };
-    let mut facts = facts.cloned().unwrap_or(unknown);
-    // Pods that no request reaches are ready, and of no use.
-    if problem.impact == Impact::Down && problem.symptom.is_none() {
-        facts.ready = 0;
+/// Takes the incidents beyond the limit from the least severe problems, and returns their number.
+/// Among equals, the new one gives way.
+fn make_room(judged: &mut [Judgement], open: &BTreeMap<ServiceId, IncidentRecord>) -> usize {
+    let mut claims = Vec::from_iter(judged.iter().enumerate().filter_map(|(index, judgement)| {
+        let IncidentRecord {
+            incident, quiet, ..
+        } = judgement.record.as_ref()?;
+        let may_page = !matches!(
+            quiet,
+            Some(Quiet::Informational | Quiet::BeforeInstallation)
+        );
+        let rank = (
+            may_page,
+            incident.severity,
+            open.contains_key(&incident.service),
+        );
+        (incident.status == IncidentStatus::Open).then_some((Reverse(rank), index))
+    }));
+    claims.sort_unstable();
+    let left_out = claims.get(INCIDENTS_MAX..).unwrap_or_default();
+    for &(Reverse((.., is_open)), index) in left_out {
+        let judgement = &mut judged[index];
+        judgement.page = None;
+        judgement.record = judgement
+            .record
+            .take()
+            .filter(|_| is_open)
+            .map(|mut record| {
+                record.incident.status = IncidentStatus::Resolved;
+                let why = format!("Not recovered: {INCIDENTS_MAX} graver incidents are open");
+                record.with_decision(Some(why.into()))
+            });
     }
-    let symptoms: Vec<_> = problem.symptom.into_iter().collect();
-    let severity = assess_severity(&symptoms, 1, Some(&facts));
-    let anomaly = |symptom| Anomaly {
-        service: workload.clone(),
-        pod: None,
-        symptom,
-        detector: DetectorKind::Direct,
-        series: problem.reason.clone(),
-        score: API_ANOMALY_SCORE,
-        direction: Direction::Up,
-        value: 1.0,
-        expected: 0.0,
-        onset: problem.since,
-        last_seen: problem.since,
-        peer: None,
-        object: None,
-        alert: None,
-        fault: None,
-        harm: None,
-    };
-    let texts = std::iter::once(&problem.reason).chain(&problem.evidence);
-    let evidence = (1..).zip(texts).map(|(number, text)| Evidence {
-        id: format!("e{number}"),
-        source: EvidenceSource::Facts,
-        text: text.clone(),
-        weight: 0.0,
-        at: problem.since,
-    });
-    let diagnosis = Diagnosis {
-        incident: id.clone(),
-        at: opened_at,
-        verdict: Verdict::Abstained {
-            why: Abstention::LeftToPerson,
-        },
-        confidence: 0.0,
-        evidence: evidence.collect(),
-        ranking: Vec::new(),
-        documents: Vec::new(),
-        reasoner: "the cluster's API".to_owned(),
-        sentence: problem.summary.clone(),
-        latency_ms: 0.0,
-        cost_usd: 0.0,
-        opinions: Vec::new(),
-        details: Details {
-            is_filled: problem.facts.is_some(),
-            api: problem.facts.clone(),
-            ..Details::default()
-        },
-    };
-    let asks_since = known
-        .and_then(|known| known.needs_person_since)
-        .unwrap_or(now);
-    let before = if was_there_before {
-        "The problem began before Picket's first scan. "
-    } else {
-        ""
-    };
-    let advice = format!("{before}Next: {}", problem.next_step);
-    IncidentRecord {
-        incident: Incident {
-            id,
-            agent: AgentKind::Sre,
-            fingerprint: format!("{workload}|{}", problem.reason),
-            services: vec![workload.clone()],
-            severity: known.map_or(severity, |one| one.incident.severity.more_severe(severity)),
-            opened_at,
-            onset: known.map_or(problem.since, |known| known.incident.onset),
-            updated_at: known.map_or(now, |known| known.incident.updated_at),
-            status: IncidentStatus::Open,
-            anomalies: symptoms.into_iter().map(anomaly).collect(),
-            merged_into: None,
-            subgraph: Vec::new(),
-            service: workload.clone(),
-        },
-        diagnosis: Some(diagnosis),
-        decision: None,
-        entry: None,
-        needs_person_since: (!was_there_before && problem.impact != Impact::AtRisk)
-            .then_some(asks_since),
-        worsened_at: known.and_then(|known| {
-            let has_worsened = severity > known.incident.severity;
-            has_worsened.then_some(now).or(known.worsened_at)
-        }),
-        was_there_before,
-        suspects: Vec::new(),
-        investigation: None,
-        has_recovered: false,
-    }
-    .with_decision(Some(CaseDecision::LeftToPerson(advice)))
+    left_out.len()
 }
 
 #[cfg(test)]

@@ -60,6 +60,7 @@ impl OwnPart {
             entry: shown.entry.filter(|_| has_repair),
             suspects: shown.suspects,
             needs_person_since: whole.needs_person_since,
+            quiet: whole.quiet.clone(),
             worsened_at: whole.worsened_at,
             was_there_before: whole.was_there_before,
             has_recovered: whole.has_recovered,

@@ -109,6 +109,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         case.entry = unread;
         case.needs_person_since = earlier.needs_person_since;
         case.worsened_at = earlier.worsened_at;
+        case.paging.quiet = earlier.quiet;
         case.paged = page.is_some();
         case.paging.published = page;
         for request in requests
@@ -173,7 +174,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 .write(&self.ports.bus, &entry.id, one)
                 .await?;
         }
-        self.publish_and_page(&id, round.clusters, now).await
+        self.publish_case(&id).await
     }
 
     /// Refreshes the evidence of an approved or queued entry while its incident still has symptoms,

@@ -9,11 +9,14 @@ use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::ids::{ClusterName, EntryId, IncidentId, ServiceId};
 use picket_core::severity::has_impact;
 
-use picket_core::pages::ProblemPage;
+use picket_core::incident::Incident;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::{ProblemPage, Quiet, Situation, Stake, why_quiet};
 
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 use picket_core::topics;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A page lists this many offers for other workloads.
@@ -38,41 +41,72 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
     }
 
-    /// Publishes the pages that change without a diagnosis or a change in the ledger: for measured
-    /// harm, for an incident that worsens, and at its end.
+    /// Judges every case, and publishes the reasons and the pages that have changed.
     pub(crate) async fn publish_pages(
         &mut self,
         clusters: &BTreeMap<ClusterName, ClusterView>,
         now: Timestamp,
     ) -> PortResult<()> {
-        let mut due = self.gather_offers_by_change();
+        self.cases
+            .values_mut()
+            .for_each(|case| case.note_repair(now));
+        let with_new_offers = self.gather_offers_by_change();
+        let (leads, mut intervals_ms) = (self.leading_pages(), BTreeMap::new());
+        let mut due = Vec::new();
         for (id, case) in &self.cases {
-            let needs_person = || self.needs_person(case, clusters, now);
-            let is_due = match case.open_page() {
-                None => {
-                    (case.is_measured()
-                        || case.incident.outage().is_some()
-                        || case.has_outgrown_request())
-                        && needs_person()
+            let cluster = &case.incident.service.cluster;
+            // The harm of a cluster that this step has not read may have ended.
+            let Some(view) = clusters.get(cluster).filter(|_| case.is_open()) else {
+                if !case.is_open() && case.open_page().is_some() {
+                    due.push((id.clone(), None));
                 }
-                Some(_) if !case.is_open() => true,
-                Some(_) if !clusters.contains_key(&case.incident.service.cluster) => false,
-                Some(page) if needs_person() => {
+                continue;
+            };
+            let interval_ms = *intervals_ms
+                .entry(cluster)
+                .or_insert_with(|| view.report_interval_ms());
+            let situation = Situation {
+                same_fault: leads.get(id).cloned(),
+                ..self.situation(case, view, interval_ms, now)
+            };
+            let quiet = why_quiet(&situation, now);
+            let is_page_due = match (case.open_page(), pages(quiet.as_ref())) {
+                (None, pages) => pages,
+                (Some(page), true) => {
                     page.context.is_handled
+                        || case.needs_person_since.is_none()
                         || case.severity() > page.severity
+                        || with_new_offers.contains(id)
                         || now.since_ms(case.paging.renewed_at) >= self.settings.again_ms
                 }
-                Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
+                (Some(page), false) => !page.context.is_handled && case.has_need_lapsed(now),
             };
-            if is_due {
-                due.push(id.clone());
+            if is_page_due || quiet != case.paging.quiet {
+                due.push((id.clone(), quiet));
             }
         }
+        due.sort_by_key(|(id, _)| Reverse(self.cases[id].severity()));
         let mut result = Ok(());
-        for id in due {
-            result = result.and(self.publish_page(&id, clusters, now).await.map(drop));
+        for (id, quiet) in due {
+            result = result.and(self.publish_page(&id, quiet, now).await);
         }
         result
+    }
+
+    /// Returns for each open page the gravest one with the same cause, if that is another.
+    fn leading_pages(&self) -> BTreeMap<IncidentId, IncidentId> {
+        let mut open = Vec::from_iter(self.cases.values().filter_map(IncidentCase::open_page));
+        open.sort_by_key(|page| (Reverse(page.severity), page.since));
+        let (mut first, mut leads) = (BTreeMap::new(), BTreeMap::new());
+        for page in open {
+            for cause in &page.context.causes {
+                let lead = *first.entry(cause).or_insert(&page.incident);
+                if *lead != page.incident {
+                    leads.insert(page.incident.clone(), lead.clone());
+                }
+            }
+        }
+        leads
     }
 
     /// Lets each page list the offers for the other workloads that its change has hit. Returns the
@@ -125,59 +159,48 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         changed
     }
 
-    fn needs_person(
+    fn situation(
         &self,
         case: &IncidentCase,
-        clusters: &BTreeMap<ClusterName, ClusterView>,
+        view: &ClusterView,
+        interval_ms: i64,
         now: Timestamp,
-    ) -> bool {
-        let view = clusters.get(&case.incident.service.cluster);
-        let interval_ms = view.map_or(0, ClusterView::report_interval_ms);
-        !self.settings.replay
-            && !self.profile.patient
-            && !case.incident.is_episode()
-            // The harm of a cluster that this step has not read may have ended.
-            && view.map_or(!case.is_measured(), |view| !is_old_crash(case, view, now))
-            && case.needs_operator(now, self.settings.page_after_ms, interval_ms)
-    }
-
-    /// Publishes the state of an incident, and its page if it has one.
-    pub(super) async fn publish_and_page(
-        &mut self,
-        id: &IncidentId,
-        clusters: &BTreeMap<ClusterName, ClusterView>,
-        now: Timestamp,
-    ) -> PortResult<()> {
-        let has_published_case = self.publish_page(id, clusters, now).await?;
-        if has_published_case {
-            return Ok(());
+    ) -> Situation {
+        let mut situation = case.situation(now, self.settings.page_after_ms, interval_ms);
+        if self.settings.replay || self.profile.patient || case.incident.is_episode() {
+            situation.stake = Stake::Information;
+        } else if has_only_crashes(&case.incident) {
+            let known = view.readings(&case.incident.service);
+            situation.predates_installation = known.is_some_and(|known| known.was_crashing_before);
+            if have_pods_outlived_crashes(case, view, now) {
+                situation.stake = Stake::NoHarm;
+            }
         }
-        self.publish_case(id).await
+        situation
     }
 
-    /// Returns true if it has also published the case, which it does when that begins to need a person.
+    /// Publishes the case if its reason for silence has changed, and its page if that has.
     async fn publish_page(
         &mut self,
         id: &IncidentId,
-        clusters: &BTreeMap<ClusterName, ClusterView>,
+        quiet: Option<Quiet>,
         now: Timestamp,
-    ) -> PortResult<bool> {
-        let needs_person = |case| self.needs_person(case, clusters, now);
-        let needs_person = self.cases.get(id).is_some_and(needs_person);
+    ) -> PortResult<()> {
         let Some(case) = self.cases.get_mut(id) else {
-            return Ok(false);
+            return Ok(());
         };
+        let needs_person = case.is_open() && pages(quiet.as_ref());
         let page = match case.open_page().cloned() {
-            _ if needs_person => case.page(now),
+            _ if needs_person => Some(case.page(now)),
             Some(mut page) if !case.is_open() => {
                 page.end_with(&case.record());
-                page
+                Some(page)
             }
             Some(mut page) if case.has_need_lapsed(now) => {
                 page.context.is_handled = true;
-                page
+                Some(page)
             }
-            _ => return Ok(false),
+            _ => None,
         };
         let is_new_need = needs_person && (case.needs_person_since.is_none() || !case.paged);
         if needs_person {
@@ -185,11 +208,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             case.paging.needed_at = now;
         }
         // The case goes first, because the notifier routes a page by its incident.
-        if is_new_need {
-            self.publish_case(id).await?;
+        if is_new_need || (case.is_open() && quiet != case.paging.quiet) {
+            let record = IncidentRecord {
+                quiet,
+                ..case.record()
+            };
+            topics::INCIDENT
+                .at(id)
+                .put(&self.ports.bus, &record)
+                .await?;
+            case.paging.quiet = record.quiet;
         }
-        self.put_page(page, now).await?;
-        Ok(is_new_need)
+        match page {
+            Some(page) => self.put_page(page, now).await,
+            None => Ok(()),
+        }
     }
 
     async fn put_page(&mut self, page: ProblemPage, now: Timestamp) -> PortResult<()> {
@@ -207,15 +240,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
     }
 }
 
-/// Returns true if the incident is only about crashes from before Picket's first scan, or that the
-/// pods have outlived.
-fn is_old_crash(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool {
+fn pages(quiet: Option<&Quiet>) -> bool {
+    !quiet.is_some_and(Quiet::holds_for_all_receivers)
+}
+
+fn faults(incident: &Incident) -> impl Iterator<Item = &Anomaly> {
+    let anomalies = incident.anomalies.iter();
+    anomalies.filter(|a| !a.is_harmless_now() && !is_context(a))
+}
+
+fn has_only_crashes(incident: &Incident) -> bool {
     use Symptom as S;
-    let incident = &case.incident;
-    let faults = incident
-        .anomalies
-        .iter()
-        .filter(|a| !a.is_harmless_now() && !is_context(a));
     let is_crash = |a: &Anomaly| {
         a.alert_level().is_none()
             && !is_about_unreached_pods(a)
@@ -224,6 +259,10 @@ fn is_old_crash(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool
                 S::OomKilled | S::Restarts | S::CrashLoop | S::ReplicasUnavailable
             )
     };
+    incident.anomalies.iter().any(|a| has_impact(a.symptom)) && faults(incident).all(is_crash)
+}
+
+fn have_pods_outlived_crashes(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool {
     let is_outlived = |a: &Anomaly| {
         view.readings(&a.service)
             .and_then(|known| known.pods)
@@ -240,13 +279,5 @@ fn is_old_crash(case: &IncidentCase, view: &ClusterView, now: Timestamp) -> bool
                 is_over && pods.desired > 0 && pods.lacking() == 0
             })
     };
-    let has_ended =
-        !view.is_observer_silent(now) && case.entry.is_none() && faults.clone().all(is_outlived);
-    let known = view.readings(&incident.service);
-    (has_ended || known.is_some_and(|known| known.was_crashing_before))
-        && incident
-            .symptoms()
-            .iter()
-            .any(|symptom| has_impact(*symptom))
-        && faults.clone().all(is_crash)
+    !view.is_observer_silent(now) && case.entry.is_none() && faults(&case.incident).all(is_outlived)
 }

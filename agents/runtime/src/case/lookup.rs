@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 impl IncidentCase {
     /// Returns true if the case needs a diagnosis or a page.
     pub(crate) fn is_due(&self, now: Timestamp) -> bool {
-        self.is_diagnosis_due(now) || self.suspicion.is_page_due
+        self.is_diagnosis_due(now)
     }
 }
 

@@ -10,6 +10,9 @@ impl IncidentCase {
     /// Takes the incident's new state. What was tried on a victim says nothing about the cause.
     pub(crate) fn follow(&mut self, incident: Incident, now: Timestamp) {
         let has_moved = incident.service != self.incident.service;
+        if !self.paged && incident.symptoms() != self.incident.symptoms() {
+            self.undiagnosed_since.get_or_insert(now);
+        }
         self.update_incident(incident, now);
         if has_moved && self.is_about_victim() {
             self.tried.clear();

@@ -1,34 +1,17 @@
-//! Decides when an incident needs a person, and what the page says.
+//! Writes the page of an incident.
 
-use super::{CaseStage, IncidentCase, Wait};
-use crate::suspects::MISCONFIGURED;
+use super::{CaseStage, IncidentCase};
 use picket_core::action::Digest;
-use picket_core::alert::Level;
-use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
+use picket_core::anomaly::Anomaly;
+use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::diagnosis::Diagnosis;
-use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
-use picket_core::pages::{PageContext, ProblemPage};
+use picket_core::pages::{PageContext, ProblemPage, Quiet, cause_of_harm, is_later_fault};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::PageLines;
 use std::collections::BTreeSet;
 
-/// The agent waits for evidence during at most this many reports, and at most `EVIDENCE_WAIT_MAX_MS`.
-/// That is longer than a release or a load peak is given to settle.
-const EVIDENCE_WAIT_REPORTS: i64 = 60;
-const EVIDENCE_WAIT_MAX_MS: i64 = 10 * 60_000;
-/// The agent waits at most this long for a limit to pass, such as another client's rollout.
-const LIMIT_WAIT_MAX_MS: i64 = 2 * 60_000;
-/// Even an overdue page waits this long for a diagnosis, which may start a repair.
-const DIAGNOSIS_WAIT_MS: i64 = 20_000;
-/// A fault that came with measured harm has ended if it was not seen for this long, nor in the last
-/// report.
-const FAULT_ENDS_AFTER_MS: i64 = 20_000;
-/// Most remedies wait a minute to be sure. After this time, an outage pages without one.
-const OUTAGE_WAIT_MS: i64 = 70_000;
-/// With fewer failed requests, it waits like other harm. Few users suffer, and it may be a blip.
-const OUTAGE_FAILURES_MIN: f64 = 30.0;
 /// A page asks for a person at least this long, so that the notifier sees a brief need too.
 const NEED_LASTS_MS: i64 = 10_000;
 
@@ -46,144 +29,13 @@ pub(crate) struct PageState {
     pub action_since: Timestamp,
     /// The open offers of the other incidents that blame the same change.
     pub other_offers: Vec<String>,
+    /// Why it does not page, as its record on the bus says.
+    pub quiet: Option<Quiet>,
+    /// Set while a repair runs. It is the start of one that followed a page.
+    pub repair_since: Option<Timestamp>,
 }
 
 impl IncidentCase {
-    /// Returns whether an operator has something to do: the agent asks for a decision, has no
-    /// remedy left, or has made no progress for too long. `interval_ms` is the usual time between
-    /// two reports of a service.
-    pub(crate) fn needs_operator(
-        &self,
-        now: Timestamp,
-        page_after_ms: i64,
-        interval_ms: i64,
-    ) -> bool {
-        if self.playbooks.matches.suspension.is_some() {
-            return self.is_open();
-        }
-        if self.is_left_to_playbook(now) {
-            return false;
-        }
-        let stuck_ms = now.since_ms(self.since.max(self.waited_at));
-        let stuck = match (self.stage, self.wait) {
-            _ if self.repetition().is_some() => true,
-            (CaseStage::Done, _) => true,
-            (CaseStage::Helped, _) => false,
-            (CaseStage::Waiting, _) => self.is_offer_open() || self.has_outgrown_request(),
-            (CaseStage::Diagnose, _) if self.awaits_resolution(now) => false,
-            (CaseStage::Diagnose, _) if self.in_cooldown => true,
-            (CaseStage::Diagnose, Some(Wait::Evidence)) => {
-                let most_ms = (EVIDENCE_WAIT_REPORTS * interval_ms).min(EVIDENCE_WAIT_MAX_MS);
-                now.since_ms(self.since) >= most_ms.max(2 * page_after_ms)
-            }
-            (CaseStage::Diagnose, Some(Wait::Limit)) => stuck_ms >= LIMIT_WAIT_MAX_MS,
-            // Spans show harm at once, but the metrics that explain it need a complete report.
-            (CaseStage::Diagnose, None) if self.may_be_explained_by_metrics() => {
-                let is_outage = |a: &Anomaly| {
-                    a.symptom == Symptom::ErrorRateHigh
-                        && a.harm.is_some()
-                        && Degree::of(a.value) == Degree::Outage
-                };
-                let half_reports = if self.incident.anomalies.iter().any(is_outage) {
-                    3
-                } else {
-                    5
-                };
-                stuck_ms
-                    >= page_after_ms.max((interval_ms * half_reports / 2).min(EVIDENCE_WAIT_MAX_MS))
-            }
-            (CaseStage::Diagnose, None) => stuck_ms >= page_after_ms,
-        };
-        let anomalies = &self.incident.anomalies;
-        let has_fault = match self.is_measured() {
-            true => self.other_faults(now, interval_ms).any(|a| !is_hint(a)),
-            false => anomalies.is_empty() || !anomalies.iter().all(is_context),
-        };
-        self.is_open()
-            && ((stuck && has_fault && !self.has_only_informational_symptoms())
-                || self.does_harm_page(stuck, now)
-                || self.does_outage_page(now))
-    }
-
-    /// Returns true if the harm behind one of the anomalies was measured.
-    pub(crate) fn is_measured(&self) -> bool {
-        self.incident.anomalies.iter().any(|a| a.harm.is_some())
-    }
-
-    /// Returns true if the newest reports show nothing left to repair.
-    pub(crate) fn has_harm_ended(&self, now: Timestamp, interval_ms: i64) -> bool {
-        self.is_measured()
-            && self
-                .incident
-                .anomalies
-                .iter()
-                .all(|a| a.ongoing_harm().is_none())
-            && self.other_faults(now, interval_ms).next().is_none()
-    }
-
-    fn does_harm_page(&self, is_stuck: bool, now: Timestamp) -> bool {
-        let is_overdue = |since: Timestamp| now.since_ms(since) >= PAGE_WAIT_MAX_MS;
-        let pages = |a: &Anomaly| match a.ongoing_harm().map(|harm| harm.urgency) {
-            Some(Urgency::Page) => is_stuck || (is_overdue(a.onset) && !self.is_repair_near(now)),
-            Some(_) => is_stuck && self.is_offer_open(),
-            None => false,
-        };
-        self.flapped_at.is_none_or(is_overdue) && self.incident.anomalies.iter().any(pages)
-    }
-
-    /// An outage waits only for a repair that needs no person.
-    fn does_outage_page(&self, now: Timestamp) -> bool {
-        // An incident keeps its anomalies after they have ended.
-        let lasts =
-            |a: &Anomaly| a.harm.is_some() || now.since_ms(a.last_seen) <= FAULT_ENDS_AFTER_MS;
-        let mut down = self
-            .incident
-            .anomalies
-            .iter()
-            .filter(|a| a.is_down() && lasts(a))
-            .filter(|a| {
-                a.harm
-                    .as_ref()
-                    .is_none_or(|harm| harm.bad >= OUTAGE_FAILURES_MIN)
-            });
-        let has_decided = self.stage == CaseStage::Diagnose && self.diagnosis.is_some();
-        has_decided && down.any(|a| now.since_ms(a.onset) >= OUTAGE_WAIT_MS)
-    }
-
-    /// Returns true while a repair is under way, or a diagnosis is about to decide on one.
-    fn is_repair_near(&self, now: Timestamp) -> bool {
-        use EntryState as S;
-        let is_recent = |at: Timestamp| (0..DIAGNOSIS_WAIT_MS).contains(&now.since_ms(at));
-        match self.stage {
-            CaseStage::Diagnose => is_recent(self.since) || is_recent(self.next_at),
-            CaseStage::Waiting => {
-                matches!(
-                    self.entry_state,
-                    Some(S::Permitted | S::Claimed | S::Observing)
-                )
-            }
-            // Harm in a report after the grade ends this stage.
-            CaseStage::Helped => true,
-            CaseStage::Done => false,
-        }
-    }
-
-    /// Returns the faults that count whatever the measure of harm says, such as crashes and alerts.
-    fn other_faults(&self, now: Timestamp, interval_ms: i64) -> impl Iterator<Item = &Anomaly> {
-        let all = self.incident.anomalies.iter();
-        let has_harmed = all.clone().any(|a| a.confirmed_harm().is_some());
-        // An incident keeps its anomalies after they have ended.
-        let lasts = move |a: &&Anomaly| match a.symptom {
-            _ if !has_harmed => true,
-            _ if matches!(a.detector, DetectorKind::Alert | DetectorKind::Forecast) => true,
-            Symptom::OomKilled | Symptom::CrashLoop => true,
-            Symptom::ConnectionsSaturated => false,
-            _ => now.since_ms(a.last_seen) <= FAULT_ENDS_AFTER_MS.max(interval_ms),
-        };
-        all.filter(|a| a.harm.is_none() && a.symptom != SHARED_FAULT && !is_context(a))
-            .filter(lasts)
-    }
-
     /// Returns true if the incident has become graver than the request for approval that waits.
     /// The routes chose its receivers by the lower severity, so the pager may not have it.
     pub(crate) fn has_outgrown_request(&self) -> bool {
@@ -215,32 +67,16 @@ impl IncidentCase {
         )
     }
 
-    fn may_be_explained_by_metrics(&self) -> bool {
-        let is_plain = |a: &Anomaly| {
-            a.alert_level().is_some()
-                || matches!(a.symptom, Symptom::CrashLoop | Symptom::ReplicasUnavailable)
-        };
-        // The page should name a shared cause, and the load of a node takes two reports to show.
-        self.incident.shared_fault().is_some()
-            || ((!self.names_cause() || self.update.is_some())
-                && !self.incident.anomalies.iter().any(is_plain))
+    fn cut_off(&self) -> Option<&Anomaly> {
+        let mut anomalies = self.incident.anomalies.iter();
+        anomalies.find(|a| a.is_down() && is_about_unreached_pods(a))
     }
 
-    /// Returns whether the symptoms are only hints without a known fault, or a delay that users
-    /// would not notice. They do not justify a page.
-    fn has_only_informational_symptoms(&self) -> bool {
-        let is_warning = |a: &Anomaly| {
-            !is_hint(a)
-                && (a.alert_level().is_some()
-                    || a.detector == DetectorKind::Forecast
-                    || matches!(
-                        a.symptom,
-                        Symptom::FailedScheduling | Symptom::NodeUnavailable
-                    ))
-        };
-        let anomalies = &self.incident.anomalies;
-        (anomalies.iter().all(is_hint) && !anomalies.is_empty())
-            || (self.incident.is_mild() && !anomalies.iter().any(is_warning))
+    /// Returns the outage, if the diagnosis and the action are those of an earlier fault.
+    fn undiagnosed_cut_off(&self) -> Option<&Anomaly> {
+        self.cut_off().filter(|cut| {
+            is_later_fault(cut.onset, self.incident.onset) && self.proposed_revert().is_none()
+        })
     }
 
     /// Returns what is broken and what Picket has done about it, and the next step.
@@ -255,6 +91,16 @@ impl IncidentCase {
             lines.what = latest.what;
             lines.why = latest.why;
             next = latest_next;
+        }
+        if let Some(cut) = self.undiagnosed_cut_off()
+            && let Some(suspect) = self.suspicion.suspects.first()
+        {
+            lines = PageLines {
+                what: format!("Requests no longer reach {}", cut.service.workload_name()),
+                why: suspect.why.clone(),
+                ..PageLines::default()
+            };
+            next = Some(suspect.next_step(cut.onset));
         }
         if let Some(outage) = self
             .incident
@@ -277,17 +123,20 @@ impl IncidentCase {
     }
 
     /// A workload that fails because of another has the same cause as that one's own incident.
-    fn keys_of_cause(&self) -> BTreeSet<String> {
+    pub(crate) fn keys_of_cause(&self) -> BTreeSet<String> {
         let diagnosis = self.update.as_ref().or(self.diagnosis.as_ref());
         let place = diagnosis
             .and_then(Diagnosis::place)
             .unwrap_or(&self.incident.service);
         let of_place = Digest::of(format!("{} {place}", self.incident.agent).as_bytes()).0;
+        // A broken Gateway explains lost or failed requests behind it, but no crash.
+        let of_harm = self.has_only_measured_harm().then(|| cause_of_harm(place));
         self.suspicion
             .changes
             .iter()
             .cloned()
             .chain([of_place])
+            .chain(of_harm)
             .collect()
     }
 
@@ -304,7 +153,7 @@ impl IncidentCase {
     /// Returns the page with the incident's present severity and text.
     pub(crate) fn page(&self, now: Timestamp) -> ProblemPage {
         let (incident, (lines, next)) = (&self.incident, self.lines(now));
-        let action_severity = self.paging.action_severity;
+        let is_announced = self.is_announced_by_ledger() && self.undiagnosed_cut_off().is_none();
         let page = ProblemPage {
             workload: incident.service.clone(),
             incident: incident.id.clone(),
@@ -319,40 +168,16 @@ impl IncidentCase {
             context: PageContext {
                 agent: Some(incident.agent),
                 workloads: incident.services.clone(),
-                action_severity: action_severity.filter(|_| self.is_announced_by_ledger()),
+                action_severity: self.paging.action_severity.filter(|_| is_announced),
                 is_offer: self.is_offer_open(),
                 has_suspension: self.playbooks.matches.suspension.is_some(),
                 lines: Some(Box::new(lines)),
                 causes: self.keys_of_cause(),
+                worsened_at: self.worsened_at,
+                cut_off_at: self.cut_off().map(|cut| cut.onset),
                 ..PageContext::default()
             },
         };
         page.following(self.open_page())
-    }
-}
-
-fn is_hint(a: &Anomaly) -> bool {
-    match a.alert_level() {
-        Some(level) => level == Level::Info,
-        // The kubelet has already handled a single restart.
-        None if a.symptom == Symptom::Restarts => a.value <= 1.0,
-        None => a.symptom == Symptom::MetricUnusual || a.symptom == MISCONFIGURED,
-    }
-}
-
-/// Returns true for a deviation that may explain harm, but is none.
-pub(crate) fn is_context(a: &Anomaly) -> bool {
-    use Symptom as S;
-    match a.symptom {
-        _ if a.alert_level().is_some() => false,
-        S::MemoryHigh => a.detector != DetectorKind::Forecast,
-        S::TrafficHigh
-        | S::TrafficLow
-        | S::CpuHigh
-        | S::CpuLow
-        | S::JointlyUnusual
-        | S::MetricUnusual
-        | S::ErrorLogsHigh => true,
-        _ => false,
     }
 }

@@ -61,13 +61,6 @@ impl IncidentCase {
     /// Returns the agent's own entry, if it must be withdrawn to make way for a playbook.
     pub(crate) fn follow_playbooks(&mut self, matches: Matches, now: Timestamp) -> Option<EntryId> {
         let work = &mut self.playbooks;
-        if matches.suspension.is_some() && matches.suspension != work.matches.suspension {
-            self.suspicion.is_page_due = true;
-        }
-        let has_waited = work
-            .rate_denied_at
-            .take_if(|at| now.since_ms(*at) >= SUSPENSION_WAIT_MS);
-        self.suspicion.is_page_due |= has_waited.is_some();
         work.matches = matches;
         let Some(next) = work.matches.next.clone().filter(|one| one.action.is_some()) else {
             work.turn = None;

@@ -1,7 +1,7 @@
 //! Resumes a case whose fault has returned.
 
 use super::{CaseStage, IncidentCase};
-use picket_core::anomaly::Symptom;
+use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::time::Timestamp;
 
 /// A symptom counts as a relapse if it is seen at least this many milliseconds, and this many
@@ -17,6 +17,7 @@ impl IncidentCase {
             (self.stage, self.next_at) = (CaseStage::Diagnose, next_at);
         }
         self.since = now;
+        self.undiagnosed_since = Some(now);
         self.flapped_at = (self.paged || self.flapped_at.is_some()).then_some(now);
         self.forget_deny_rules();
         self.hide_request();
@@ -28,20 +29,25 @@ impl IncidentCase {
         self.paged = false;
     }
 
+    pub(super) fn have_symptoms_returned(&self, interval_ms: i64) -> bool {
+        let echo_ms = RELAPSE_DELAY_MIN_MS.max(RELAPSE_DELAY_MIN_REPORTS * interval_ms);
+        let is_back = |a: &Anomaly, at: Timestamp| {
+            a.symptom != Symptom::TrafficHigh
+                && !a.is_harmless_now()
+                && a.last_seen.since_ms(at) >= echo_ms
+        };
+        self.recovered
+            .is_some_and(|(at, _)| self.incident.anomalies.iter().any(|a| is_back(a, at)))
+    }
+
     /// Reopens the case if its symptoms return after a recovery. `interval_ms` is the usual time
     /// between two reports of a service. The action that seemed to help counts as tried, unless
     /// a further step may follow.
     pub(crate) fn reopen_if_symptoms_returned(&mut self, now: Timestamp, interval_ms: i64) {
-        let Some((at, kind)) = self.recovered else {
+        let Some((_, kind)) = self.recovered else {
             return;
         };
-        let echo_ms = RELAPSE_DELAY_MIN_MS.max(RELAPSE_DELAY_MIN_REPORTS * interval_ms);
-        let back = self.incident.anomalies.iter().any(|a| {
-            !matches!(a.symptom, Symptom::TrafficHigh)
-                && !a.is_harmless_now()
-                && a.last_seen.since_ms(at) >= echo_ms
-        });
-        if self.agent_has_finished() && back {
+        if self.agent_has_finished() && self.have_symptoms_returned(interval_ms) {
             self.tried.extend(kind);
             let last = kind
                 .and(self.diagnosis.as_ref())
@@ -49,6 +55,7 @@ impl IncidentCase {
             self.useless.extend(last.map(|(_, action)| action.clone()));
             (self.recovered, self.stage, self.next_at, self.since) =
                 (None, CaseStage::Diagnose, now, now);
+            self.undiagnosed_since = Some(now);
         }
     }
 }

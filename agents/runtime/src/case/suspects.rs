@@ -22,8 +22,6 @@ pub(crate) struct Suspicion {
     /// Identify the change of the first suspect.
     pub changes: BTreeSet<String>,
     dropped_at: Option<Timestamp>,
-    /// Whether a person must be paged without waiting for a diagnosis.
-    pub is_page_due: bool,
     /// Whether the latest diagnosis found no recent symptom.
     pub has_faded: bool,
 }
@@ -39,9 +37,7 @@ impl IncidentCase {
         if suspects == self.suspicion.suspects {
             return false;
         }
-        let was_repeated = self.repetition().is_some();
         self.suspicion.suspects = suspects;
-        self.suspicion.is_page_due |= !was_repeated && self.repetition().is_some();
         true
     }
 
@@ -56,22 +52,24 @@ impl IncidentCase {
 
     /// Returns true for a while after the change that explained the incident was taken back.
     pub(crate) fn awaits_recovery(&self, now: Timestamp) -> bool {
-        let (best, dropped_at) = (self.suspicion.suspects.first(), self.suspicion.dropped_at);
-        best.is_some_and(|best| best.way_back != WayBack::OwnRemedy)
-            && dropped_at.is_some_and(|at| now.since_ms(at) < RECOVERY_WAIT_MS)
+        self.recovery_due_at().is_some_and(|at| now < at)
     }
 
-    /// Returns true for a while after both the suspects and the symptoms have gone.
-    pub(super) fn awaits_resolution(&self, now: Timestamp) -> bool {
+    pub(super) fn recovery_due_at(&self) -> Option<Timestamp> {
+        let (best, dropped_at) = (self.suspicion.suspects.first()?, self.suspicion.dropped_at?);
+        (best.way_back != WayBack::OwnRemedy).then(|| dropped_at.plus_ms(RECOVERY_WAIT_MS))
+    }
+
+    /// Returns by when the incident should end, if both its suspects and its symptoms have gone.
+    pub(super) fn resolution_due_at(&self) -> Option<Timestamp> {
         let Suspicion {
             suspects,
             dropped_at,
             has_faded,
             ..
         } = &self.suspicion;
-        *has_faded
-            && !suspects.is_empty()
-            && dropped_at.is_some_and(|at| now.since_ms(at) < RESOLUTION_WAIT_MS)
+        let dropped_at = dropped_at.filter(|_| *has_faded && !suspects.is_empty())?;
+        Some(dropped_at.plus_ms(RESOLUTION_WAIT_MS))
     }
 
     /// Returns the decision to show if no repair can last.

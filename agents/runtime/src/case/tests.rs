@@ -14,6 +14,13 @@ use picket_core::severity::Severity;
 
 const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::LoadSurge, "a surge of load")];
 
+impl IncidentCase {
+    pub(crate) fn would_page(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> bool {
+        let situation = self.situation(now, search_ms, interval_ms);
+        picket_core::pages::why_quiet(&situation, now).is_none()
+    }
+}
+
 fn sample_case() -> IncidentCase {
     let incident = Incident {
         id: "i".into(),
@@ -129,7 +136,7 @@ fn slight_delay_pages_nobody() {
             expected: 80.0,
             ..anomaly(Symptom::LatencyHigh, 600)
         }];
-        case.needs_operator(Timestamp(600_000), 60_000, 5_000)
+        case.would_page(Timestamp(600_000), 60_000, 5_000)
     };
     assert_eq!((pages(167.0), pages(400.0)), (false, true));
 }
@@ -281,10 +288,10 @@ fn info_alerts_do_not_page() {
     let mut case = sample_case();
     case.give_up();
     case.incident.anomalies = vec![alert(Level::Info)];
-    assert!(!case.needs_operator(Timestamp(600_000), 30_000, 5_000));
+    assert!(!case.would_page(Timestamp(600_000), 30_000, 5_000));
     case.incident.anomalies.push(alert(Level::Warning));
     assert!(
-        case.needs_operator(Timestamp(600_000), 30_000, 5_000),
+        case.would_page(Timestamp(600_000), 30_000, 5_000),
         "an alert of level warning must require an operator"
     );
 }
@@ -319,10 +326,10 @@ fn relapse_reopens_case() {
 fn pages_immediately_during_cooldown() {
     let mut case = sample_case();
     case.mark_cooldown();
-    assert!(case.needs_operator(Timestamp(1_000), 30_000, 5_000));
+    assert!(case.would_page(Timestamp(1_000), 30_000, 5_000));
     case.mark_waiting_for_ledger();
     assert!(
-        !case.needs_operator(Timestamp(40_000), 30_000, 5_000),
+        !case.would_page(Timestamp(40_000), 30_000, 5_000),
         "an accepted proposal must clear the cooldown, so that nobody is paged"
     );
 }
@@ -369,7 +376,7 @@ fn settle(case: &mut IncidentCase, id: &str, outcome: Outcome) {
 fn pages_only_after_waiting_has_ended() {
     let mut case = sample_case();
     let pages = |case: &IncidentCase, second: i64| {
-        case.needs_operator(Timestamp(second * 1000), 30_000, 60_000)
+        case.would_page(Timestamp(second * 1000), 30_000, 60_000)
     };
     let why = "it ebbs".to_owned();
     diagnose(
@@ -401,7 +408,7 @@ fn offer_pages_while_it_awaits_approval() {
             ..withdrawn_entry(LimitRule::Confidence, None)
         };
         case.apply_ledger_entry(&entry, Timestamp(0), 4);
-        assert_eq!(case.needs_operator(Timestamp(0), 30_000, 5_000), pages);
+        assert_eq!(case.would_page(Timestamp(0), 30_000, 5_000), pages);
         assert_eq!(
             case.page(Timestamp(0)).context.action_severity.is_some(),
             pages
@@ -418,11 +425,11 @@ fn incident_that_worsens_while_its_repair_awaits_approval_pages() {
     };
     case.apply_ledger_entry(&entry, Timestamp(0), 4);
     let later = Timestamp(600_000);
-    assert!(!case.needs_operator(later, 30_000, 5_000));
+    assert!(!case.would_page(later, 30_000, 5_000));
     let mut worse = case.incident.clone();
     worse.severity = Severity::One;
     case.follow(worse, later);
-    assert!(case.needs_operator(later, 30_000, 5_000));
+    assert!(case.would_page(later, 30_000, 5_000));
 }
 
 #[test]
@@ -520,7 +527,7 @@ fn containment_goes_on_without_the_optional_rule_and_ends_with_the_pod() {
         let pod = Remediation::QuarantinePod { pod: "a".into() };
         end_step(&mut case, pod, state, Some(result.because("probed")));
         assert!(!case.is_diagnosis_due(now) && !case.is_containing());
-        assert_eq!(case.needs_operator(now, 0, 0), result == NotVerified);
+        assert_eq!(case.would_page(now, 0, 0), result == NotVerified);
         assert_eq!(
             case.record().decision,
             Some(format!("{}: probed", result.as_str()))

@@ -51,12 +51,17 @@ fn mute_stays_in_its_authors_scope_and_expires() {
         ("pay", 0, false),
         ("shop", 60_000, false),
     ] {
-        let found = all.mute_of(&incident("a", namespace), now, now.plus_ms(ms));
+        let found = all
+            .mutes_of(&incident("a", namespace), now, None, now.plus_ms(ms))
+            .max_by_key(|mute| mute.until);
         assert_eq!(found.is_some(), is_muted, "{namespace} after {ms} ms");
     }
     assert!(shown_to(&w, "pay").is_empty());
     let hub = w.state.status_for(&w.state.access_of(&Principal::Hub));
-    let found = hub.steering.mute_of(&incident("a", "shop"), now, now);
+    let found = hub
+        .steering
+        .mutes_of(&incident("a", "shop"), now, None, now)
+        .max_by_key(|mute| mute.until);
     assert_eq!(found.unwrap().why, "");
     w.expect_permitted(restart_proposal(service("shop", 1)));
     w.advance_ms(60_000);
@@ -129,7 +134,10 @@ fn acknowledgement_and_mute_follow_the_harm_to_a_new_id() {
     ] {
         let (other, onset) = (incident(id, namespace), w.now.plus_ms(onset_ms));
         assert_eq!(all.acknowledgement_of(&other, onset).is_some(), applies);
-        assert_eq!(all.mute_of(&other, onset, w.now).is_some(), applies);
+        assert_eq!(
+            all.mutes_of(&other, onset, None, w.now).next().is_some(),
+            applies
+        );
     }
 }
 

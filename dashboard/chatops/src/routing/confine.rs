@@ -92,9 +92,10 @@ pub(super) fn parties_of<'a>(
     }
 }
 
-/// Outside hosts have no namespace. Nodes and whole clusters have the namespace `_`.
+/// Outside hosts have no namespace. Nodes and whole clusters have the namespace `_`. A Gateway is as
+/// much a part of each team's way in as a node is of its pods.
 fn has_team(one: &ServiceId) -> bool {
-    !matches!(one.namespace.as_str(), "" | "_")
+    !matches!(one.namespace.as_str(), "" | "_") && one.kind() != Some("Gateway")
 }
 
 /// Returns the longest first, because a pod's name begins with that of its workload.

@@ -81,7 +81,10 @@ impl Surroundings {
         let mut retold = vec![&incident.service];
         retold.extend(record.diagnosis.as_ref().and_then(|one| one.place()));
         let harmed = (incident.anomalies.iter()).filter(|one| one.confirmed_harm().is_some());
-        let affected = harmed.map(|one| &one.service).chain(retold.iter().copied());
+        // The observer lists only workloads that are broken.
+        let broken = incident.services.iter().filter(|_| record.is_from_api());
+        let harmed = harmed.map(|one| &one.service).chain(broken);
+        let affected = harmed.chain(retold.iter().copied());
         (parties.affected).extend(affected.filter(|one| !one.namespace.is_empty()).cloned());
 
         if let Some(diagnosis) = &record.diagnosis {

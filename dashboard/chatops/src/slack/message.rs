@@ -313,7 +313,7 @@ fn escape_slack_markup(text: &str, max: usize) -> String {
 /// Formats a time so that Slack shows it in the reader's time zone. Slack requires a
 /// positive number of seconds.
 fn format_local_time(before: &str, at: Timestamp) -> String {
-    let utc = words::format_time_of_day(at);
+    let utc = at.time_of_day();
     match at.0.div_euclid(1000) {
         s @ 1..=4_102_444_800 => format!("{before}<!date^{s}^{{time_secs}}|{utc}>"),
         _ => format!("{before}{utc}"),

@@ -9,8 +9,9 @@ use picket_core::access::{Permission, Target};
 use picket_core::cluster_status::ALLOW_REPAIRS;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{AgentKind, ClusterName};
-use picket_core::parts::{Part, PartHealth};
+use picket_core::parts::{Part, PartHealth, PartState};
 use picket_core::phase::Phase;
+use picket_core::words::Undelivered;
 use picket_dashboard_api::status::{SetupKind, SetupStep};
 
 /// Where the configuration sends pages.
@@ -19,6 +20,24 @@ pub struct Receivers {
     pub has_page_url: bool,
     /// True if the notifier has a channel that reaches people.
     pub has_channel: bool,
+}
+
+impl Receivers {
+    /// Returns what keeps every page from reaching a person.
+    #[must_use]
+    pub fn obstacle(self, parts: &[PartState]) -> Option<Undelivered> {
+        let fails = |state: &PartState| state.part == Part::Chat && state.standing.is_unhealthy();
+        if self.has_page_url {
+            None
+        } else if self.has_channel {
+            parts
+                .iter()
+                .any(fails)
+                .then_some(Undelivered::NotifierFails)
+        } else {
+            Some(Undelivered::NoReceiver)
+        }
+    }
 }
 
 fn done(kind: SetupKind) -> SetupStep {

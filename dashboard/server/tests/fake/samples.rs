@@ -120,6 +120,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         decision: None,
         entry: None,
         needs_person_since: None,
+        quiet: None,
         worsened_at: None,
         was_there_before: false,
         suspects: Vec::new(),

@@ -48,7 +48,7 @@ async fn remarks_and_mutes_reach_the_incident_and_the_audit_but_no_earlier_incid
     );
     assert_eq!(shown.steering.remarks[0].text, "a <b>\nsale");
     assert_eq!(shown.steering.can, ["note", "mute"]);
-    assert!(!shown.incident.state.words.contains("worse"));
+    assert!(shown.incident.paging.contains("because it is muted"));
     let old = incident_with(&running, "inc-0", "inc-0").await.steering;
     assert_eq!((old.remarks.len(), old.mute), (0, None));
     for (user, cluster, count) in [("clerk", "", 1), ("clerk", "west", 0), ("outsider", "", 0)] {
@@ -68,8 +68,8 @@ async fn remarks_and_mutes_reach_the_incident_and_the_audit_but_no_earlier_incid
     let mut worse = samples::undiagnosed_incident("inc-1", "cart");
     worse.worsened_at = Some(fake::now().plus_ms(60_000));
     samples::publish_incident(&running.bus, &worse).await;
-    let shown = incident_with(&running, "inc-1", "worse since the mute").await;
-    assert!(shown.incident.words.notes[0].contains("worsened to Sev-"));
+    let shown = incident_with(&running, "inc-1", r#""muted_until_ms":null"#).await;
+    assert_eq!(shown.steering.mute, None);
     running.shut_down().await;
 }
 

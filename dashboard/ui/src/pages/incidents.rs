@@ -78,7 +78,7 @@ fn state(incident: &Incident) -> AnyView {
             .as_ref()
             .map(|by| format!("✓ {by}")),
     );
-    marks.extend(incident.muted_until_ms.map(|_| "muted".to_owned()));
+    marks.extend(incident.not_paged.clone());
     captioned(state_badge(&incident.state), &marks.join(" · "))
 }
 

@@ -77,6 +77,17 @@ impl ServiceId {
         }
     }
 
+    /// Names the metrics of a cluster, which belong to no namespace, as the subject of an incident.
+    #[must_use]
+    pub fn metrics_of(cluster: &ClusterName) -> Self {
+        Self::of_workload(cluster.clone(), "_", "Metrics", cluster.as_str())
+    }
+
+    #[must_use]
+    pub fn is_metrics(&self) -> bool {
+        self.namespace == "_" && self.kind() == Some("Metrics")
+    }
+
     /// Returns the kind of the workload. `None` for a Deployment, and for a service outside
     /// Kubernetes.
     #[must_use]

@@ -69,6 +69,14 @@ impl Timestamp {
             .unwrap_or(limit)
             .to_string()
     }
+
+    /// Formats the time as `10:15:00 UTC`.
+    #[must_use]
+    pub fn time_of_day(self) -> String {
+        let seconds = self.0.div_euclid(1000).rem_euclid(86_400);
+        let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+        format!("{hours:02}:{minutes:02}:{:02} UTC", seconds % 60)
+    }
 }
 
 impl fmt::Display for Timestamp {

@@ -62,6 +62,13 @@ pub struct ClusterProblem {
     pub facts: Option<Box<ApiFacts>>,
 }
 
+impl ClusterProblem {
+    #[must_use]
+    pub fn is_lost_metrics(&self) -> bool {
+        self.workload.is_metrics()
+    }
+}
+
 /// What the cluster's API says is wrong with a workload.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

@@ -125,19 +125,21 @@ impl Steering {
         *self == Self::default()
     }
 
-    /// Returns the mute that holds back the incident's pages for longest. Pages about Picket's own
-    /// actions are never muted, so their senders do not ask.
-    #[must_use]
-    pub fn mute_of(
-        &self,
+    /// Returns the mutes that hold back the incident's pages. Whoever mutes an incident has judged it
+    /// as it was then, so that mute ends when it worsens. Pages about Picket's own actions are never
+    /// muted, so their senders do not ask.
+    pub fn mutes_of<'a>(
+        &'a self,
         incident: &IncidentRef,
         onset: Timestamp,
+        worsened_at: Option<Timestamp>,
         now: Timestamp,
-    ) -> Option<&Mute> {
-        self.mutes
-            .iter()
-            .filter(|one| now < one.until && one.covers(incident, onset))
-            .max_by_key(|one| one.until)
+    ) -> impl Iterator<Item = &'a Mute> {
+        self.mutes.iter().filter(move |mute| {
+            let is_outgrown =
+                matches!(mute.pages, MutedPages::Incident(_)) && worsened_at > Some(mute.since);
+            now < mute.until && mute.covers(incident, onset) && !is_outgrown
+        })
     }
 
     #[must_use]

@@ -5,8 +5,10 @@ use crate::change::Suspect;
 use crate::details::Details;
 use crate::diagnosis::Diagnosis;
 use crate::ids::{EntryId, IncidentId};
-use crate::incident::Incident;
+use crate::incident::{Incident, IncidentStatus};
 use crate::investigation::Investigation;
+use crate::pages::Quiet;
+use crate::steering::{IncidentRef, Mute, Steering};
 use crate::time::Timestamp;
 use crate::topics;
 use serde::{Deserialize, Serialize};
@@ -29,6 +31,9 @@ pub struct IncidentRecord {
     /// incident, and after it has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_person_since: Option<Timestamp>,
+    /// Why it does not page at present.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quiet: Option<Quiet>,
     /// When its severity last rose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worsened_at: Option<Timestamp>,
@@ -61,6 +66,23 @@ impl IncidentRecord {
     #[must_use]
     pub fn is_from_api(&self) -> bool {
         self.incident.id.as_str().starts_with(Self::API_ID_PREFIX)
+    }
+
+    /// Returns the mute that holds back its pages.
+    #[must_use]
+    pub fn mute<'a>(&self, steering: &'a Steering, now: Timestamp) -> Option<&'a Mute> {
+        let (named, onset) = (IncidentRef::from(&self.incident), self.incident.onset);
+        let mutes = steering.mutes_of(&named, onset, self.worsened_at, now);
+        mutes
+            .filter(|_| self.incident.status == IncidentStatus::Open)
+            .max_by_key(|mute| mute.until)
+    }
+
+    /// Returns why it does not page. Its author does not know of the `mute`, which comes first.
+    #[must_use]
+    pub fn quiet_with(&self, mute: Option<&Mute>) -> Option<Quiet> {
+        let muted = mute.map(|mute| Quiet::Muted { until: mute.until });
+        muted.or_else(|| self.quiet.clone())
     }
 
     /// Sets the decision, as a sentence and as a fact.

@@ -1,4 +1,4 @@
-//! On-call pages. The observer and the agents judge whether a person is needed, and publish that as
+//! On-call pages. Unless [`why_quiet`] has a reason, the observer or an agent publishes an incident as
 //! a [`ProblemPage`]. [`due_steps`] compares those pages with what a receiver was told. The notifier
 //! calls it for each of its channels, and [`PageUrlSender`] for `mesh.page_url`.
 
@@ -6,6 +6,7 @@ mod due;
 mod outbox;
 mod page_url;
 mod published;
+mod quiet;
 #[cfg(test)]
 mod tests;
 
@@ -13,7 +14,9 @@ pub use due::{Author, Medium, Mutes, Need, Recipient, Step, StepKind, Told, Told
 pub use outbox::{Notice, Outbox};
 pub use page_url::PageUrlSender;
 pub use published::PublishedPages;
+pub use quiet::{Effort, Quiet, Situation, Stake, why_quiet};
 
+use crate::action::Digest;
 use crate::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use crate::incident_record::IncidentRecord;
 use crate::ports::{Bus, PortResult};
@@ -80,6 +83,28 @@ pub struct PageContext {
     /// Identify the change and the workload that are blamed. A receiver gets one of the pages that share an entry.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub causes: BTreeSet<String>,
+    /// When the incident's severity last rose, which ends an earlier mute of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub worsened_at: Option<Timestamp>,
+    /// When requests stopped reaching the workload's ready pods. That is a fault of its own, so it
+    /// pages also those who have an open page about the workload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cut_off_at: Option<Timestamp>,
+}
+
+/// Metrics and the cluster's API date one fault up to this far apart.
+const SAME_ONSET_MS: i64 = 30_000;
+
+/// Returns true if a fault that began `at` this time is another than the one that began `earlier`.
+#[must_use]
+pub const fn is_later_fault(at: Timestamp, earlier: Timestamp) -> bool {
+    at.since_ms(earlier) > SAME_ONSET_MS
+}
+
+/// Returns the entry of [`PageContext::causes`] for a workload whose requests or work suffer.
+#[must_use]
+pub fn cause_of_harm(workload: &ServiceId) -> String {
+    Digest::of(format!("harm {workload}").as_bytes()).0
 }
 
 impl ProblemPage {
@@ -101,7 +126,12 @@ impl ProblemPage {
     /// Makes this page the successor of `earlier`, whose highest severity it keeps.
     #[must_use]
     pub fn following(mut self, earlier: Option<&Self>) -> Self {
-        self.severity = self.severity.max(earlier.unwrap_or(&self).severity);
+        if let Some(earlier) = earlier {
+            self.severity = self.severity.max(earlier.severity);
+            self.context.worsened_at = self.context.worsened_at.max(earlier.context.worsened_at);
+            let cut_off_at = &mut self.context.cut_off_at;
+            *cut_off_at = cut_off_at.and(earlier.context.cut_off_at).or(*cut_off_at);
+        }
         self
     }
 

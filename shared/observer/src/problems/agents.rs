@@ -7,6 +7,7 @@ use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::is_later_fault;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +20,8 @@ const AFTERMATH_MS: i64 = 90_000;
 #[derive(Debug, Default)]
 pub(super) struct AgentIncidents {
     open: BTreeMap<IncidentId, IncidentRecord>,
-    /// When an agent last resolved an incident about a failure of each workload.
-    resolved_at: BTreeMap<ServiceId, Timestamp>,
+    /// The end and the onset of the last incident about a failure of each workload.
+    resolved: BTreeMap<ServiceId, (Timestamp, Timestamp)>,
 }
 
 impl AgentIncidents {
@@ -33,25 +34,27 @@ impl AgentIncidents {
         let earlier = self.open.remove(&incident.id);
         if is_about_failure(&record) || earlier.as_ref().is_some_and(is_about_failure) {
             for workload in workloads_in(&record) {
-                let at = self.resolved_at.entry(workload.clone()).or_default();
-                *at = incident.updated_at.max(*at);
+                let last = self.resolved.entry(workload.clone()).or_default();
+                *last = (incident.updated_at, incident.onset).max(*last);
             }
         }
     }
 
     /// Forgets the resolved incidents that can no longer explain a problem.
     pub fn forget_resolved(&mut self, has_problem: impl Fn(&ServiceId) -> bool, now: Timestamp) {
-        self.resolved_at
-            .retain(|workload, at| now.since_ms(*at) < AFTERMATH_MS || has_problem(workload));
+        self.resolved
+            .retain(|workload, (at, _)| now.since_ms(*at) < AFTERMATH_MS || has_problem(workload));
     }
 
     /// Returns the open incident that covers a problem, preferring one that needs a person. An
     /// incident about cost or security covers no failure of the same workload. An incident of
-    /// another workload covers it if both suspect the same change most.
+    /// another workload covers it if both suspect the same change most. A workload that `is_cut_off`
+    /// has a fault of its own, which no older incident covers.
     pub fn covering(
         &self,
         problem: &ClusterProblem,
         best: Option<&Suspect>,
+        is_cut_off: bool,
     ) -> Option<&IncidentRecord> {
         let has_symptom = |record: &IncidentRecord| {
             let mut anomalies = record.incident.anomalies.iter();
@@ -61,9 +64,18 @@ impl AgentIncidents {
             let both = best.zip(record.suspects.first());
             both.is_some_and(|(own, theirs)| own.change.object == theirs.change.object)
         };
+        // A job has no requests, so an alert about it is about its runs.
+        let is_job = matches!(problem.workload.kind(), Some("CronJob" | "Job"));
+        let is_about_job =
+            |record: &IncidentRecord| is_job && record.incident.agent == AgentKind::Sre;
         self.about(&problem.workload)
-            .filter(|record| is_about_failure(record) || has_symptom(record))
+            .filter(|record| {
+                is_about_failure(record) || has_symptom(record) || is_about_job(record)
+            })
             .chain(self.open.values().filter(has_same_cause))
+            .filter(|record| !(is_cut_off && is_later_fault(problem.since, record.incident.onset)))
+            // The incident of one victim does not stand for what many workloads share.
+            .filter(|_| problem.affected.is_empty())
             .max_by_key(|record| record.needs_person_since.is_some())
     }
 
@@ -85,19 +97,23 @@ impl AgentIncidents {
         incidents.any(|one| !one.is_mild() && one.exposes(workload, nodes))
     }
 
-    /// Returns true if an agent has proposed an action for the workload and needs no help with it.
-    pub fn is_acting_on(&self, workload: &ServiceId) -> bool {
+    /// Returns an incident for which an agent changes the workload at present, or has lately.
+    pub fn acting_on(&self, workload: &ServiceId) -> Option<&IncidentRecord> {
         self.about(workload)
-            .any(|record| record.entry.is_some() && record.needs_person_since.is_none())
+            .find(|record| record.entry.is_some() && record.needs_person_since.is_none())
     }
 
     /// Returns true if a problem is what remains of an incident that an agent has resolved. The
     /// cluster's API shows an OOM kill or a crash for up to an hour after all pods are ready again.
-    pub fn has_resolved(&self, problem: &ClusterProblem, now: Timestamp) -> bool {
+    pub fn has_resolved(&self, problem: &ClusterProblem, is_cut_off: bool, now: Timestamp) -> bool {
         let is_old_crash = problem.impact == Impact::AtRisk && super::is_crash(problem);
-        self.resolved_at.get(&problem.workload).is_some_and(|at| {
-            problem.since <= *at && (is_old_crash || now.since_ms(*at) < AFTERMATH_MS)
-        })
+        self.resolved
+            .get(&problem.workload)
+            .is_some_and(|&(at, onset)| {
+                problem.since <= at
+                    && (is_old_crash || now.since_ms(at) < AFTERMATH_MS)
+                    && !(is_cut_off && is_later_fault(problem.since, onset))
+            })
     }
 
     fn about(&self, workload: &ServiceId) -> impl Iterator<Item = &IncidentRecord> {

@@ -16,13 +16,19 @@ impl ProblemIncidents {
     ) -> BTreeMap<ServiceId, ServiceId> {
         let mut candidates: Vec<_> = problems.iter().collect();
         let has_incident = |problem: &ClusterProblem| self.open.contains_key(&problem.workload);
-        candidates.sort_by_key(|problem| (problem.impact, !has_incident(problem)));
+        candidates.sort_by_key(|problem| {
+            (
+                problem.affected.is_empty(),
+                problem.impact,
+                !has_incident(problem),
+            )
+        });
         let (mut first, mut leads) = (BTreeMap::new(), BTreeMap::new());
         for problem in candidates {
             let workload = &problem.workload;
             if let Some(best) = self.suspects_of(workload).first()
                 && self.covering(problem).is_none()
-                && !self.agents.has_resolved(problem, now)
+                && !self.is_aftermath(problem, now)
                 && !self.first_scan.predates_first_scan(workload)
             {
                 let lead = *first.entry(&best.change.object).or_insert(workload);

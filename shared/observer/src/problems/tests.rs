@@ -3,8 +3,14 @@ use crate::failures::tests::edited_service;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
+use picket_core::change::WayBack;
+use picket_core::diagnosis::Verdict;
+use picket_core::severity::Severity;
 
 const NOW: Timestamp = Timestamp(10_000_000);
+/// When the agents' turn ends.
+const PAGE_GRACE_MS: i64 = 2 * 60_000;
+const REPAIR_MS_MAX: i64 = 15 * 60_000 + 15_000;
 
 fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
     ClusterProblem {
@@ -104,10 +110,11 @@ async fn published_pages(bus: &InMemoryBus) -> Vec<(String, bool, bool)> {
 
 /// Publishes an agent's incident about a problem.
 async fn put_agent_incident(bus: &InMemoryBus, of: &ClusterProblem, names_cause: bool, asks: bool) {
-    let mut record = incident_for_problem(of, false, None, None, NOW);
+    let mut record = incident_for_problem(of, false, None, Severity::Three, NOW);
     record.incident.id = "inc-1".into();
     record.incident.severity = picket_core::severity::Severity::One;
     record.needs_person_since = asks.then_some(NOW);
+    record.quiet = (!asks).then_some(Quiet::Repairing { until: NOW });
     if names_cause {
         let service = record.incident.service.clone();
         record.diagnosis.as_mut().unwrap().verdict = Verdict::Cause {
@@ -288,7 +295,7 @@ async fn ignores_oom_kill_that_agent_resolved() {
 }
 
 #[tokio::test]
-async fn pages_once_for_new_severe_problem() {
+async fn pages_once_for_a_new_problem_and_at_once_if_it_is_severe() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
     let mut found = vec![
         pull_problem("old", true),
@@ -388,10 +395,11 @@ async fn incident_about_waste_hides_no_crash_but_its_action_delays_the_page() {
     let found = [sample_problem("cart", false)];
     for is_acting in [false, true] {
         let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-        let mut waste = incident_for_problem(&found[0], true, None, None, NOW);
+        let mut waste = incident_for_problem(&found[0], true, None, Severity::Three, NOW);
         waste.incident.id = "inc-1".into();
         waste.incident.anomalies[0].symptom = Symptom::TrafficHigh;
         waste.entry = is_acting.then(|| "act-1".into());
+        waste.quiet = is_acting.then_some(Quiet::Repairing { until: NOW });
         bus.put("incident.inc-1", to_json_bytes(&waste))
             .await
             .unwrap();
@@ -478,9 +486,16 @@ async fn a_callers_incident_covers_the_problem_of_the_same_change() {
     let both = ["cart", "new"].map(|name| explained_problem(&mut incidents, name, None));
     // The agent learns of these old problems only now.
     update_incidents(&mut incidents, &bus, &both, false, 200_000).await;
-    let mut record = incident_for_problem(&sample_problem("front", false), false, None, None, NOW);
+    let mut record = incident_for_problem(
+        &sample_problem("front", false),
+        false,
+        None,
+        Severity::Three,
+        NOW,
+    );
     (record.incident.id, record.needs_person_since) = ("inc-1".into(), None);
     record.suspects = vec![edited_service("cart")];
+    record.quiet = Some(Quiet::Repairing { until: NOW });
     let value = to_json_bytes(&record);
     bus.put("incident.inc-1", value).await.unwrap();
     update_incidents(&mut incidents, &bus, &both, false, 400_000).await;
@@ -491,13 +506,46 @@ async fn a_callers_incident_covers_the_problem_of_the_same_change() {
 #[test]
 fn incident_keeps_its_worst_severity_while_pods_recover() {
     let problem = sample_problem("cart", false);
-    let facts = |ready| ServiceFacts {
-        tier: 1,
-        total: 2,
-        ready,
-        ..ServiceFacts::default()
-    };
-    let down = incident_for_problem(&problem, false, None, Some(&facts(0)), NOW);
-    let better = incident_for_problem(&problem, false, Some(&down), Some(&facts(1)), NOW);
-    assert_eq!(better.incident.severity.number(), 1);
+    let down = incident_for_problem(&problem, false, None, Severity::One, NOW);
+    let better = incident_for_problem(&problem, false, Some(&down), Severity::Two, NOW);
+    assert_eq!(better.incident.severity, Severity::One);
+}
+
+#[tokio::test]
+async fn at_the_limit_the_least_severe_problem_gives_way() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let lesser = |number| pull_problem(&format!("app{number}"), false);
+    let mut found = Vec::from_iter((0..INCIDENTS_MAX).map(lesser));
+    update_incidents(&mut incidents, &bus, &found, false, 0).await;
+    assert_eq!(incidents.blind_spot(), None);
+    found.extend([lesser(INCIDENTS_MAX), pull_problem("cart", false)]);
+    update_incidents(&mut incidents, &bus, &found, false, 5_000).await;
+    let open = open_incidents(&bus).await;
+    assert_eq!(open.len(), INCIDENTS_MAX);
+    assert!(open.iter().all(|(name, _)| name != "app500"));
+    assert_eq!(
+        published_pages(&bus).await,
+        [("cart".to_owned(), false, false)]
+    );
+    assert!(
+        incidents
+            .blind_spot()
+            .unwrap()
+            .what
+            .starts_with("2 problems")
+    );
+}
+
+#[tokio::test]
+async fn old_risk_that_becomes_an_outage_pages() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let mut found = [pull_problem("cart", true)];
+    found[0].impact = Impact::AtRisk;
+    update_incidents(&mut incidents, &bus, &found, false, 0).await;
+    (found[0].impact, found[0].since) = (Impact::Down, NOW.plus_ms(60_000));
+    update_incidents(&mut incidents, &bus, &found, false, 60_000).await;
+    assert_eq!(
+        published_pages(&bus).await,
+        [("cart".to_owned(), false, false)]
+    );
 }

@@ -26,7 +26,7 @@ fn failing(urgency: Urgency, goes_on: bool) -> IncidentCase {
 }
 
 fn pages(case: &IncidentCase, second: i64) -> bool {
-    case.needs_operator(Timestamp(second * 1000), 60_000, 5_000)
+    case.would_page(Timestamp(second * 1000), 60_000, 5_000)
 }
 
 #[test]
@@ -56,19 +56,19 @@ fn busy_cpu_pages_nobody() {
 }
 
 #[test]
-fn lasting_harm_pages_unless_a_repair_is_under_way() {
+fn lasting_harm_pages_later_while_a_repair_is_under_way() {
     let mut case = failing(Urgency::Page, true);
     diagnose(
         &mut case,
         abstaining_diagnosis(Abstention::AwaitingOpinion),
-        200,
+        140,
     );
-    assert!(!pages(&case, 205) && pages(&case, 210));
+    assert!(!pages(&case, 145) && pages(&case, 150));
     case.mark_permitted();
-    assert!(!pages(&case, 210));
+    assert!(!pages(&case, 295) && pages(&case, 300));
     for state in [EntryState::Queued, EntryState::AwaitingApproval] {
         case.entry_state = Some(state);
-        assert!(!pages(&case, 205) && pages(&case, 210));
+        assert!(!pages(&case, 145) && pages(&case, 150));
     }
 }
 

@@ -372,14 +372,14 @@ async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_wh
     case.diagnosis.clone_from(&record.diagnosis);
     case.record_suspects(record.suspects, CHANGED_AT);
     case.record_suspects(Vec::new(), minute(1));
-    assert!(case.needs_operator(minute(5), 60_000, 5_000));
+    assert!(case.would_page(minute(5), 60_000, 5_000));
     let mut stale = record.diagnosis.unwrap();
     stale.verdict = Verdict::Abstained {
         why: Abstention::Stale,
     };
     case.record_diagnosis(stale, &crate::case::NextStep::Abstain("".into()), minute(5));
-    assert!(!case.needs_operator(minute(5), 60_000, 5_000));
-    assert!(case.needs_operator(minute(11), 60_000, 5_000));
+    assert!(!case.would_page(minute(5), 60_000, 5_000));
+    assert!(case.would_page(minute(11), 60_000, 5_000));
 }
 
 #[test]

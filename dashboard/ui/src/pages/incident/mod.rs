@@ -50,6 +50,7 @@ fn story(
         title("sentence problem", &incident.words.title),
         impact(incident),
         prose("cause", &incident.words.explanation),
+        paragraph("small quiet", &incident.paging),
     ];
     let cards = |is_over: bool| {
         let entries = detail.entries.iter().rev();

@@ -1,6 +1,8 @@
 //! Describes a change in one line.
 
+use super::WayBack;
 use super::{ChangeType, FieldChange, ObjectChange, PathStep, Suspect};
+use crate::action::Digest;
 use crate::time::Timestamp;
 use serde_json::Value;
 use std::fmt;
@@ -24,6 +26,24 @@ impl Suspect {
             seconds => format!("{} days", seconds / 86_400),
         };
         format!("{before} before, {}", self.change)
+    }
+
+    /// Describes the change and its way back, as the next step of a page.
+    #[must_use]
+    pub fn next_step(&self, since: Timestamp) -> String {
+        let what = self.sentence(since);
+        match (&self.repeated_by, &self.way_back) {
+            (Some(actor), _) => format!("stop {actor}, which repeats this change: {what}"),
+            (None, WayBack::Command(command)) => format!("{what}. To take it back: {command}"),
+            (None, _) => format!("{what}. Take it back as the incident shows"),
+        }
+    }
+
+    /// Returns the entry of `PageContext::causes` that all victims of this write share.
+    #[must_use]
+    pub fn cause_key(&self) -> String {
+        let (cluster, change) = (&self.workload.cluster, &self.change);
+        Digest::of(format!("{cluster} {:?} {}", change.object, change.at.0).as_bytes()).0
     }
 }
 

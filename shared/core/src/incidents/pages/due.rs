@@ -1,9 +1,9 @@
 //! Decides what a receiver should hear about the pages now.
 
-use super::ProblemPage;
+use super::{ProblemPage, is_later_fault};
 use crate::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use crate::severity::Severity;
-use crate::steering::{IncidentRef, Steering};
+use crate::steering::{IncidentRef, Mute, MutedPages, Steering};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -90,6 +90,9 @@ pub struct Told {
     /// The keys from this number on are open.
     pub oldest_open_key: u32,
     pub state: ToldState,
+    /// The last [`super::PageContext::cut_off_at`] that it has heard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_off_at: Option<Timestamp>,
 }
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,7 +115,15 @@ impl Told {
             key: 1,
             oldest_open_key: 1,
             state: ToldState::Open,
+            cut_off_at: need.page.context.cut_off_at,
         }
+    }
+
+    /// Returns true if the page is no graver than what the recipient has heard, and no new outage.
+    fn covers(&self, page: &ProblemPage) -> bool {
+        let heard_until = self.cut_off_at.unwrap_or(self.since);
+        let is_new = |at| is_later_fault(at, heard_until);
+        page.severity <= self.severity && !page.context.cut_off_at.is_some_and(is_new)
     }
 
     /// Returns true if it began with this page.
@@ -126,7 +137,7 @@ impl Told {
 pub enum StepKind {
     /// Page for the first time, or after a mute.
     Send,
-    /// Page again, because the severity is the highest so far.
+    /// Page again, because the severity is the highest so far, or the workload has been cut off.
     Raise,
     /// Close a key, because the page has ended or a newer key has replaced it.
     Close,
@@ -152,6 +163,8 @@ struct Open<'a> {
     is_routed: bool,
     /// True if the recipient gets it for the page's own workload.
     is_own: bool,
+    /// True if it hears as much through the incident's action.
+    hears_of_action: bool,
     muted_until: Option<Timestamp>,
 }
 
@@ -185,7 +198,7 @@ pub fn due_steps(needs: &[Need], mutes: Mutes<'_>, to: Recipient<'_>, told: &[To
         if !is_news(view, to.medium) {
             continue;
         }
-        let is_known = |index: usize| page.severity <= book.told[index].severity;
+        let is_known = |index: usize| book.told[index].covers(page);
         let (index, step) = match known {
             Some(index) if is_known(index) => continue,
             Some(index) => (index, book.raise(index, page)),
@@ -226,7 +239,7 @@ fn is_news(view: &Open<'_>, medium: Medium) -> bool {
         && !page.context.is_handled
         && match medium {
             Medium::PageUrl(author) => view.need.is_by(author),
-            Medium::Chat | Medium::PagerDuty => page.context.action_severity < Some(page.severity),
+            Medium::Chat | Medium::PagerDuty => !view.hears_of_action,
         }
 }
 
@@ -237,7 +250,7 @@ struct Book<'a> {
     by_workload: BTreeMap<ServiceId, Vec<usize>>,
     by_incident: BTreeMap<(ClusterName, IncidentId), Vec<usize>>,
     of_observers: BTreeMap<&'a ServiceId, &'a ProblemPage>,
-    of_agents: BTreeMap<&'a IncidentId, &'a ProblemPage>,
+    of_agents: BTreeMap<&'a IncidentId, &'a Need>,
     /// The workloads of the open pages that blame each cause.
     by_cause: BTreeMap<&'a str, Vec<&'a ServiceId>>,
 }
@@ -269,7 +282,7 @@ impl<'a> Book<'a> {
             if need.is_observers {
                 book.of_observers.insert(&need.page.workload, &need.page);
             } else {
-                book.of_agents.insert(&need.page.incident, &need.page);
+                book.of_agents.insert(&need.page.incident, need);
             }
         }
         for told in told {
@@ -321,15 +334,38 @@ impl<'a> Book<'a> {
                 service: place.clone(),
                 agent: need.agent()?,
             };
-            Some(steering.mute_of(&incident, page.since, now)?.until)
+            let worsened_at = page.context.worsened_at.max(page.context.cut_off_at);
+            let mutes = steering.mutes_of(&incident, page.since, worsened_at, now);
+            let holding = mutes.filter(|mute| !self.is_graver_than_muted(page, mute));
+            holding.map(|mute| mute.until).max()
         };
+        // The observer's page about an agent's incident says no more than the agent's offer.
+        let of_agent = self.of_agents.get(&page.incident).copied();
+        let hears_of_action = of_agent.is_some_and(|agents| {
+            agents.page.over_at.is_none()
+                && agents.page.context.action_severity >= Some(page.severity)
+                && (!need.is_observers || (to.is_routed)(agents, &agents.page.workload))
+        });
         Open {
             need,
             is_routed,
             is_own,
+            hears_of_action,
             // `None` is the least, so one workload without a mute pages.
             muted_until: places.into_iter().map(until).min().flatten(),
         }
+    }
+
+    /// A mute also reaches the incident that takes over from the muted one, but only at its severity.
+    fn is_graver_than_muted(&self, page: &ProblemPage, mute: &Mute) -> bool {
+        let MutedPages::Incident(muted) = &mute.pages else {
+            return false;
+        };
+        let of_agent = self.of_agents.get(&muted.id).map(|need| &need.page);
+        let of_observer = self.of_observers.get(&muted.service).copied();
+        let mut pages = of_agent.into_iter().chain(of_observer);
+        muted.id != page.incident
+            && pages.any(|other| other.incident == muted.id && other.severity < page.severity)
     }
 
     /// Returns the open record that stands for a page: its own, or the gravest about its fault.
@@ -358,7 +394,7 @@ impl<'a> Book<'a> {
     /// The observer's page about an agent's incident has the causes that the agent has found.
     fn causes_of<'p>(&'p self, page: &'p ProblemPage) -> &'p BTreeSet<String> {
         let of_agent = self.of_agents.get(&page.incident);
-        &of_agent.copied().unwrap_or(page).context.causes
+        &of_agent.map_or(page, |need| &need.page).context.causes
     }
 
     fn is_same_fault(&self, told: &Told, view: &Open<'_>) -> bool {
@@ -368,14 +404,13 @@ impl<'a> Book<'a> {
             return false;
         }
         if told.incident == page.incident {
-            // Without an agent, the observer pages for each broken workload.
-            let is_apart = told.is_observers && need.is_observers && !page.sent_by_agent;
-            return is_same_workload || !(is_apart && view.is_own);
+            return true;
         }
         // A workload has one alert, but each agent has its own text pages.
         let is_apart = matches!(self.medium, Medium::PageUrl(_)) && told.agent != need.agent();
         let own = self.page_of(told);
-        let was_taken_over = told.is_observers || own.is_some_and(|own| own.context.is_merged);
+        let was_taken_over = (told.is_observers || own.is_some_and(|own| own.context.is_merged))
+            && page.context.workloads.contains(&told.workload);
         // What began after the end of the recorded page is a new fault.
         let began_in_time = match (own, self.any_page(told)) {
             (Some(own), _) => own.over_at.is_none_or(|at| page.since <= at),
@@ -394,7 +429,7 @@ impl<'a> Book<'a> {
         if told.is_observers {
             self.of_observers.get(&told.workload).copied()
         } else {
-            self.of_agents.get(&told.incident).copied()
+            self.of_agents.get(&told.incident).map(|need| &need.page)
         }
     }
 
@@ -455,7 +490,8 @@ impl<'a> Book<'a> {
 
     fn raise(&mut self, index: usize, page: &ProblemPage) -> Step {
         let told = &mut self.told[index];
-        told.severity = page.severity;
+        told.severity = told.severity.max(page.severity);
+        told.cut_off_at = told.cut_off_at.max(page.context.cut_off_at);
         told.key += u32::from(self.medium != Medium::Chat);
         if self.medium != Medium::PagerDuty {
             told.oldest_open_key = told.key;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::selector::Selector;
-use crate::steering::{Mute, MutedPages, Steering};
+use crate::steering::{IncidentRef, Mute, MutedPages, Steering};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -385,11 +385,11 @@ fn a_mute_reaches_neither_another_team_nor_a_failed_action() {
 }
 
 #[test]
-fn a_team_with_its_own_page_gets_no_second_one() {
+fn workloads_of_one_incident_get_one_page_for_each_receiver() {
     let mut needs = [need(2, "api-1", 1, 0, true), need(0, "api-1", 1, 1, true)];
     let both = BTreeSet::from_iter(needs.iter().map(|need| need.page.workload.clone()));
     needs.iter_mut().for_each(|n| n.affected = both.clone());
-    for (team, count) in [("pay", 1), ("shop", 1), ("", 2)] {
+    for (team, count) in [("pay", 1), ("shop", 1), ("", 1)] {
         assert_eq!(kinds(&needs, "none", Medium::Chat, team, &[]).len(), count);
     }
 }
@@ -429,5 +429,59 @@ fn workloads_that_one_change_has_hit_get_one_page_for_each_receiver() {
             need.page.context.causes = [cause.to_owned()].into();
         }
         assert_eq!(kinds(&needs, "none", Medium::Chat, team, &[]).len(), count);
+    }
+}
+
+fn told_of(need: &Need) -> Vec<Told> {
+    let to = Recipient {
+        medium: Medium::Chat,
+        is_routed: &|_, _| true,
+    };
+    let steps = due_steps(std::slice::from_ref(need), None, to, &[]);
+    Vec::from_iter(steps.into_iter().map(|step| step.told))
+}
+
+#[test]
+fn a_workload_that_is_cut_off_pages_once_beside_its_earlier_fault() {
+    let earlier = need(0, "inc-1", 2, 0, false);
+    let mut route = need(0, "api-1", 2, 60_000, true);
+    route.page.context.cut_off_at = Some(route.page.since);
+    let (mut told, needs) = (told_of(&earlier), [earlier, route]);
+    let steps = |told: &[Told]| kinds(&needs, "none", Medium::Chat, "", told);
+    assert_eq!(steps(&told), [StepKind::Raise]);
+    told[0].cut_off_at = Some(Timestamp(60_000));
+    assert_eq!(steps(&told), []);
+}
+
+#[test]
+fn a_higher_severity_ends_the_mute_of_an_incident_but_not_of_a_service() {
+    let muted = need(0, "api-1", 3, 0, true);
+    let of_incident = MutedPages::Incident(IncidentRef {
+        id: "api-1".into(),
+        service: muted.page.workload.clone(),
+        agent: AgentKind::Sre,
+    });
+    let mut worse = need(0, "api-1", 1, 0, true);
+    worse.page.context.worsened_at = Some(Timestamp(3));
+    let taken_over = |severity| vec![muted.clone(), need(0, "inc-1", severity, 0, false)];
+    for (pages, needs, count) in [
+        (of_incident.clone(), vec![worse.clone()], 1),
+        (of_incident.clone(), taken_over(3), 0),
+        (of_incident, taken_over(1), 1),
+        (mute("shop", 9).pages, vec![worse], 0),
+    ] {
+        let steering = Steering {
+            mutes: vec![Mute {
+                pages,
+                ..mute("shop", 9)
+            }],
+            ..Steering::default()
+        };
+        let to = Recipient {
+            medium: Medium::Chat,
+            is_routed: &|_, _| true,
+        };
+        let steps = due_steps(&needs, Some((&steering, Timestamp(5))), to, &[]);
+        assert_eq!(steps.len(), count, "{needs:?}");
     }
 }

@@ -229,6 +229,12 @@ impl Reading<'_> {
         let text = logged
             .or_else(|| self.details.api.as_ref()?.last_words())
             .or_else(|| self.state_and_message()?.1.map(str::to_owned))?;
-        Some(super::quote(&clip_middle(&text, QUOTE_BYTES_MAX)))
+        Some(quote_in_short(&text))
     }
+}
+
+/// Quotes a program's error for a page.
+#[must_use]
+pub fn quote_in_short(text: &str) -> String {
+    super::quote(&clip_middle(text, QUOTE_BYTES_MAX))
 }

@@ -1,0 +1,257 @@
+//! Describes a case to the table that decides about pages: what is at stake, and what the agent is
+//! doing about it.
+
+use super::{CaseStage, IncidentCase, Wait};
+use crate::suspects::MISCONFIGURED;
+use picket_core::alert::Level;
+use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
+use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
+use picket_core::ledger::EntryState;
+use picket_core::pages::{Effort, Situation, Stake};
+use picket_core::time::Timestamp;
+use std::cmp::Reverse;
+
+/// The agent waits for evidence during at most this many reports, and at most `EVIDENCE_WAIT_MAX_MS`.
+/// That is longer than a release or a load peak is given to settle.
+const EVIDENCE_WAIT_REPORTS: i64 = 60;
+const EVIDENCE_WAIT_MAX_MS: i64 = 10 * 60_000;
+/// The agent waits at most this long for a limit to pass, such as another client's rollout.
+const LIMIT_WAIT_MAX_MS: i64 = 2 * 60_000;
+/// Even an overdue page waits this long for a diagnosis, which may start a repair.
+const DIAGNOSIS_WAIT_MS: i64 = 20_000;
+/// A fault that came with measured harm has ended if it was not seen for this long, nor in the last
+/// report.
+const FAULT_ENDS_AFTER_MS: i64 = 20_000;
+/// With fewer failed requests, an outage counts like other harm. Few users suffer, and it may be a blip.
+const OUTAGE_FAILURES_MIN: f64 = 30.0;
+
+impl IncidentCase {
+    /// `search_ms` is how long the agent looks for a cause, and `interval_ms` the usual time between
+    /// two reports of a service.
+    pub(crate) fn situation(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Situation {
+        let (mut stake, mut since) = self.stake(now, interval_ms);
+        let mut effort = self.effort(now, search_ms, interval_ms);
+        // The playbook's owner must hear of it, whatever has become of the fault.
+        if self.playbooks.matches.suspension.is_some() {
+            (stake, effort) = (stake.max(Stake::Fault), Effort::Asking);
+        }
+        if effort == Effort::Repairing {
+            // Lesser harm is noticed late, and a playbook states how long its trigger must last.
+            if stake < Stake::Outage {
+                let playbook = self.playbooks.matches.next.as_ref();
+                let due_at = playbook.map_or(since, |next| next.due_at);
+                since = since.max(self.incident.opened_at).max(due_at);
+            }
+            since = since.max(self.paging.repair_since.unwrap_or(since));
+        }
+        Situation {
+            stake,
+            since,
+            predates_installation: false,
+            effort,
+            same_fault: None,
+        }
+    }
+
+    /// Gives a repair that begins after a page its own time, however long the fault has lasted.
+    pub(crate) fn note_repair(&mut self, now: Timestamp) {
+        let since = self.paging.repair_since;
+        let start = if self.paged { now } else { Timestamp(0) };
+        self.paging.repair_since = self.is_repair_running().then(|| since.unwrap_or(start));
+    }
+
+    fn is_repair_running(&self) -> bool {
+        use EntryState as S;
+        self.stage == CaseStage::Waiting
+            && matches!(
+                self.entry_state,
+                Some(S::Approved | S::Permitted | S::Claimed | S::Observing)
+            )
+    }
+
+    /// Returns the gravest stake, and since when it holds.
+    fn stake(&self, now: Timestamp, interval_ms: i64) -> (Stake, Timestamp) {
+        let anomalies = &self.incident.anomalies;
+        if self.stage == CaseStage::Helped && !self.have_symptoms_returned(interval_ms) {
+            return (Stake::NoHarm, now);
+        }
+        let has_fault = if self.is_measured() {
+            self.other_faults(now, interval_ms).any(|a| !is_hint(a))
+        } else {
+            anomalies.is_empty() || !anomalies.iter().all(is_context)
+        };
+        let onsets = self.other_faults(now, interval_ms).map(|a| a.onset);
+        let began_at = onsets.min().max(self.flapped_at).unwrap_or_default();
+        let fault = (has_fault && !self.has_only_informational_symptoms())
+            .then_some((Stake::Fault, began_at.max(self.incident.opened_at)));
+        let harm = anomalies.iter().filter_map(|a| self.stake_of(a, now));
+        let gravest = harm
+            .chain(fault)
+            .max_by_key(|&(stake, since)| (stake, Reverse(since)));
+        let calm = if self.is_measured() || self.incident.is_mild() {
+            Stake::NoHarm
+        } else {
+            Stake::Information
+        };
+        gravest.unwrap_or((calm, now))
+    }
+
+    fn stake_of(&self, anomaly: &Anomaly, now: Timestamp) -> Option<(Stake, Timestamp)> {
+        let Some(harm) = anomaly.ongoing_harm() else {
+            // An incident keeps its anomalies after they have ended.
+            let lasts = now.since_ms(anomaly.last_seen) <= FAULT_ENDS_AFTER_MS;
+            return (anomaly.is_down() && lasts).then_some((Stake::Outage, anomaly.onset));
+        };
+        let is_widespread = harm.bad >= OUTAGE_FAILURES_MIN;
+        // Harm that comes and goes has paged before, and pages again only if it stays.
+        let has_just_returned = |at: Timestamp| now.since_ms(at) < PAGE_WAIT_MAX_MS;
+        Some(if anomaly.is_down() && is_widespread {
+            (Stake::Outage, anomaly.onset)
+        } else if harm.urgency < Urgency::Page || self.flapped_at.is_some_and(has_just_returned) {
+            let opened_at = self.flapped_at.unwrap_or(self.incident.opened_at);
+            (Stake::SlightHarm, opened_at.max(anomaly.onset))
+        } else if Degree::of(harm.share()) == Degree::Outage && is_widespread {
+            (Stake::Outage, anomaly.onset)
+        } else {
+            (Stake::Harm, anomaly.onset)
+        })
+    }
+
+    fn effort(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Effort {
+        match self.stage {
+            _ if self.is_left_to_playbook(now) => Effort::Repairing,
+            _ if self.is_offer_open() || self.has_outgrown_request() => Effort::Asking,
+            _ if self.repetition().is_some() => Effort::Exhausted,
+            _ if self.is_repair_running() => Effort::Repairing,
+            CaseStage::Done | CaseStage::Helped => Effort::Exhausted,
+            CaseStage::Waiting if self.entry_state == Some(EntryState::AwaitingApproval) => {
+                Effort::AwaitingApproval
+            }
+            CaseStage::Waiting => Effort::Searching {
+                until: Timestamp(i64::MAX),
+            },
+            CaseStage::Diagnose => self.search(now, search_ms, interval_ms),
+        }
+    }
+
+    fn search(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Effort {
+        let look_ends_at = self
+            .undiagnosed_since
+            .map(|at| at.plus_ms(DIAGNOSIS_WAIT_MS));
+        let after = |ms: i64| self.since.max(self.waited_at).plus_ms(ms);
+        let end_at = self.recovery_due_at().max(self.resolution_due_at());
+        let until = match (end_at, self.wait) {
+            (Some(at), _) if now < at => at,
+            _ if self.in_cooldown => return Effort::Exhausted,
+            _ if let Some(until) = look_ends_at.filter(|at| now < *at) => {
+                return Effort::FirstLook { until };
+            }
+            // The first diagnosis waits for late metrics.
+            _ if self.diagnosis.is_none() && now < self.next_at => {
+                self.next_at.plus_ms(DIAGNOSIS_WAIT_MS)
+            }
+            (_, Some(Wait::Evidence)) => {
+                let most_ms = (EVIDENCE_WAIT_REPORTS * interval_ms).min(EVIDENCE_WAIT_MAX_MS);
+                self.since.plus_ms(most_ms.max(2 * search_ms))
+            }
+            (_, Some(Wait::Limit)) => after(LIMIT_WAIT_MAX_MS),
+            // Spans show harm at once, but the metrics that explain it need a complete report.
+            (_, None) if self.may_be_explained_by_metrics() => {
+                after(search_ms.max((interval_ms * 5 / 2).min(EVIDENCE_WAIT_MAX_MS)))
+            }
+            (_, None) => after(search_ms),
+        };
+        Effort::Searching { until }
+    }
+
+    /// Returns true if the harm behind one of the anomalies was measured.
+    pub(crate) fn is_measured(&self) -> bool {
+        self.incident.anomalies.iter().any(|a| a.harm.is_some())
+    }
+
+    pub(super) fn has_only_measured_harm(&self) -> bool {
+        let mut anomalies = self.incident.anomalies.iter();
+        anomalies.all(|a| a.harm.is_some() || is_context(a) || is_hint(a))
+    }
+
+    /// Returns true if the newest reports show nothing left to repair.
+    pub(crate) fn has_harm_ended(&self, now: Timestamp, interval_ms: i64) -> bool {
+        self.is_measured()
+            && self
+                .incident
+                .anomalies
+                .iter()
+                .all(|a| a.ongoing_harm().is_none())
+            && self.other_faults(now, interval_ms).next().is_none()
+    }
+
+    /// Returns the faults that count whatever the measure of harm says, such as crashes and alerts.
+    fn other_faults(&self, now: Timestamp, interval_ms: i64) -> impl Iterator<Item = &Anomaly> {
+        let all = self.incident.anomalies.iter();
+        let has_harmed = all.clone().any(|a| a.confirmed_harm().is_some());
+        // An incident keeps its anomalies after they have ended.
+        let lasts = move |a: &&Anomaly| match a.symptom {
+            _ if !has_harmed => true,
+            _ if matches!(a.detector, DetectorKind::Alert | DetectorKind::Forecast) => true,
+            Symptom::OomKilled | Symptom::CrashLoop => true,
+            Symptom::ConnectionsSaturated => false,
+            _ => now.since_ms(a.last_seen) <= FAULT_ENDS_AFTER_MS.max(interval_ms),
+        };
+        all.filter(|a| a.harm.is_none() && a.symptom != SHARED_FAULT && !is_context(a))
+            .filter(lasts)
+    }
+
+    fn may_be_explained_by_metrics(&self) -> bool {
+        let is_plain = |a: &Anomaly| {
+            a.alert_level().is_some()
+                || matches!(a.symptom, Symptom::CrashLoop | Symptom::ReplicasUnavailable)
+        };
+        // The page should name a shared cause, and the load of a node takes two reports to show.
+        self.incident.shared_fault().is_some()
+            || ((!self.names_cause() || self.update.is_some())
+                && !self.incident.anomalies.iter().any(is_plain))
+    }
+
+    /// Returns whether the symptoms are only hints without a known fault, or a delay that users
+    /// would not notice. They do not justify a page.
+    fn has_only_informational_symptoms(&self) -> bool {
+        let is_warning = |a: &Anomaly| {
+            !is_hint(a)
+                && (a.alert_level().is_some()
+                    || a.detector == DetectorKind::Forecast
+                    || matches!(
+                        a.symptom,
+                        Symptom::FailedScheduling | Symptom::NodeUnavailable
+                    ))
+        };
+        let anomalies = &self.incident.anomalies;
+        (anomalies.iter().all(is_hint) && !anomalies.is_empty())
+            || (self.incident.is_mild() && !anomalies.iter().any(is_warning))
+    }
+}
+
+fn is_hint(a: &Anomaly) -> bool {
+    match a.alert_level() {
+        Some(level) => level == Level::Info,
+        // The kubelet has already handled a single restart.
+        None if a.symptom == Symptom::Restarts => a.value <= 1.0,
+        None => a.symptom == Symptom::MetricUnusual || a.symptom == MISCONFIGURED,
+    }
+}
+
+/// Returns true for a deviation that may explain harm, but is none.
+pub(crate) fn is_context(a: &Anomaly) -> bool {
+    use Symptom as S;
+    match a.symptom {
+        _ if a.alert_level().is_some() => false,
+        S::MemoryHigh => a.detector != DetectorKind::Forecast,
+        S::TrafficHigh
+        | S::TrafficLow
+        | S::CpuHigh
+        | S::CpuLow
+        | S::JointlyUnusual
+        | S::MetricUnusual
+        | S::ErrorLogsHigh => true,
+        _ => false,
+    }
+}

@@ -1,0 +1,205 @@
+//! Writes the incident and the page of a problem.
+
+use super::is_cut_off;
+use picket_core::action::Digest;
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction};
+use picket_core::case_decision::CaseDecision;
+use picket_core::cluster_problem::{ClusterProblem, Impact};
+use picket_core::details::Details;
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::evidence::{Evidence, EvidenceSource};
+use picket_core::facts::ServiceFacts;
+use picket_core::ids::{AgentKind, IncidentId};
+use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::{PageContext, ProblemPage, cause_of_harm};
+use picket_core::severity::{Severity, assess_severity};
+use picket_core::time::Timestamp;
+use picket_core::words::quote_in_short;
+
+/// The criticality tier of a service that has none configured.
+const DEFAULT_TIER: u8 = 2;
+/// The anomaly score given to problems that the cluster's API reports directly.
+const API_ANOMALY_SCORE: f64 = 10.0;
+
+/// `is_outage` says whether something is down that has served.
+pub(super) fn severity_of(
+    problem: &ClusterProblem,
+    facts: Option<&ServiceFacts>,
+    is_outage: bool,
+) -> Severity {
+    let tier = facts.map_or(DEFAULT_TIER, |facts| facts.tier);
+    let by_impact = match (problem.impact, tier) {
+        (Impact::AtRisk, _) => Severity::Four,
+        (Impact::Down, 1) => Severity::One,
+        (Impact::Degraded, 1) => Severity::Two,
+        _ if is_outage => Severity::Two,
+        _ => Severity::Three,
+    };
+    let facts = ServiceFacts {
+        tier,
+        ..facts.cloned().unwrap_or_default()
+    };
+    by_impact.max(assess_severity(problem.symptom.as_slice(), 1, Some(&facts)))
+}
+
+fn summary_with_error(problem: &ClusterProblem) -> String {
+    let error = problem.facts.as_ref().and_then(|facts| facts.last_words());
+    match error.filter(|error| !problem.summary.contains(error.as_str())) {
+        Some(error) => format!(
+            "{}. Its last output: {}",
+            problem.summary,
+            quote_in_short(&error)
+        ),
+        None => problem.summary.clone(),
+    }
+}
+
+/// `own` is the problem's incident, and `covering` that of an agent which deals with it.
+pub(super) fn page_for_problem(
+    problem: &ClusterProblem,
+    own: &IncidentRecord,
+    covering: Option<&IncidentRecord>,
+    facts: Option<&ServiceFacts>,
+    now: Timestamp,
+) -> ProblemPage {
+    let shown = covering.unwrap_or(own);
+    let suspect = own.suspects.first();
+    let blamed = suspect.filter(|suspect| !suspect.is_hinted);
+    let cut_off_at = is_cut_off(problem, facts).then_some(problem.since);
+    let unreached = cut_off_at.map(|_| &problem.workload);
+    let victims = problem.affected.iter().chain(unreached).map(cause_of_harm);
+    // The agent's incident does not show this rise, so its mute must not cover it.
+    let is_graver = own.incident.severity > shown.incident.severity;
+    ProblemPage {
+        workload: problem.workload.clone(),
+        incident: shown.incident.id.clone(),
+        severity: shown.incident.severity.max(own.incident.severity),
+        summary: summary_with_error(problem),
+        next_step: suspect.map_or_else(
+            || problem.next_step.clone(),
+            |suspect| suspect.next_step(problem.since),
+        ),
+        since: problem.since,
+        over_at: None,
+        sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
+        has_recovered: false,
+        is_about_action: false,
+        context: PageContext {
+            workloads: problem.affected.clone(),
+            causes: victims.chain(blamed.map(|one| one.cause_key())).collect(),
+            worsened_at: is_graver.then_some(now).or(shown.worsened_at),
+            cut_off_at,
+            ..PageContext::default()
+        },
+    }
+}
+
+/// Returns the incident of a problem. One that is `known` keeps its id, opening time and worst severity.
+pub(super) fn incident_for_problem(
+    problem: &ClusterProblem,
+    was_there_before: bool,
+    known: Option<&IncidentRecord>,
+    severity: Severity,
+    now: Timestamp,
+) -> IncidentRecord {
+    let workload = problem.workload.clone();
+    let new_id = || {
+        format!(
+            "{}{}-{}",
+            IncidentRecord::API_ID_PREFIX,
+            &Digest::of(workload.to_string().as_bytes()).0[..12],
+            now.0
+        )
+        .into()
+    };
+    let id: IncidentId = known.map_or_else(new_id, |known| known.incident.id.clone());
+    let opened_at = known.map_or(now, |known| known.incident.opened_at);
+    let anomaly = |symptom| Anomaly {
+        service: workload.clone(),
+        pod: None,
+        symptom,
+        detector: DetectorKind::Direct,
+        series: problem.reason.clone(),
+        score: API_ANOMALY_SCORE,
+        direction: Direction::Up,
+        value: 1.0,
+        expected: 0.0,
+        onset: problem.since,
+        last_seen: problem.since,
+        peer: None,
+        object: None,
+        alert: None,
+        fault: None,
+        harm: None,
+    };
+    let texts = std::iter::once(&problem.reason).chain(&problem.evidence);
+    let evidence = (1..).zip(texts).map(|(number, text)| Evidence {
+        id: format!("e{number}"),
+        source: EvidenceSource::Facts,
+        text: text.clone(),
+        weight: 0.0,
+        at: problem.since,
+    });
+    let diagnosis = Diagnosis {
+        incident: id.clone(),
+        at: opened_at,
+        verdict: Verdict::Abstained {
+            why: Abstention::LeftToPerson,
+        },
+        confidence: 0.0,
+        evidence: evidence.collect(),
+        ranking: Vec::new(),
+        documents: Vec::new(),
+        reasoner: "the cluster's API".to_owned(),
+        sentence: problem.summary.clone(),
+        latency_ms: 0.0,
+        cost_usd: 0.0,
+        opinions: Vec::new(),
+        details: Details {
+            is_filled: problem.facts.is_some(),
+            api: problem.facts.clone(),
+            ..Details::default()
+        },
+    };
+    let before = if was_there_before {
+        "The problem began before Picket's first scan. "
+    } else {
+        ""
+    };
+    let advice = format!("{before}Next: {}", problem.next_step);
+    IncidentRecord {
+        incident: Incident {
+            id,
+            agent: AgentKind::Sre,
+            fingerprint: format!("{workload}|{}", problem.reason),
+            services: std::iter::once(&workload)
+                .chain(&problem.affected)
+                .cloned()
+                .collect(),
+            severity: known.map_or(severity, |one| one.incident.severity.more_severe(severity)),
+            opened_at,
+            onset: known.map_or(problem.since, |known| known.incident.onset),
+            updated_at: known.map_or(now, |known| known.incident.updated_at),
+            status: IncidentStatus::Open,
+            anomalies: problem.symptom.into_iter().map(anomaly).collect(),
+            merged_into: None,
+            subgraph: Vec::new(),
+            service: workload.clone(),
+        },
+        diagnosis: Some(diagnosis),
+        decision: None,
+        entry: None,
+        needs_person_since: known.and_then(|known| known.needs_person_since),
+        quiet: None,
+        worsened_at: known.and_then(|known| {
+            let has_worsened = severity > known.incident.severity;
+            has_worsened.then_some(now).or(known.worsened_at)
+        }),
+        was_there_before,
+        suspects: Vec::new(),
+        investigation: None,
+        has_recovered: false,
+    }
+    .with_decision(Some(CaseDecision::LeftToPerson(advice)))
+}
