@@ -6,6 +6,7 @@ mod denial;
 mod earn;
 mod emitter;
 mod large_cluster;
+mod paging;
 mod recordings;
 mod rollback;
 mod targets;
