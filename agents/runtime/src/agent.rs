@@ -131,6 +131,7 @@ pub(crate) struct Agent<B, C, D, P> {
     /// True in a step in which the coordinator has not answered. The agent then only diagnoses and
     /// pages.
     pub is_cut_off: bool,
+    cut_off_since: Option<Timestamp>,
     /// The suspensions of playbooks whose pages were queued.
     suspensions: BTreeSet<String>,
     /// The agent's autonomy phases when the coordinator's status was last read.
@@ -160,6 +161,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             earlier_events: EarlierEvents::default(),
             outbox,
             is_cut_off: false,
+            cut_off_since: None,
             suspensions: BTreeSet::new(),
             phase: PhaseState::default(),
             nonce,
@@ -279,7 +281,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
     }
 
     pub(crate) fn incidents_due_for_diagnosis(&self, now: Timestamp) -> Vec<IncidentId> {
-        let mut due = Vec::from_iter(self.cases.iter().filter(|(_, case)| case.is_due(now)));
+        let mut due = Vec::from_iter(
+            self.cases
+                .iter()
+                .filter(|(_, case)| case.is_diagnosis_due(now)),
+        );
         // The gravest go first, and among equals whatever an earlier step has left.
         due.sort_by_key(|(_, case)| {
             let severity = case.severity();

@@ -307,7 +307,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             quiet.remove(&entry.work.action().service.cluster);
         }
         let is_due = |case: &IncidentCase| {
-            case.is_due(now) || (looks && case.is_open() && !case.incident.is_episode())
+            case.is_diagnosis_due(now) || (looks && case.is_open() && !case.incident.is_episode())
         };
         for (_, case) in self.cases().filter(|(_, case)| is_due(case)) {
             quiet.remove(&case.incident.service.cluster);

@@ -165,7 +165,10 @@ pub async fn watch_names<B: Bus>(bus: B, surroundings: watch::Sender<Surrounding
 
 /// `revision` is the last one that was read of the incidents. `surroundings` gets each incident before
 /// the channels get its page.
-async fn read_pages(
+///
+/// # Errors
+/// Returns an error if the bus is unavailable.
+pub async fn read_pages(
     bus: &impl Bus,
     pages: &mut PublishedPages,
     revision: &mut u64,

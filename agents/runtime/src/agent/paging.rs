@@ -21,6 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A page lists this many offers for other workloads.
 const OTHER_OFFERS_MAX: usize = 8;
+/// A coordinator that is away for longer has not just lost its leader.
+const ELECTION_MS_MAX: i64 = 20_000;
 /// Metrics show a crash up to this much later.
 const CRASH_LAG_MS: i64 = 60_000;
 
@@ -47,9 +49,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         clusters: &BTreeMap<ClusterName, ClusterView>,
         now: Timestamp,
     ) -> PortResult<()> {
-        self.cases
-            .values_mut()
-            .for_each(|case| case.note_repair(now));
+        self.cut_off_since = self.is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
+        let is_lost = |since: Timestamp| now.since_ms(since) >= ELECTION_MS_MAX;
+        for case in self.cases.values_mut() {
+            case.paging.is_ledger_lost = self.cut_off_since.is_some_and(is_lost);
+            case.note_repair(now);
+        }
         let with_new_offers = self.gather_offers_by_change();
         let (leads, mut intervals_ms) = (self.leading_pages(), BTreeMap::new());
         let mut due = Vec::new();

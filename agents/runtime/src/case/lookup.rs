@@ -3,15 +3,7 @@
 use super::IncidentCase;
 use picket_core::ids::IncidentId;
 use picket_core::proposal::Proposal;
-use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
-
-impl IncidentCase {
-    /// Returns true if the case needs a diagnosis or a page.
-    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
-        self.is_diagnosis_due(now)
-    }
-}
 
 /// Returns whether the incident of a proposal is still open; `None` if this agent does not know the
 /// incident.

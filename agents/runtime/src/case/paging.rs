@@ -33,6 +33,8 @@ pub(crate) struct PageState {
     pub quiet: Option<Quiet>,
     /// Set while a repair runs. It is the start of one that followed a page.
     pub repair_since: Option<Timestamp>,
+    /// True without a coordinator. A request for approval may then have reached nobody.
+    pub is_ledger_lost: bool,
 }
 
 impl IncidentCase {
@@ -56,6 +58,7 @@ impl IncidentCase {
             Some(S::Inconclusive | S::Indeterminate | S::UndoFailed)
         );
         self.repetition().is_none()
+            && !self.paging.is_ledger_lost
             && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
     }
 

@@ -36,11 +36,14 @@ impl IncidentCase {
             (stake, effort) = (stake.max(Stake::Fault), Effort::Asking);
         }
         if effort == Effort::Repairing {
-            // Lesser harm is noticed late, and a playbook states how long its trigger must last.
+            // An admin has agreed to how long the trigger of such a playbook lasts.
+            let playbook = self.playbooks.matches.next.as_ref();
+            if let Some(playbook) = playbook.filter(|next| next.is_unattended) {
+                (stake, since) = (stake.min(Stake::Harm), since.max(playbook.due_at));
+            }
+            // Lesser harm is noticed late.
             if stake < Stake::Outage {
-                let playbook = self.playbooks.matches.next.as_ref();
-                let due_at = playbook.map_or(since, |next| next.due_at);
-                since = since.max(self.incident.opened_at).max(due_at);
+                since = since.max(self.incident.opened_at);
             }
             since = since.max(self.paging.repair_since.unwrap_or(since));
         }
@@ -124,6 +127,7 @@ impl IncidentCase {
             _ if self.repetition().is_some() => Effort::Exhausted,
             _ if self.is_repair_running() => Effort::Repairing,
             CaseStage::Done | CaseStage::Helped => Effort::Exhausted,
+            CaseStage::Waiting if self.paging.is_ledger_lost => Effort::Exhausted,
             CaseStage::Waiting if self.entry_state == Some(EntryState::AwaitingApproval) => {
                 Effort::AwaitingApproval
             }

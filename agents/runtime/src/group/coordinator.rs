@@ -75,6 +75,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
     }
 
     fn is_diagnosis_due(&self, now: Timestamp) -> bool {
-        self.cases().any(|(_, case)| case.is_due(now))
+        self.cases().any(|(_, case)| case.is_diagnosis_due(now))
     }
 }

@@ -100,7 +100,7 @@ fn problem_id(workload: &ServiceId) -> EntryId {
 }
 
 /// Replaces the pages in each queue with those that are due now.
-pub(super) fn enqueue(
+pub fn enqueue(
     mut needs: Vec<Need>,
     surroundings: &Surroundings,
     routes: &Routes,

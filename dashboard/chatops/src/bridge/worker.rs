@@ -69,32 +69,43 @@ impl<D: ChannelSender> ChannelWorker<D> {
         let mut failures = 0_u32;
         loop {
             let item = self.queue.take().await;
-            let channel = self.queue.channel().as_str();
-            let receiver = self.queue.receiver();
-            match self.send_due(&item).await {
-                Ok(()) => {
-                    failures = 0;
-                    self.queue.set_last_error(None);
-                    self.queue.finish_current_item(None);
-                }
-                Err(SendError::Refused(error)) => {
-                    tracing::error!(receiver, channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
-                    self.queue.set_last_error(Some(error));
-                    self.queue.finish_current_item(Some(QueueItem {
-                        due: Some(Instant::now() + self.pauses.refused),
-                        ..item
-                    }));
-                }
-                Err(SendError::Down(error)) => {
-                    failures = failures.saturating_add(1);
-                    tracing::warn!(receiver, channel, entry = %item.subject.id(), %error, failures, "channel is down; retrying");
-                    self.queue.set_last_error(Some(error.clone()));
-                    self.queue.finish_current_item(Some(item));
-                    tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures)))
-                        .await;
-                }
+            if let Err(error) = self.process(item).await {
+                failures = failures.saturating_add(1);
+                tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures))).await;
+            } else {
+                failures = 0;
             }
         }
+    }
+
+    /// Sends the messages of an item that was taken from the queue.
+    ///
+    /// # Errors
+    /// Returns an error if the channel is down. The item is then back in the queue.
+    pub async fn process(&self, item: QueueItem) -> PortResult<()> {
+        let channel = self.queue.channel().as_str();
+        let receiver = self.queue.receiver();
+        match self.send_due(&item).await {
+            Ok(()) => {
+                self.queue.set_last_error(None);
+                self.queue.finish_current_item(None);
+            }
+            Err(SendError::Refused(error)) => {
+                tracing::error!(receiver, channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
+                self.queue.set_last_error(Some(error));
+                self.queue.finish_current_item(Some(QueueItem {
+                    due: Some(Instant::now() + self.pauses.refused),
+                    ..item
+                }));
+            }
+            Err(SendError::Down(error)) => {
+                tracing::warn!(receiver, channel, entry = %item.subject.id(), %error, "channel is down; retrying");
+                self.queue.set_last_error(Some(error.clone()));
+                self.queue.finish_current_item(Some(item));
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 
     fn pause_ms(&self, error: &PortError, failures: u32) -> u64 {

@@ -37,7 +37,10 @@ const DEDUPE_WINDOW_MS: i64 = 5_000;
 
 /// Converts each alert to a log record of the workload or node that it is about, with the labels as
 /// attributes.
-pub(super) fn parse_alerts(
+///
+/// # Errors
+/// Returns what is wrong with the message.
+pub fn parse_alerts(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,

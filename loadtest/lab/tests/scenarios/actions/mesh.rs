@@ -318,11 +318,11 @@ fn set_times(value: &mut Value, start: Timestamp, end: Timestamp) {
     }
 }
 
-fn signing_key() -> SigningKey {
+pub fn signing_key() -> SigningKey {
     SigningKey::from_bytes(&[7; 32])
 }
 
-fn api_client(cluster: &Cluster, token: &str) -> ApiObjects {
+pub fn api_client(cluster: &Cluster, token: &str) -> ApiObjects {
     let tokens = ApiTokens {
         read: "read".into(),
         write: "write".into(),
@@ -331,7 +331,7 @@ fn api_client(cluster: &Cluster, token: &str) -> ApiObjects {
     ApiObjects::new(client, CALL_TIMEOUT_MS)
 }
 
-fn build_actuator(
+pub fn build_actuator(
     config: &Config,
     coordinator: &InMemoryCoordinator,
     cluster: &Cluster,

@@ -3,6 +3,6 @@
 
 mod approvals;
 mod lost_node;
-mod mesh;
+pub mod mesh;
 mod reported_cases;
 mod workloads;

@@ -38,21 +38,40 @@ fn create(store: &mut ObjectStore, key: &ObjectKey, mut object: Value) -> Value 
 
 fn add_deployment(store: &mut ObjectStore, workload: &ServiceId, tier: u8) {
     let name = &workload.name;
-    let container = json!({"name": "app", "image": name, "resources": {"limits": {"memory": MEMORY_LIMIT}}});
+    let container =
+        json!({"name": "app", "image": name, "resources": {"limits": {"memory": MEMORY_LIMIT}}});
     let (pod, labels) = (json!({"containers": [container]}), json!({"app": name}));
     let template = json!({"metadata": {"labels": labels}, "spec": pod});
     let spec = json!({"replicas": 1, "selector": {"matchLabels": labels}, "template": template});
     let tiered = json!({"labels": {"picket.dev/tier": tier.to_string()}});
-    let owner = create(store, &key("apps/v1", "Deployment", workload, ""), json!({"metadata": tiered, "spec": spec}));
+    let owner = create(
+        store,
+        &key("apps/v1", "Deployment", workload, ""),
+        json!({"metadata": tiered, "spec": spec}),
+    );
     let set = json!({"metadata": {"ownerReferences": owner}, "spec": spec});
-    let owner = create(store, &key("apps/v1", "ReplicaSet", workload, "-7d4b9c6f5"), set);
+    let owner = create(
+        store,
+        &key("apps/v1", "ReplicaSet", workload, "-7d4b9c6f5"),
+        set,
+    );
     let metadata = json!({"ownerReferences": owner, "labels": labels});
-    create(store, &key("v1", "Pod", workload, "-7d4b9c6f5-k2x9b"), json!({"metadata": metadata, "spec": pod}));
+    create(
+        store,
+        &key("v1", "Pod", workload, "-7d4b9c6f5-k2x9b"),
+        json!({"metadata": metadata, "spec": pod}),
+    );
     set_health(store, workload, None, -3600, -3600);
 }
 
 /// `crash` is the reason with which its container has ended since `since`.
-fn set_health(store: &mut ObjectStore, workload: &ServiceId, crash: Option<&str>, since: i64, now: i64) {
+fn set_health(
+    store: &mut ObjectStore,
+    workload: &ServiceId,
+    crash: Option<&str>,
+    since: i64,
+    now: i64,
+) {
     let mut container = json!({"name": "app", "ready": true, "restartCount": 0, "state": {"running": {"startedAt": stamp(since)}}});
     if let Some(reason) = crash {
         let code = if reason == "OOMKilled" { 137 } else { 1 };
@@ -61,17 +80,23 @@ fn set_health(store: &mut ObjectStore, workload: &ServiceId, crash: Option<&str>
             "lastState": {"terminated": ended}, "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
     }
     let is_ready = if crash.is_some() { "False" } else { "True" };
-    let conditions = json!([{"type": "Ready", "status": is_ready, "lastTransitionTime": stamp(since)}]);
-    let status = json!({"phase": "Running", "conditions": conditions, "containerStatuses": [container]});
+    let conditions =
+        json!([{"type": "Ready", "status": is_ready, "lastTransitionTime": stamp(since)}]);
+    let status =
+        json!({"phase": "Running", "conditions": conditions, "containerStatuses": [container]});
     let pod = key("v1", "Pod", workload, "-7d4b9c6f5-k2x9b");
-    store.update_status(&pod, |pod| pod["status"] = status).unwrap();
+    store
+        .update_status(&pod, |pod| pod["status"] = status)
+        .unwrap();
     let ready = u8::from(crash.is_none());
     for (kind, suffix) in [("Deployment", ""), ("ReplicaSet", "-7d4b9c6f5")] {
         let set_status = |object: &mut Value| {
             object["status"] = json!({"observedGeneration": object["metadata"]["generation"], "replicas": 1,
                 "updatedReplicas": 1, "readyReplicas": ready, "availableReplicas": ready});
         };
-        store.update_status(&key("apps/v1", kind, workload, suffix), set_status).unwrap();
+        store
+            .update_status(&key("apps/v1", kind, workload, suffix), set_status)
+            .unwrap();
     }
 }
 
@@ -86,25 +111,40 @@ fn route(workload: &ServiceId, service: &str) -> (ObjectKey, Value) {
 pub fn prepare(store: &mut ObjectStore, night: &Night) {
     store.set_now(at(-3600));
     for name in ["till", "pay"] {
-        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+        let namespace =
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         store.create(namespace).unwrap();
     }
     add_deployment(store, &ServiceId::new(CLUSTER, "till", "healthy"), 1);
-    for Fault { kind, workload, tier, begins, .. } in &night.faults {
-        let is_new = store.get(&key("apps/v1", "Deployment", workload, "")).is_none();
+    for Fault {
+        kind,
+        workload,
+        tier,
+        begins,
+        ..
+    } in &night.faults
+    {
+        let is_new = store
+            .get(&key("apps/v1", "Deployment", workload, ""))
+            .is_none();
         if workload.kind().is_none() && is_new {
             add_deployment(store, workload, *tier);
         }
         match kind {
             Kind::OldCrash => set_health(store, workload, Some("Error"), *begins, -10),
             Kind::FailingCronJob => {
-                let status = json!({"lastSuccessfulTime": stamp(-3000), "lastScheduleTime": stamp(-3010)});
+                let status =
+                    json!({"lastSuccessfulTime": stamp(-3000), "lastScheduleTime": stamp(-3010)});
                 let object = json!({"spec": {"schedule": "0 * * * *"}, "status": status});
                 create(store, &key("batch/v1", "CronJob", workload, ""), object);
             }
             Kind::BrokenRoute => {
                 let spec = json!({"selector": {"app": workload.name}, "ports": [{"port": 80}]});
-                create(store, &key("v1", "Service", workload, ""), json!({"spec": spec}));
+                create(
+                    store,
+                    &key("v1", "Service", workload, ""),
+                    json!({"spec": spec}),
+                );
                 let (key, spec) = route(workload, &workload.name);
                 create(store, &key, json!({"spec": spec}));
             }
@@ -125,7 +165,9 @@ pub fn advance(store: &mut ObjectStore, night: &Night, now: i64, repairs: &mut V
             Kind::OutOfMemory | Kind::EndlessMemory => "OOMKilled",
             Kind::BrokenRoute if now == begins => {
                 let (key, spec) = route(workload, "typo");
-                store.update(&key, |ingress| ingress["spec"] = spec).unwrap();
+                store
+                    .update(&key, |ingress| ingress["spec"] = spec)
+                    .unwrap();
                 continue;
             }
             Kind::FailingCronJob if now == begins => {
@@ -134,8 +176,11 @@ pub fn advance(store: &mut ObjectStore, night: &Night, now: i64, repairs: &mut V
             }
             _ => continue,
         };
-        let deployment = store.get(&key("apps/v1", "Deployment", workload, "")).unwrap();
-        let limits = &deployment["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"];
+        let deployment = store
+            .get(&key("apps/v1", "Deployment", workload, ""))
+            .unwrap();
+        let limits =
+            &deployment["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"];
         if fault.kind == Kind::OutOfMemory && limits["memory"] != MEMORY_LIMIT {
             repairs.push((workload.name.clone(), now));
             set_health(store, workload, None, now, now);
@@ -148,12 +193,19 @@ pub fn advance(store: &mut ObjectStore, night: &Night, now: i64, repairs: &mut V
 }
 
 fn fail_twice(store: &mut ObjectStore, cron_job: &ServiceId, now: i64) {
-    let uid = store.get(&key("batch/v1", "CronJob", cron_job, "")).unwrap()["metadata"]["uid"].clone();
+    let uid = store
+        .get(&key("batch/v1", "CronJob", cron_job, ""))
+        .unwrap()["metadata"]["uid"]
+        .clone();
     let owner = json!([{"apiVersion": "batch/v1", "kind": "CronJob", "name": cron_job.workload_name(), "uid": uid, "controller": true}]);
     let failed = json!({"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded", "lastTransitionTime": stamp(now)});
     let job = json!({"metadata": {"ownerReferences": owner}, "status": {"failed": 1, "conditions": [failed]}});
     for suffix in ["-1", "-2"] {
-        create(store, &key("batch/v1", "Job", cron_job, suffix), job.clone());
+        create(
+            store,
+            &key("batch/v1", "Job", cron_job, suffix),
+            job.clone(),
+        );
     }
 }
 
@@ -163,21 +215,44 @@ pub fn telemetry(night: &Night, now: i64) -> Vec<SignalBatch> {
         let labels = json!({"alertname": "QueueTooLong", "severity": severity, "namespace": namespace, "deployment": name});
         json!({"status": "firing", "labels": labels, "startsAt": stamp(now)})
     };
-    let level = if night.storm.warnings() > 0 { "warning" } else { "info" };
+    let level = if night.storm.warnings() > 0 {
+        "warning"
+    } else {
+        "info"
+    };
     let storm = (0..night.storm.size()).filter(|_| now == STORM_AT);
-    let mut alerts = Vec::from_iter(storm.map(|n| alert(&format!("team{}", n / 20), &format!("storm{n}"), level)));
+    let mut alerts = Vec::from_iter(
+        storm.map(|n| alert(&format!("team{}", n / 20), &format!("storm{n}"), level)),
+    );
     let mut samples = Vec::new();
     let mut report = |workload: &ServiceId, fails_at: i64| {
         let counts = [("200", now.min(fails_at)), ("500", (now - fails_at).max(0))];
         for (code, seconds) in counts {
             let pod = format!("{}-7d4b9c6f5-k2x9b", workload.name);
-            let labels = [("__name__", "http_requests_total"), ("namespace", &workload.namespace), ("pod", &pod), ("container", "app"), ("code", code)];
-            let labels = BTreeMap::from(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
-            samples.push((labels, at(now), (seconds / STEP_S * REQUESTS_PER_STEP) as f64));
+            let labels = [
+                ("__name__", "http_requests_total"),
+                ("namespace", &workload.namespace),
+                ("pod", &pod),
+                ("container", "app"),
+                ("code", code),
+            ];
+            let labels =
+                BTreeMap::from(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            samples.push((
+                labels,
+                at(now),
+                (seconds / STEP_S * REQUESTS_PER_STEP) as f64,
+            ));
         }
     };
     report(&ServiceId::new(CLUSTER, "till", "healthy"), i64::MAX / 2);
-    for Fault { kind, workload, begins, .. } in &night.faults {
+    for Fault {
+        kind,
+        workload,
+        begins,
+        ..
+    } in &night.faults
+    {
         let severity = match kind {
             Kind::FailingRequests => {
                 report(workload, *begins);
@@ -189,7 +264,12 @@ pub fn telemetry(night: &Night, now: i64) -> Vec<SignalBatch> {
         };
         alerts.push(alert(&workload.namespace, &workload.name, severity));
     }
-    samples.retain(|_| !night.blind.as_ref().is_some_and(|blind| blind.contains(&now)));
+    samples.retain(|_| {
+        !night
+            .blind
+            .as_ref()
+            .is_some_and(|blind| blind.contains(&now))
+    });
     let (cluster, body) = (CLUSTER.into(), json!({"alerts": alerts}).to_string());
     let mut batches = normalise_alerts(body.as_bytes(), &cluster, at(now)).unwrap();
     batches.extend(normalise_samples(samples, &cluster));

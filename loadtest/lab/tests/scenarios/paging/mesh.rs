@@ -45,17 +45,28 @@ fn mutes(night: &Night, incidents: &BTreeMap<IncidentId, IncidentRecord>) -> Vec
         })),
         Kind::Warning => {
             let mut all = incidents.values().map(|record| &record.incident);
-            all.find(|incident| incident.service == fault.workload).map(|incident| MutedPages::Incident(IncidentRef::from(incident)))
+            all.find(|incident| incident.service == fault.workload)
+                .map(|incident| MutedPages::Incident(IncidentRef::from(incident)))
         }
         _ => None,
     });
-    let mute = |pages| MuteRequest { pages, duration_ms: 3_600_000, why: "known".into() };
-    pages.map(|pages| SteeringStep::Mute(mute(pages)).into()).collect()
+    let mute = |pages| MuteRequest {
+        pages,
+        duration_ms: 3_600_000,
+        why: "known".into(),
+    };
+    pages
+        .map(|pages| SteeringStep::Mute(mute(pages)).into())
+        .collect()
 }
 
 fn is_unexplained(record: &IncidentRecord, now: Timestamp) -> bool {
     match record.quiet {
-        Some(Quiet::TooEarly { until } | Quiet::Repairing { until } | Quiet::AwaitingApproval { until }) => until <= now,
+        Some(
+            Quiet::TooEarly { until }
+            | Quiet::Repairing { until }
+            | Quiet::AwaitingApproval { until },
+        ) => until <= now,
         Some(_) => false,
         None => record.needs_person_since.is_none(),
     }
@@ -64,30 +75,64 @@ fn is_unexplained(record: &IncidentRecord, now: Timestamp) -> bool {
 pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
     let mut config = Config::default();
     config.timing.warmup = Span::from_s(0);
-    let (second, is_lost) = (Arc::new(AtomicI64::new(0)), Arc::new(AtomicBool::new(false)));
+    let (second, is_lost) = (
+        Arc::new(AtomicI64::new(0)),
+        Arc::new(AtomicBool::new(false)),
+    );
     let shown = second.clone();
     let clock: Clock = Arc::new(move || at(shown.load(Relaxed)));
     let settings = picket::roles::coordinator::state_machine_settings(&config, true);
     let coordinator = InMemoryCoordinator::new(settings, signing_key(), clock.clone());
-    let client = |principal| LosableCoordinator { handle: coordinator.handle_for(principal), is_lost: is_lost.clone() };
+    let client = |principal| LosableCoordinator {
+        handle: coordinator.handle_for(principal),
+        is_lost: is_lost.clone(),
+    };
     let operator = client(Principal::Human("kim".into()));
-    let promotion = Command::SetPhase { agent: AgentKind::Sre, phase: Phase::Autonomous, stop_epoch: 0, why: "test".into() };
-    operator.submit("promotion".into(), promotion).await.unwrap();
+    let promotion = Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase: Phase::Autonomous,
+        stop_epoch: 0,
+        why: "test".into(),
+    };
+    operator
+        .submit("promotion".into(), promotion)
+        .await
+        .unwrap();
 
-    let cluster = Arc::new(Mutex::new(SimCluster::new(CLUSTER, 1, at(-3600), Default::default())));
+    let cluster = Arc::new(Mutex::new(SimCluster::new(
+        CLUSTER,
+        1,
+        at(-3600),
+        Default::default(),
+    )));
     cluster::prepare(&mut cluster.lock().unwrap().store, night);
-    let (bus, folder) = (PlantedBus(InMemoryBus::default(), planted), tempfile::tempdir().unwrap());
-    let (reader, changes) = WatchingReader::without_watches(KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read")));
+    let (bus, folder) = (
+        PlantedBus(InMemoryBus::default(), planted),
+        tempfile::tempdir().unwrap(),
+    );
+    let (reader, changes) = WatchingReader::without_watches(KubernetesReader::new(
+        CLUSTER.into(),
+        api_client(&cluster, "read"),
+    ));
     let (mut changes, source) = (ChangeFeed::new(changes), ClusterSource::watched(reader));
     let of_observer = client(Principal::Observer(CLUSTER.into()));
-    let mut observer = picket_assembly::observer(&config, CLUSTER.into(), "observer", bus.clone(), of_observer, source);
+    let mut observer = picket_assembly::observer(
+        &config,
+        CLUSTER.into(),
+        "observer",
+        bus.clone(),
+        of_observer,
+        source,
+    );
     let mut actuator = build_actuator(&config, &coordinator, &cluster, &folder);
     let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
     let ports = AgentPorts {
         bus: bus.clone(),
         coordinator: client(Principal::Agent(AgentKind::Sre)),
         engine: picket_assembly::built_in_engine(&config, retriever),
-        policy: AgentPolicyCheck { rules: config.limit_rules() },
+        policy: AgentPolicyCheck {
+            rules: config.limit_rules(),
+        },
     };
     let looks = AtomicI64::new(0);
     let process = AgentProcess {
@@ -98,16 +143,26 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         stopwatch: Arc::new(move || looks.fetch_add(LOOK_MS, Relaxed) as f64),
         check_acceptance: Arc::new(|_, _| None),
     };
-    let mut agents = picket_assembly::agents(&config, process, [(agent_profile(AgentKind::Sre), ports)]);
-    let receivers = night.receivers.clone().map(|plan| Receiver::new(plan, second.clone()));
+    let mut agents =
+        picket_assembly::agents(&config, process, [(agent_profile(AgentKind::Sre), ports)]);
+    let receivers = night
+        .receivers
+        .clone()
+        .map(|plan| Receiver::new(plan, second.clone()));
     let [of_channels @ .., page_url] = &receivers;
     let mut channels = Channels::new(of_channels, operator.clone(), &clock, folder.path());
-    let mut senders = [agents.page_sender(), PageUrlSender::new(CLUSTER.into(), Author::Observer)];
+    let mut senders = [
+        agents.page_sender(),
+        PageUrlSender::new(CLUSTER.into(), Author::Observer),
+    ];
 
     let (mut incidents, mut revision, mut steering) = (BTreeMap::new(), 0, Steering::default());
     let (mut repairs, mut unexplained) = (Vec::new(), BTreeMap::new());
     for now in (0..END_AT).step_by(STEP_S as usize) {
-        let has_coordinator = !night.without_coordinator.as_ref().is_some_and(|lost| lost.contains(&now));
+        let has_coordinator = !night
+            .without_coordinator
+            .as_ref()
+            .is_some_and(|lost| lost.contains(&now));
         second.store(now, Relaxed);
         is_lost.store(!has_coordinator, Relaxed);
         cluster::advance(&mut cluster.lock().unwrap().store, night, now, &mut repairs);
@@ -118,7 +173,10 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         }
         if now == MUTE_AT {
             for (index, mute) in mutes(night, &incidents).into_iter().enumerate() {
-                operator.submit(format!("mute-{index}").into(), mute).await.unwrap();
+                operator
+                    .submit(format!("mute-{index}").into(), mute)
+                    .await
+                    .unwrap();
             }
         }
         if has_coordinator {
@@ -142,12 +200,28 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
                 }
             }
         }
-        let changed = topics::INCIDENT.all().read_new(&bus, &mut revision).await.unwrap();
+        let changed = topics::INCIDENT
+            .all()
+            .read_new(&bus, &mut revision)
+            .await
+            .unwrap();
         incidents.extend(changed.map(|record| (record.incident.id.clone(), record)));
-        incidents.retain(|_, record| record.incident.status == IncidentStatus::Open && !record.incident.is_episode());
-        for record in incidents.values().filter(|record| is_unexplained(record, at(now))) {
+        incidents.retain(|_, record| {
+            record.incident.status == IncidentStatus::Open && !record.incident.is_episode()
+        });
+        for record in incidents
+            .values()
+            .filter(|record| is_unexplained(record, at(now)))
+        {
             let (id, quiet) = (&record.incident.id, &record.quiet);
-            unexplained.entry(record.incident.service.clone()).or_insert_with(|| format!("{id} of {} is silent at {now} s: {quiet:?}", record.incident.service));
+            unexplained
+                .entry(record.incident.service.clone())
+                .or_insert_with(|| {
+                    format!(
+                        "{id} of {} is silent at {now} s: {quiet:?}",
+                        record.incident.service
+                    )
+                });
         }
     }
     for record in incidents.values_mut() {

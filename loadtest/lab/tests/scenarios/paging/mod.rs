@@ -31,13 +31,20 @@ struct Outcome {
 /// Returns by when the receiver must have heard of the fault.
 fn due_at(fault: &Fault, receiver: &Receiver, night: &Night) -> i64 {
     let mut visible_at = fault.begins;
-    if let Some(blind) = night.blind.as_ref().filter(|_| fault.kind == Kind::FailingRequests)
+    if let Some(blind) = night
+        .blind
+        .as_ref()
+        .filter(|_| fault.kind == Kind::FailingRequests)
         && blind.start < fault.begins + fault.kind.deadline_s()
     {
         visible_at = visible_at.max(blind.end);
     }
     let due_at = visible_at + fault.kind.deadline_s();
-    let outage = receiver.plan.down.as_ref().filter(|down| down.start <= due_at + CATCH_UP_S);
+    let outage = receiver
+        .plan
+        .down
+        .as_ref()
+        .filter(|down| down.start <= due_at + CATCH_UP_S);
     let behind = if fault.severity() <= Severity::Three {
         night.storm.warnings() * receiver.plan.message_ms / 1000
     } else {
@@ -62,9 +69,13 @@ fn violations(night: &Night, outcome: &Outcome) -> Vec<String> {
         for receiver in outcome.receivers.iter().filter(|one| one.gets(fault)) {
             let (name, due_at) = (receiver.plan.name, due_at(fault, receiver, night));
             let heard = Vec::from_iter(receiver.heard_of(fault));
-            let is_reached = heard.iter().any(|one| one.at <= due_at && one.severity >= fault.severity());
+            let is_reached = heard
+                .iter()
+                .any(|one| one.at <= due_at && one.severity >= fault.severity());
             if !is_reached && !has_true_reason && due_at < ends_at {
-                found.push(format!("{name} lacks {fault:?} by {due_at} s: {heard:?}, {reasons:?}"));
+                found.push(format!(
+                    "{name} lacks {fault:?} by {due_at} s: {heard:?}, {reasons:?}"
+                ));
             }
             let pages = Vec::from_iter(heard.iter().filter(|one| one.is_page));
             let is_repeated = !pages.is_sorted_by(|a, b| a.severity < b.severity);
@@ -74,8 +85,13 @@ fn violations(night: &Night, outcome: &Outcome) -> Vec<String> {
         }
     }
     for receiver in &outcome.receivers {
-        let is_harmless = |name: &str| name == "healthy" || (name.starts_with("storm") && night.storm.warnings() == 0);
-        let needless = receiver.heard().into_iter().find(|one| is_harmless(&one.workload.name));
+        let is_harmless = |name: &str| {
+            name == "healthy" || (name.starts_with("storm") && night.storm.warnings() == 0)
+        };
+        let needless = receiver
+            .heard()
+            .into_iter()
+            .find(|one| is_harmless(&one.workload.name));
         found.extend(needless.map(|one| format!("{} got {one:?}", receiver.plan.name)));
     }
     found
@@ -114,6 +130,9 @@ async fn every_planted_way_to_lose_a_page_is_found() {
     for (planted, seed) in Planted::ALL {
         let found = run(seed, Some(planted)).await;
         let lost = found.iter().find(|text| text.contains(" lacks "));
-        println!("{planted:?}: {}", lost.unwrap_or_else(|| panic!("{planted:?} went unnoticed")));
+        println!(
+            "{planted:?}: {}",
+            lost.unwrap_or_else(|| panic!("{planted:?} went unnoticed"))
+        );
     }
 }

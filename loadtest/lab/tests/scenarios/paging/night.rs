@@ -112,7 +112,12 @@ fn outage(rng: &mut ChaCha8Rng, length_s: Range<i64>) -> Option<Range<i64>> {
 impl Night {
     pub fn of(seed: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let storms = [Storm::None, Storm::Information, Storm::Warnings, Storm::TooManyWarnings];
+        let storms = [
+            Storm::None,
+            Storm::Information,
+            Storm::Warnings,
+            Storm::TooManyWarnings,
+        ];
         let storm = storms[(seed % 4) as usize];
         let mut draw = |kind, name: &str| Fault {
             kind,
@@ -128,15 +133,37 @@ impl Night {
             draw(Kind::FailingRequests, "failing"),
             draw(Kind::FailingCronJob, "CronJob/backup"),
             draw(Kind::CrashInMaintenance, "maintained"),
-            Fault { begins: -600, ..draw(Kind::OldCrash, "old") },
+            Fault {
+                begins: -600,
+                ..draw(Kind::OldCrash, "old")
+            },
         ];
         let begins = draw(Kind::Crash, "").begins;
-        faults.extend((1..=7).map(|n| Fault { begins, ..draw(Kind::Crash, &format!("loop{n}")) }));
+        faults.extend((1..=7).map(|n| Fault {
+            begins,
+            ..draw(Kind::Crash, &format!("loop{n}"))
+        }));
         // A route breaks just after its workload has recovered, and a muted warning becomes an outage.
-        for (first, then, name) in [(Kind::Crash, Kind::BrokenRoute, "routed"), (Kind::Warning, Kind::Crash, "muted")] {
-            let first = Fault { begins: 30, ends: draw(first, name).begins, tier: 2, ..draw(first, name) };
+        for (first, then, name) in [
+            (Kind::Crash, Kind::BrokenRoute, "routed"),
+            (Kind::Warning, Kind::Crash, "muted"),
+        ] {
+            let first = Fault {
+                begins: 30,
+                ends: draw(first, name).begins,
+                tier: 2,
+                ..draw(first, name)
+            };
             let (begins, ends) = (first.ends + 4 * STEP_S, END_AT);
-            faults.extend([Fault { kind: then, begins, ends, ..first.clone() }, first]);
+            faults.extend([
+                Fault {
+                    kind: then,
+                    begins,
+                    ends,
+                    ..first.clone()
+                },
+                first,
+            ]);
         }
         let blind = outage(&mut rng, 200..300);
         faults.extend(blind.clone().map(|blind| Fault {

@@ -6,7 +6,9 @@ use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry,
 use picket_core::ids::RequestId;
 use picket_core::incident::IncidentStatus;
 use picket_core::pages::ProblemPage;
-use picket_core::ports::{Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue};
+use picket_core::ports::{
+    Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue,
+};
 use picket_core::severity::Severity;
 use picket_core::signal::SignalBatch;
 use picket_core::topics;
@@ -45,7 +47,12 @@ impl Planted {
     ];
 
     /// Returns the page as it would have been published, if at all.
-    async fn spoil(self, mut page: ProblemPage, is_observers: bool, bus: &InMemoryBus) -> Option<ProblemPage> {
+    async fn spoil(
+        self,
+        mut page: ProblemPage,
+        is_observers: bool,
+        bus: &InMemoryBus,
+    ) -> Option<ProblemPage> {
         let context = &mut page.context;
         let is_lost = match self {
             Self::NewIncidentGivesWay if !is_observers => {
@@ -56,8 +63,13 @@ impl Planted {
             Self::ObserverPagesOnlyFromSeverity2 => is_observers && page.severity < Severity::Two,
             Self::LostMetricsAreSilent => page.workload.is_metrics(),
             Self::RepairHasNoDeadline => {
-                let record = topics::INCIDENT.at(&page.incident).get_new(bus, &mut 0).await;
-                record.unwrap().is_some_and(|record| record.entry.is_some()) && !context.is_offer && !page.is_about_action
+                let record = topics::INCIDENT
+                    .at(&page.incident)
+                    .get_new(bus, &mut 0)
+                    .await;
+                record.unwrap().is_some_and(|record| record.entry.is_some())
+                    && !context.is_offer
+                    && !page.is_about_action
             }
             _ => false,
         };
@@ -79,7 +91,12 @@ impl Bus for PlantedBus {
         self.0.publish(batch, dedupe).await
     }
 
-    async fn pull(&self, from: &Subscription, max: usize, wait_ms: u64) -> PortResult<Vec<Delivery>> {
+    async fn pull(
+        &self,
+        from: &Subscription,
+        max: usize,
+        wait_ms: u64,
+    ) -> PortResult<Vec<Delivery>> {
         self.0.pull(from, max, wait_ms).await
     }
 

@@ -7,7 +7,9 @@ use picket::roles::notifier::pages::read_pages;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::follow::LedgerFollower;
 use picket_chatops::bridge::problems::enqueue;
-use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender, MessageSubject, QUEUED_ENTRIES_MAX};
+use picket_chatops::bridge::queue::{
+    ChannelQueue, ChannelSender, MessageSubject, QUEUED_ENTRIES_MAX,
+};
 use picket_chatops::bridge::sent_log::SentMessageLogFile;
 use picket_chatops::bridge::worker::{ChannelWorker, RetryDelays};
 use picket_chatops::routing::routes::Routes;
@@ -60,7 +62,9 @@ impl Receiver {
     }
 
     pub fn heard_of(&self, fault: &Fault) -> impl Iterator<Item = Heard> {
-        let is_about = |one: &Heard| one.workload == fault.workload && (fault.begins..fault.ends).contains(&one.at);
+        let is_about = |one: &Heard| {
+            one.workload == fault.workload && (fault.begins..fault.ends).contains(&one.at)
+        };
         self.heard().into_iter().filter(is_about)
     }
 
@@ -70,10 +74,20 @@ impl Receiver {
 
     fn take(&self, about: Option<(ServiceId, Severity)>, is_page: bool) -> PortResult<()> {
         let at = self.now.load(Ordering::Relaxed);
-        if self.plan.down.as_ref().is_some_and(|down| down.contains(&at)) {
+        if self
+            .plan
+            .down
+            .as_ref()
+            .is_some_and(|down| down.contains(&at))
+        {
             return Err(unavailable(self.plan.name));
         }
-        let heard = about.map(|(workload, severity)| Heard { at, workload, severity, is_page });
+        let heard = about.map(|(workload, severity)| Heard {
+            at,
+            workload,
+            severity,
+            is_page,
+        });
         self.heard.lock().unwrap().extend(heard);
         Ok(())
     }
@@ -81,9 +95,17 @@ impl Receiver {
 
 impl Notifier for Receiver {
     async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
-        let workload = key.split('|').nth(1).and_then(|name| name.to_owned().try_into().ok());
-        let number = text.strip_prefix("Sev-").and_then(|rest| rest[..1].parse::<u8>().ok());
-        self.take(workload.zip(number.and_then(|number| number.try_into().ok())), true)
+        let workload = key
+            .split('|')
+            .nth(1)
+            .and_then(|name| name.to_owned().try_into().ok());
+        let number = text
+            .strip_prefix("Sev-")
+            .and_then(|rest| rest[..1].parse::<u8>().ok());
+        self.take(
+            workload.zip(number.and_then(|number| number.try_into().ok())),
+            true,
+        )
     }
 }
 
@@ -95,11 +117,27 @@ impl ChannelSender for Receiver {
         }
     }
 
-    async fn send(&self, kind: MessageKind, subject: &MessageSubject, _: u64, _: Option<&PostedMessageRef>) -> PortResult<Option<PostedMessageRef>> {
+    async fn send(
+        &self,
+        kind: MessageKind,
+        subject: &MessageSubject,
+        _: u64,
+        _: Option<&PostedMessageRef>,
+    ) -> PortResult<Option<PostedMessageRef>> {
         let about = match subject {
-            _ if !matches!(kind, MessageKind::Ask | MessageKind::Page | MessageKind::Raise) => None,
-            MessageSubject::Problem(update) => Some((update.step.page.workload.clone(), update.step.page.severity)),
-            MessageSubject::Entry(entry) => Some((entry.work.action().service.clone(), entry.alert_severity())),
+            _ if !matches!(
+                kind,
+                MessageKind::Ask | MessageKind::Page | MessageKind::Raise
+            ) =>
+            {
+                None
+            }
+            MessageSubject::Problem(update) => {
+                Some((update.step.page.workload.clone(), update.step.page.severity))
+            }
+            MessageSubject::Entry(entry) => {
+                Some((entry.work.action().service.clone(), entry.alert_severity()))
+            }
             _ => None,
         };
         self.take(about, subject.entry().is_none()).map(|()| None)
@@ -118,24 +156,36 @@ pub struct Channels {
 }
 
 impl Channels {
-    pub fn new(receivers: &[Receiver], coordinator: LosableCoordinator, clock: &Clock, folder: &Path) -> Self {
+    pub fn new(
+        receivers: &[Receiver],
+        coordinator: LosableCoordinator,
+        clock: &Clock,
+        folder: &Path,
+    ) -> Self {
         let routes = json!([
             {"receiver": "pay", "namespaces": ["pay"], "continue": true},
             {"receiver": "pager", "severities": [1, 2], "continue": true},
             {"receiver": "default"},
         ]);
         let routes = Routes::new(&serde_json::from_value::<Vec<_>>(routes).unwrap());
-        let [store, parts] = ["entries", "pages"].map(|name| Arc::new(SentMessageLogFile::open(folder.join(name)).unwrap()));
+        let [store, parts] = ["entries", "pages"]
+            .map(|name| Arc::new(SentMessageLogFile::open(folder.join(name)).unwrap()));
         let worker = |receiver: &Receiver| ChannelWorker {
             deliver: receiver.clone(),
-            queue: Arc::new(ChannelQueue::new(receiver.channel(), QUEUED_ENTRIES_MAX).of_receiver(receiver.plan.name)),
+            queue: Arc::new(
+                ChannelQueue::new(receiver.channel(), QUEUED_ENTRIES_MAX)
+                    .of_receiver(receiver.plan.name),
+            ),
             store: store.clone(),
             parts: parts.clone(),
             clock: clock.clone(),
             pauses: RetryDelays::default(),
         };
         let workers = Vec::from_iter(receivers.iter().map(|receiver| (worker(receiver), 0)));
-        let queues = workers.iter().map(|(worker, _)| worker.queue.clone()).collect();
+        let queues = workers
+            .iter()
+            .map(|(worker, _)| worker.queue.clone())
+            .collect();
         let ledger = LedgerFollower::new(coordinator, Arc::default(), store, queues, clock.clone());
         Self {
             pages: PublishedPages::default(),
@@ -150,11 +200,20 @@ impl Channels {
     pub async fn step(&mut self, bus: &impl Bus, mutes: Mutes<'_>, now: i64) {
         // It fails while the coordinator is lost.
         _ = self.ledger.step().await;
-        read_pages(bus, &mut self.pages, &mut self.revision, &self.surroundings).await.unwrap();
-        self.surroundings.send_modify(|all| all.mutes = mutes.map(|(steering, now)| (steering.clone(), now)));
+        read_pages(bus, &mut self.pages, &mut self.revision, &self.surroundings)
+            .await
+            .unwrap();
+        self.surroundings
+            .send_modify(|all| all.mutes = mutes.map(|(steering, now)| (steering.clone(), now)));
         let queues = Vec::from_iter(self.workers.iter().map(|(worker, _)| worker.queue.clone()));
         let sent = &self.workers[0].0.parts;
-        enqueue(self.pages.needs(), &self.surroundings.borrow(), &self.routes, sent, &queues);
+        enqueue(
+            self.pages.needs(),
+            &self.surroundings.borrow(),
+            &self.routes,
+            sent,
+            &queues,
+        );
         for (worker, paused_until) in self.workers.iter_mut().filter(|(_, until)| *until <= now) {
             for _ in 0..worker.deliver.messages_per_step() {
                 let Some(item) = worker.queue.take().now_or_never() else {
