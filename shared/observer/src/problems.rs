@@ -376,11 +376,11 @@ fn is_crash(problem: &ClusterProblem) -> bool {
     )
 }
 
-/// Returns true if the workload has ready pods, and no request reaches them.
+/// Returns true if no request reaches the workload's ready pods, or those behind a Gateway.
 fn is_cut_off(problem: &ClusterProblem, facts: Option<&ServiceFacts>) -> bool {
     problem.impact == Impact::Down
         && problem.symptom.is_none()
-        && facts.is_some_and(|facts| facts.ready > 0)
+        && (!problem.affected.is_empty() || facts.is_some_and(|facts| facts.ready > 0))
 }
 
 /// Takes the incidents beyond the limit from the least severe problems, and returns their number.

@@ -86,7 +86,6 @@ pub(super) fn page_for_problem(
         has_recovered: false,
         is_about_action: false,
         context: PageContext {
-            workloads: problem.affected.clone(),
             causes: victims.chain(blamed.map(|one| one.cause_key())).collect(),
             worsened_at: is_graver.then_some(now).or(shown.worsened_at),
             cut_off_at,

@@ -14,6 +14,8 @@ const AGENTS_TURN_MS: i64 = 2 * 60_000;
 /// An agent learns of a change that it can take back from the observer, and gets this long from then
 /// on, however old the problem is.
 const HANDOVER_MS: i64 = 30_000;
+/// Objects that are applied together disagree for a moment. No agent can say more about such a fault.
+const EDITS_SETTLE_MS: i64 = 20_000;
 /// The observer's deadlines end this much later than those of the agent that has the problem.
 const BACKSTOP_MS: i64 = 15_000;
 
@@ -78,6 +80,10 @@ impl ProblemIncidents {
                     .plus_ms(BACKSTOP_MS),
             },
             Some(_) => turn,
+            None if self.cut_off.contains(&problem.workload) && !self.has_remedy(problem) => {
+                let until = problem.since.plus_ms(EDITS_SETTLE_MS);
+                Effort::Searching { until }
+            }
             // A lesser problem often passes, as when a pod moves to another node.
             None if known.severity < Severity::Two && !problem.is_lost_metrics() => turn,
             None if self.is_visible(problem, known.has_telemetry) => turn,

@@ -297,24 +297,6 @@ impl Receiver {
             );
         }
     }
-
-    /// An earlier release has sent the first page.
-    fn inherit(&mut self, world: &World) {
-        let need = &world.needs[0];
-        let told = Told::by_earlier_release(need);
-        if (self.route)(need, &need.page.workload) {
-            let (kind, page) = (StepKind::Send, need.page.clone());
-            self.take(
-                Step {
-                    kind,
-                    key: 1,
-                    page,
-                    told,
-                },
-                world,
-            );
-        }
-    }
 }
 
 proptest! {
@@ -322,14 +304,9 @@ proptest! {
 
     #[test]
     fn each_receiver_hears_what_it_must_and_no_more(
-        earlier in prop::option::of((0..3_usize, 1..=4_u8, any::<bool>())),
         events in prop::collection::vec(event(), 1..40),
     ) {
         let (mut world, mut receivers) = (World::default(), Receiver::all());
-        if let Some((workload, severity, is_observers)) = earlier {
-            world.apply(&Event::Open(workload, severity, is_observers));
-            receivers.iter_mut().for_each(|receiver| receiver.inherit(&world));
-        }
         for event in &events {
             world.apply(event);
             for (index, receiver) in receivers.iter_mut().enumerate() {
@@ -408,7 +385,7 @@ fn an_offer_speaks_for_its_incident_until_that_is_graver() {
 
 #[test]
 fn a_new_outage_pages_although_a_lasting_incident_holds_the_alert_open() {
-    let told = [Told::by_earlier_release(&need(0, "api-1", 1, 0, true))];
+    let told = told_of(&need(0, "api-1", 1, 0, true));
     let needs = [need(0, "inc-1", 3, 0, false), need(0, "api-2", 1, 4, true)];
     let at_url = Medium::PageUrl(Author::Observer);
     assert_eq!(kinds(&needs, "none", at_url, "", &told), [StepKind::Send]);
