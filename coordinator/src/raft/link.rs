@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -43,6 +44,9 @@ pub enum CallError {
 /// frame identifies the caller, and the target accepts it by answering with kind 0.
 pub type GreetingBuilder = Arc<dyn Fn(u64) -> (u8, Vec<u8>) + Send + Sync>;
 
+/// A connection whose greeting was accepted, or why there is none.
+type Dialed = Result<(TlsStream<TcpStream>, FrameReader), String>;
+
 /// Opens TLS connections to the other coordinator nodes.
 pub struct Dialer {
     tls: TlsConnector,
@@ -69,9 +73,10 @@ impl Dialer {
         })
     }
 
-    async fn dial(&self, node: u64) -> Result<Arc<Connection>, String> {
-        match self.open(node).await? {
-            (stream, incoming, Frame { kind: 0, .. }) => Ok(Connection::start(stream, incoming)),
+    async fn dial(self: Arc<Self>, node: u64) -> Dialed {
+        let opened = tokio::time::timeout(DIAL_TIMEOUT, self.open(node)).await;
+        match opened.map_err(|_| format!("no connection within {DIAL_TIMEOUT:?}"))?? {
+            (stream, incoming, Frame { kind: 0, .. }) => Ok((stream, incoming)),
             (_, _, refusal) => Err(String::from_utf8_lossy(&refusal.body).into_owned()),
         }
     }
@@ -159,6 +164,9 @@ pub(crate) async fn read_first_frame(
 struct ReconnectBackoffState {
     count: u32,
     not_before: Option<(Instant, String)>,
+    /// The attempt outlives a caller that gives up. A vote waits for less time than a handshake
+    /// takes on a busy machine, so no election could succeed if each vote began a new one.
+    attempt: Option<JoinHandle<Dialed>>,
 }
 
 /// A reconnecting connection to one node.
@@ -211,9 +219,12 @@ impl PeerLink {
         {
             return Err(CallError::Unreachable(self.node, why.clone()));
         }
-        let dialed = tokio::time::timeout(DIAL_TIMEOUT, self.dialer.dial(self.node)).await;
-        match dialed.unwrap_or_else(|_| Err(format!("no connection within {DIAL_TIMEOUT:?}"))) {
-            Ok(connection) => {
+        let dial = || tokio::spawn(Arc::clone(&self.dialer).dial(self.node));
+        let dialed = backoff.attempt.get_or_insert_with(dial).await;
+        backoff.attempt = None;
+        match dialed.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok((stream, incoming)) => {
+                let connection = Connection::start(stream, incoming);
                 *backoff = ReconnectBackoffState::default();
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) =
                     Some(connection.clone());

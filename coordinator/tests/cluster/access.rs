@@ -5,6 +5,7 @@ use crate::group::{
 };
 use crate::guard::human_client_config;
 use crate::proxy::StallingProxy;
+use futures::FutureExt as _;
 use picket_coordinator::pki;
 use picket_coordinator::raft::addresses::AddressBook;
 use picket_coordinator::raft::link::{CallError, Dialer, PeerLink};
@@ -15,6 +16,7 @@ use picket_coordinator_transport::connection::Connection;
 use picket_core::coordination::{Answer, Command, Request};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ports::{Coordinator as _, PortError};
+use picket_test_kit::eventually;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -104,6 +106,18 @@ async fn node_connections_require_matching_identity_and_settings() {
     let misled = link_with_addresses(&elsewhere, &group, &Principal::Node(2), 2, 1, "");
     let why = expect_refusal(misled.connection().await);
     assert!(why.contains("certificate"), "{why}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn handshake_outlives_callers_that_give_up() {
+    let group = TestCluster::start().await;
+    let link = link_as_principal(&group, &Principal::Node(2), 2, 1, "other");
+    // Each caller gives up at once, like a vote whose deadline is shorter than the handshake.
+    let answer = eventually("the answer to the greeting", async || {
+        link.connection().now_or_never()
+    });
+    let why = expect_refusal(answer.await);
+    assert!(why.contains("different settings"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
