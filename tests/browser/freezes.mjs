@@ -1,7 +1,8 @@
 // node freezes.mjs BASE_URL NAME
 //
 // Freezes the namespace of a waiting repair, inspects the pages that show it, and ends the freeze. Then previews limits for
-// that namespace, in a policy that must come from a file. PICKET_PICTURES and NAME are as in pages.mjs.
+// that namespace, in a policy that must come from a file. Telemetry must be late, so that the header holds two warnings.
+// PICKET_PICTURES and NAME are as in pages.mjs.
 import { CheckFailed, confirm, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";
 
@@ -14,6 +15,7 @@ await run(async (page) => {
   };
   await page.goto(base, { waitUntil: "load" });
   await until("the page to start", () => isLoaded(page));
+  await page.locator("header").getByRole("link", { name: "Telemetry of east late by" }).waitFor();
   const [{ id, service }] = (await page.evaluate(async () => (await fetch("/api/approvals")).json())).entries;
   const [cluster, namespace] = service.split("/");
 

@@ -493,7 +493,7 @@ async fn survives_unreadable_record_and_reports_outage() {
 #[tokio::test]
 async fn headline_reports_outage_and_clock_advances() {
     let running = fake::start_dashboard().await;
-    samples::publish_freshness(&running.bus).await;
+    samples::publish_freshness(&running.bus, fake::now()).await;
     let calm = "No open incidents. Nothing needs your approval.";
     pages::wait_for(&running, "", "/api/snapshot", calm).await;
     let mut events = EventStreamReader::connect(&running, None).await;

@@ -7,7 +7,7 @@ mod cached_packages;
 mod fake;
 mod fleet;
 
-use fake::{RunningDashboard, samples, scenes};
+use fake::{RunningDashboard, now, samples, scenes};
 use picket_core::access::{AccessChange, Role};
 use picket_core::blocker::Blocker;
 use picket_core::ledger::EntryState;
@@ -136,13 +136,25 @@ async fn every_page_is_usable_with_a_large_fleet() {
     let running = fake::start_dashboard().await;
     fleet::publish(&running).await;
     let workloads = fleet::WORKLOADS.to_string();
-    run_script(
+    let pages = run_script(
         "pages.mjs",
         &running,
         OsStr::new("fleet"),
         ("PICKET_WORKLOADS", &workloads),
-    )
-    .await;
+    );
+    // The script can run for longer than telemetry counts as fresh.
+    let keep_sending = async {
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        loop {
+            seconds.tick().await;
+            samples::publish_freshness(&running.bus, now()).await;
+        }
+    };
+    tokio::select! {
+        () = pages => {}
+        () = keep_sending => {}
+    }
+    samples::publish_freshness(&running.bus, now().plus_ms(-600_000)).await;
     scenes::save_policy(&running, json!({}), Some("values.yaml")).await;
     run_script(
         "freezes.mjs",
@@ -194,7 +206,7 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
             let seen = samples::undiagnosed_incident(&incident, "cart");
             samples::publish_incident(&bus, &seen).await;
             for _ in 0..3 {
-                samples::publish_freshness(&bus).await;
+                samples::publish_freshness(&bus, now()).await;
                 beat.tick().await;
             }
             let mut known = samples::with_diagnosis(
@@ -216,7 +228,7 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
                 EntryState::Settled,
             ] {
                 for _ in 0..3 {
-                    samples::publish_freshness(&bus).await;
+                    samples::publish_freshness(&bus, now()).await;
                     beat.tick().await;
                 }
                 coordinator.move_entry_to(&act, state);

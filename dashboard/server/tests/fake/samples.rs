@@ -18,6 +18,7 @@ use picket_core::ports::Bus as _;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::requested::ActionRequest;
 use picket_core::severity::Severity;
+use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 pub fn service_id(name: &str) -> ServiceId {
@@ -33,11 +34,11 @@ pub async fn publish_incident(bus: &InMemoryBus, record: &IncidentRecord) {
     .unwrap();
 }
 
-pub async fn publish_freshness(bus: &InMemoryBus) {
+pub async fn publish_freshness(bus: &InMemoryBus, at: Timestamp) {
     for cluster in ["east", "west"] {
         bus.put(
             &Freshness::topic(&cluster.into()),
-            serde_json::to_vec(&Freshness { at: now() }).unwrap(),
+            serde_json::to_vec(&Freshness { at }).unwrap(),
         )
         .await
         .unwrap();

@@ -57,7 +57,6 @@ pub async fn publish(running: &RunningDashboard) {
     for index in 0..INCIDENTS {
         publish_incident(running, index).await;
     }
-    samples::publish_freshness(&running.bus).await;
 }
 
 async fn publish_workloads(running: &RunningDashboard, cluster: &ClusterName) {
