@@ -18,7 +18,10 @@ const RECOVERY_TIME_TARGET_S: f64 = 120.0;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn repairs_a_fault_through_real_processes() {
-    let run = DemoRun::start("one-oom", 24);
+    // The demo's usual speed leaves the facts of a cluster valid for only three real seconds, and
+    // lets the simulated engineer repair the fault before a busy machine has started the agents.
+    let options = ["--unattended", "--clusters", "1", "--speed", "1.5"];
+    let run = DemoRun::spawn("one-oom", 24, &[], &options);
     let operator = run.operator_client().await;
     run.wait_until("a repair ends", Duration::from_secs(280), async || {
         let mut entries = operator.entries(100).await.ok()?.into_iter();

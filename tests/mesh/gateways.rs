@@ -11,6 +11,13 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 use std::path::Path;
 
+const STREAM_BYTES: usize = 16 << 20;
+/// These lines make one batch of 400 kB. The batches of a larger request would share one deadline,
+/// which a busy machine misses.
+const LINES: usize = 100;
+/// The stream cannot hold more requests than this.
+const REQUESTS_MAX: usize = STREAM_BYTES / (LINES * 4_000);
+
 /// Starts a gateway whose bus has the smallest telemetry stream. Returns its HTTP address.
 fn start_gateway(dir: &Path, nats_url: &str) -> (Supervisor, String) {
     for folder in ["logs", "pids"] {
@@ -20,7 +27,7 @@ fn start_gateway(dir: &Path, nats_url: &str) -> (Supervisor, String) {
     std::fs::write(dir.join("token"), "secret").unwrap();
     let config = json!({"mesh": {
         "nats_url": nats_url,
-        "nats": {"telemetry_max_bytes": 16 << 20},
+        "nats": {"telemetry_max_bytes": STREAM_BYTES},
         "otlp_grpc_listen": format!("127.0.0.1:{}", free_port()),
         "otlp_http_listen": address,
         "clusters": [{"name": "east", "ingest_token_file": dir.join("token")}],
@@ -70,22 +77,29 @@ async fn gateways_store_a_retry_once_and_keep_room_in_a_flood_of_logs() {
     assert_eq!(bus.pull(&all, 10, 1_000).await.unwrap().len(), 1);
 
     for (_, address) in &gateways {
-        let refusal = eventually("a full bus", async || {
-            let answer = post(address, &log_request(500)).await.unwrap();
-            (answer.status() != StatusCode::OK).then_some(answer)
-        });
-        let refusal = refusal.await;
+        let mut answers = 0;
+        let refusal = loop {
+            let answer = post(address, &log_request(LINES)).await.unwrap();
+            if answer.status() != StatusCode::OK {
+                break answer;
+            }
+            answers += 1;
+            assert!(answers <= REQUESTS_MAX, "the bus never became full");
+        };
         assert_eq!(refusal.status(), StatusCode::TOO_MANY_REQUESTS);
         assert!(refusal.headers().contains_key("retry-after"));
     }
     // Kubernetes events still have room, even 2 MB of them.
-    let mut events = log_request(500);
-    let records = &mut events["resourceLogs"][0]["scopeLogs"][0]["logRecords"];
-    for record in records.as_array_mut().unwrap() {
-        record["attributes"] = json!([{"key": "k8s.event.reason", "value": {"stringValue": "x"}}]);
+    let reason = json!([{"key": "k8s.event.reason", "value": {"stringValue": "x"}}]);
+    for _ in 0..5 {
+        let mut events = log_request(LINES);
+        let records = &mut events["resourceLogs"][0]["scopeLogs"][0]["logRecords"];
+        for record in records.as_array_mut().unwrap() {
+            record["attributes"] = reason.clone();
+        }
+        let answer = post(&gateways[0].1, &events).await.unwrap();
+        assert_eq!(answer.status(), StatusCode::OK);
     }
-    let answer = post(&gateways[0].1, &events).await.unwrap();
-    assert_eq!(answer.status(), StatusCode::OK);
     let report = eventually("the report from which the page learns it", async || {
         let report = bus.get(&Part::Gateway.topic(), 0).await.ok()??;
         let report = String::from_utf8(report.value).ok()?;

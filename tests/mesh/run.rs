@@ -68,19 +68,20 @@ impl DemoRun {
 
     /// Same as [`Self::start`], with additional environment variables for every process.
     pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &std::ffi::OsStr)]) -> Self {
-        Self::spawn(scenario, seed, variables, "--unattended")
+        Self::spawn(scenario, seed, variables, &["--unattended"])
     }
 
     /// Starts a demo that leaves one approval to its visitor.
     pub fn attended(scenario: &str, seed: u64) -> Self {
-        Self::spawn(scenario, seed, &[], "--attended")
+        Self::spawn(scenario, seed, &[], &["--attended"])
     }
 
-    fn spawn(
+    /// Starts a demo with these further options.
+    pub fn spawn(
         scenario: &str,
         seed: u64,
         variables: &[(&str, &std::ffi::OsStr)],
-        mode: &str,
+        options: &[&str],
     ) -> Self {
         // `picket demo` starts this program.
         program_path("picket-lab");
@@ -91,7 +92,6 @@ impl DemoRun {
         let child = picket()
             .args([
                 "demo",
-                mode,
                 "--scenario",
                 scenario,
                 "--seed",
@@ -103,6 +103,7 @@ impl DemoRun {
                 "--dir",
             ])
             .arg(folder.path().join("run"))
+            .args(options)
             .env("PICKET_SUPERVISED", "1")
             .envs(variables.iter().copied())
             .stdin(Stdio::piped())

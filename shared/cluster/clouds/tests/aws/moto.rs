@@ -1,11 +1,10 @@
 //! Runs a real `moto` server in a Python virtual environment.
 
 use crate::cached_packages::MOTO;
+use picket_test_kit::eventually;
 use serde_json::Value;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// A placeholder signature. moto reads the region and the service from it, but does not verify it.
 const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 \
                                    Credential=AKID/20260101/eu-west-1/SERVICE/aws4_request, \
@@ -31,52 +30,31 @@ impl MotoServer {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let program = MOTO.install().unwrap().join("bin/moto_server");
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
-        // Another process may take the port before the server does.
-        for _ in 0..5 {
-            let port = std::net::TcpListener::bind("127.0.0.1:0")
-                .unwrap()
-                .local_addr()
-                .unwrap()
-                .port();
-            let child = Command::new(&program)
-                .args(["-H", "127.0.0.1", "-p", &port.to_string()])
-                // Services run as many tasks as desired, so their deployments are complete.
-                .env("MOTO_ECS_SERVICE_RUNNING", "3")
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()
-                .expect("moto_server runs");
-            let mut moto = Self {
-                child,
-                url: format!("http://127.0.0.1:{port}"),
-                http: http.clone(),
-            };
-            if moto.is_up().await {
-                return moto;
-            }
-        }
-        panic!("moto_server does not start");
-    }
-
-    async fn is_up(&mut self) -> bool {
-        let begun = Instant::now();
-        while begun.elapsed() < STARTUP_TIMEOUT {
-            if self.child.try_wait().unwrap().is_some() {
-                return false;
-            }
-            let answer = self
-                .http
-                .get(format!("{}/moto-api/", self.url))
-                .timeout(Duration::from_secs(2))
-                .send()
-                .await;
-            if answer.is_ok_and(|answer| answer.status().is_success()) {
-                return true;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        false
+        let log = tempfile::NamedTempFile::new().unwrap();
+        // The server chooses its port. It takes seconds to start, in which another test could be
+        // given a port that was chosen for it, and both tests would then use one server.
+        let child = Command::new(program)
+            .args(["-H", "127.0.0.1", "-p", "0"])
+            // Services run as many tasks as desired, so their deployments are complete.
+            .env("MOTO_ECS_SERVICE_RUNNING", "3")
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(log.reopen().unwrap())
+            .spawn()
+            .expect("moto_server runs");
+        let mut moto = Self {
+            child,
+            url: String::new(),
+            http,
+        };
+        let announced = eventually("moto_server names its address", async || {
+            let log = std::fs::read_to_string(log.path()).unwrap();
+            let rest = log.split_once("Running on ").map(|(_, rest)| rest);
+            let url = rest.and_then(|rest| Some(rest.split_once('\n')?.0.to_owned()));
+            url.ok_or(log)
+        });
+        moto.url = announced.await;
+        moto
     }
 
     /// Calls an ECS operation directly, without the proxy.
