@@ -110,6 +110,7 @@ pub(crate) fn receivers(wiring: &Wiring) -> Receivers {
     Receivers {
         has_page_url: !wiring.config.mesh.page_url.is_empty(),
         has_channel,
+        has_heartbeat_url: !wiring.config.mesh.heartbeat_url.is_empty(),
     }
 }
 

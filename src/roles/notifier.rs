@@ -42,7 +42,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     for file in settings.secret_files() {
         read_secret(file)?;
     }
-    let folder = wiring.ensure_data_dir(chat::FOLDER)?;
+    let folder = chat::folder(wiring)?;
     let client = super::client_for_role(wiring, &Principal::Notifier)?;
     let mut candidate = Candidate::new(client.clone(), &Principal::Notifier);
     let (announce, on_duty) = watch::channel(false);
@@ -63,7 +63,7 @@ async fn send_while_on_duty(
 ) -> anyhow::Result<()> {
     let bus = wiring.start_bus().await?;
     let health = parts::watch_health_reports(wiring, bus.clone(), client.clone());
-    let folder = wiring.ensure_data_dir(chat::FOLDER)?;
+    let folder = chat::folder(wiring)?;
     let shutdown = super::shutdown_signal().boxed().shared();
     loop {
         tokio::select! {

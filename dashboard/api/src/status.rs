@@ -99,6 +99,7 @@ pub enum SetupKind {
     #[default]
     Metrics,
     Receiver,
+    Heartbeat,
     Writes,
     Assist,
 }

@@ -18,7 +18,7 @@ use crate::bridge::follow::LedgerFollower;
 use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
 use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
-use crate::bridge::sent_log::SentMessageLogFile;
+use crate::bridge::sent_log::{SentMessageLogFile, is_disk_full};
 use crate::bridge::stop::announce_stops_and_suspensions;
 use crate::bridge::worker::{ChannelWorker, RetryDelays};
 use crate::dashboard_link::DashboardLinks;
@@ -167,10 +167,7 @@ impl<A: Approver> ChatOps<A> {
         if let Some(problem) = settings.find_problems("chatops").into_iter().next() {
             return Err(PortError::refused(problem.key, problem.why));
         }
-        std::fs::create_dir_all(folder).map_err(|e| PortError::Unavailable {
-            what: folder.display().to_string(),
-            why: e.to_string(),
-        })?;
+        create_folder(folder)?;
         let mut opener = ChannelOpener::new(settings, clocks.clone())?;
         if !settings.slack.listen.is_empty() {
             let key = ButtonKey::read_or_create(&folder.join("button.key"), &rand::random())?;
@@ -482,6 +479,20 @@ impl<A: Approver> ChatOps<A> {
             handler.presses.wait_idle(SHUTDOWN_TIMEOUT).await;
         }
         ended
+    }
+}
+
+/// Creates the folder for the service's state. A full disk is no error, because it must stop no page.
+///
+/// # Errors
+/// Returns an error that names the folder.
+pub fn create_folder(folder: &Path) -> PortResult<()> {
+    match std::fs::create_dir_all(folder) {
+        Err(error) if !is_disk_full(&error) => Err(PortError::Unavailable {
+            what: folder.display().to_string(),
+            why: error.to_string(),
+        }),
+        _ => Ok(()),
     }
 }
 

@@ -17,6 +17,8 @@ use std::time::Duration;
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 const LOOKS_PER_CALL: u32 = 6;
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);
+/// The blind spots with which a component works, but an outage may still reach nobody.
+const FATAL_SPOTS: [&str; 2] = [PAGER_FAILS, "cluster_api"];
 
 /// Runs until it is dropped. One process of each replica calls: that of the first agent.
 pub async fn keep_calling(
@@ -82,8 +84,8 @@ fn obstacle(states: &[PartState], has_page_url: bool) -> Option<String> {
         return Some(format!("{} is not working", state.part));
     }
     let mut spots = states.iter().flat_map(|state| &state.blind_spots);
-    let has_failed = spots.any(|spot| spot.kind == PAGER_FAILS);
-    has_failed.then(|| "mesh.page_url does not take pages".to_owned())
+    let spot = spots.find(|spot| !spot.is_notice && FATAL_SPOTS.contains(&spot.kind.as_str()))?;
+    Some(spot.what.trim_end_matches('.').to_owned())
 }
 
 /// The observers of joined clusters report through the hub's endpoint, and so speak for it.
@@ -141,7 +143,7 @@ mod tests {
         let mut working = [state(agent(AgentKind::Sre), PartHealth::Working)];
         assert_eq!(obstacle(&working, true), None);
         assert!(obstacle(&working, false).unwrap().contains("no receiver"));
-        working[0].blind_spots = vec![BlindSpot::new(PAGER_FAILS, "", "")];
+        working[0].blind_spots = vec![BlindSpot::new(PAGER_FAILS, "page_url is down.", "")];
         assert!(obstacle(&working, true).unwrap().contains("page_url"));
     }
 }

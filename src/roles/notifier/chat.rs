@@ -17,17 +17,23 @@ use picket_core::parts::{ComponentHealthProvider, Part};
 use picket_core::ports::{PortError, PortResult};
 use picket_nats::JetStreamBus;
 use picket_otlp::service_of_alert;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The folder in `mesh.data_dir` with the record of sent messages and the key for buttons.
-pub const FOLDER: &str = "chatops";
+const FOLDER: &str = "chatops";
 /// How long a component may be silent or failing before chat reports it. This is longer than a
 /// restart takes.
 const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 /// The chat channels, with a coordinator client for each person who may decide in them.
 pub type ChatService = ChatOps<ClientsByPerson<CoordinatorClient>>;
+
+pub(super) fn folder(wiring: &Wiring) -> PortResult<PathBuf> {
+    let folder = Path::new(&wiring.config.mesh.data_dir).join(FOLDER);
+    picket_chatops::service::create_folder(&folder).map(|()| folder)
+}
 
 /// Opens the channels.
 ///
@@ -42,7 +48,7 @@ pub async fn open(
         run: wiring.clock_fn(),
         wall: Arc::new(wall_clock),
     };
-    let folder = wiring.ensure_data_dir(FOLDER)?;
+    let folder = folder(wiring)?;
     let chat = ChatOps::start(settings, &folder, approvers, clocks).await?;
     if let Some(address) = chat.address() {
         tracing::info!(%address, "listening for chat button clicks");

@@ -359,6 +359,11 @@ impl SentMessageLogFile {
     }
 }
 
+pub(crate) fn is_disk_full(error: &std::io::Error) -> bool {
+    use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded)
+}
+
 fn file_unavailable_error(path: &Path, why: &std::io::Error) -> PortError {
     PortError::Unavailable {
         what: path.display().to_string(),

@@ -141,7 +141,12 @@ impl ButtonKey {
                 Ok(Self::new(&bytes))
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                write_owner_only_file(path, random).map_err(unavailable)?;
+                match write_owner_only_file(path, random) {
+                    Err(error) if crate::bridge::sent_log::is_disk_full(&error) => {
+                        tracing::error!(%error, "cannot save the button key; buttons work only until a restart");
+                    }
+                    written => written.map_err(unavailable)?,
+                }
                 Ok(Self::new(random))
             }
             Err(error) => Err(unavailable(error)),

@@ -20,6 +20,7 @@ pub struct Receivers {
     pub has_page_url: bool,
     /// True if the notifier has a channel that reaches people.
     pub has_channel: bool,
+    pub has_heartbeat_url: bool,
 }
 
 impl Receivers {
@@ -123,6 +124,16 @@ fn receiver(view: &View, receivers: Receivers) -> Option<SetupStep> {
     Some(open(SetupKind::Receiver, None, what, next))
 }
 
+fn heartbeat(receivers: Receivers) -> SetupStep {
+    if receivers.has_heartbeat_url {
+        return done(SetupKind::Heartbeat);
+    }
+    let next = "Put the address of a dead man's switch in the Helm value `heartbeatUrl`, or in \
+                `mesh.heartbeat_url` (docs/guides/monitoring.md).";
+    let what = "Nobody is told if Picket itself stops.";
+    open(SetupKind::Heartbeat, None, what, next)
+}
+
 fn writes(view: &View, status: &CoordinatorStatus, cluster: &ClusterName) -> Option<SetupStep> {
     let actuator = Part::Actuator {
         cluster: cluster.clone(),
@@ -174,6 +185,7 @@ pub fn steps(view: &View, selected: &str, receivers: Receivers) -> Vec<SetupStep
     };
     let mut steps = Vec::from_iter(metrics(view, &clusters));
     steps.extend(receiver(view, receivers));
+    steps.push(heartbeat(receivers));
     steps.extend(furthest(
         clusters
             .iter()

@@ -145,6 +145,7 @@ pub async fn start_dashboard_with_model(model: Arc<dyn QuestionModel>) -> Runnin
 pub async fn start_dashboard_with_channel() -> RunningDashboard {
     let mut config = config_with_sign_in();
     config.receivers.has_channel = true;
+    config.receivers.has_heartbeat_url = true;
     start(config, None).await
 }
 

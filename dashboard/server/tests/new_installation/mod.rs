@@ -82,6 +82,7 @@ async fn checklist_follows_what_each_caller_sees_until_it_is_done() {
 #[tokio::test]
 async fn another_teams_usage_does_not_measure_savings() {
     let running = start_with_teams().await;
+    wait_for(&running, "admin", "/api/overview", "heartbeatUrl").await;
     let path = "/api/agents/finops/savings?cluster=east";
     measure_treasury(&running).await;
     wait_for(&running, "admin", path, "some checks have no result").await;

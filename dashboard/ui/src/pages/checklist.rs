@@ -42,6 +42,7 @@ fn step_row(step: &SetupStep) -> AnyView {
     let name = match step.kind {
         SetupKind::Metrics => "Metrics",
         SetupKind::Receiver => "A receiver",
+        SetupKind::Heartbeat => "A heartbeat",
         SetupKind::Writes => "Permission to write",
         SetupKind::Assist => "Assist",
     };
