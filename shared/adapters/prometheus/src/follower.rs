@@ -1,12 +1,14 @@
 //! Polls one server. It first reads the recent history, so that baselines are available
-//! immediately, and then each new interval.
+//! immediately, and then each new interval. Between two intervals, it looks for new scrapes of
+//! requests, which would otherwise wait for half an interval on average.
 
-use super::answer::{PART_OF_DATA, Series};
+use super::answer::{PART_OF_DATA, Series, is_too_much};
 use super::blind_spots;
 use super::clusters::ClusterLabels;
 use super::intervals::Intervals;
-use super::measures::{all_metric_queries, raw_sample_query};
+use super::measures::{all_metric_queries, fill_query, raw_sample_query, with_matchers};
 use super::reader::{MetricReader, Poll};
+use super::scrapes::{NEWEST_SCRAPE_QUERY, Stalls};
 use super::server::{Prometheus, QueryRange, Transport};
 use super::survey::{discover, require_answer};
 use picket_core::action::Digest;
@@ -22,6 +24,12 @@ use std::time::Duration;
 
 /// The time after a scrape until its samples can be queried.
 const INGESTION_DELAY_MS: i64 = 5_000;
+/// How often the poller looks for new scrapes of requests. A look can follow a scrape sooner than
+/// an interval can, because the next look finds what it has missed.
+const LOOK_EVERY_MS: i64 = 10_000;
+const LOOK_DELAY_MS: i64 = 1_000;
+/// A look that fails may have delayed an interval, so the next one waits for this long.
+const LOOK_PAUSE_MS: i64 = 600_000;
 /// The maximum number of past intervals to read at startup.
 const HISTORY_INTERVALS_MAX: i64 = 60;
 /// How far back the poller reads at startup. The bus keeps telemetry for an hour, so older points
@@ -54,6 +62,10 @@ pub struct PrometheusPoller<T, B> {
     read_until: Option<Timestamp>,
     /// Where the last poll began. Earlier batches are those of a missed period.
     read_from: Timestamp,
+    /// The time of the last look for new scrapes, and when the next may be.
+    looked_at: Timestamp,
+    looks_from: Timestamp,
+    stalls: Stalls,
     intervals: Intervals,
     /// The interval that is published next.
     waiting: Option<(Timestamp, Vec<SignalBatch>)>,
@@ -78,6 +90,9 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             next_discovery: Timestamp(0),
             read_from: Timestamp(0),
             read_until: None,
+            looked_at: Timestamp(0),
+            looks_from: Timestamp(0),
+            stalls: Stalls::default(),
             intervals: Intervals::default(),
             waiting: None,
             partial_reads: 0,
@@ -170,7 +185,8 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
 
     async fn publish(&self, at: Timestamp, batches: &[SignalBatch]) -> PortResult<()> {
         // The bus would take the late batches of an interval for copies of its earlier ones.
-        let late = (at <= self.read_from).then(|| format!(" after {}", self.read_from));
+        let is_late = at <= self.read_from.max(self.looked_at);
+        let late = is_late.then(|| format!(" after {} {}", self.read_from, self.looked_at));
         let late = late.as_deref().unwrap_or_default();
         let (bus, cluster, mut sends) = (&self.bus, &self.cluster, Vec::new());
         for lane in publishing_lanes(batches) {
@@ -187,11 +203,12 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             });
         }
         futures::future::try_join_all(sends).await?;
+        // A look leaves out the other metrics, so a restart must not continue from it.
+        let progress = Some(at.max(self.read_from))
+            .min(self.read_until)
+            .unwrap_or(at);
         self.bus
-            .put(
-                &self.progress_topic(),
-                at.max(self.read_from).0.to_string().into_bytes(),
-            )
+            .put(&self.progress_topic(), progress.0.to_string().into_bytes())
             .await
     }
 
@@ -228,11 +245,54 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             .read_until
             .is_some_and(|until| now.since_ms(until) >= interval_ms + INGESTION_DELAY_MS);
         let wait_ms = interval_ms - now.plus_ms(-INGESTION_DELAY_MS).0.rem_euclid(interval_ms);
+        let look_ms = LOOK_EVERY_MS - now.plus_ms(-LOOK_DELAY_MS).0.rem_euclid(LOOK_EVERY_MS);
         if is_behind {
             HISTORY_PUBLISH_PAUSE
+        } else if self.follows_scrapes() {
+            Duration::from_millis(wait_ms.min(look_ms).unsigned_abs())
         } else {
             Duration::from_millis(wait_ms.unsigned_abs())
         }
+    }
+
+    /// Returns true if the metrics of requests are few enough to be read after each scrape. Detection
+    /// compares them with each other, so this holds for all or none.
+    fn follows_scrapes(&self) -> bool {
+        let mut of_requests = self
+            .readers
+            .iter()
+            .filter(|reader| reader.request_senders().is_some());
+        of_requests
+            .clone()
+            .any(|reader| reader.interval_ms > LOOK_EVERY_MS)
+            && of_requests.all(|reader| !reader.is_large())
+    }
+
+    /// Reads the requests that were scraped since the last interval or look.
+    async fn look_for_scrapes(&mut self, now: Timestamp) {
+        let at = QueryRange::between(now, now.plus_ms(-LOOK_DELAY_MS), LOOK_EVERY_MS).last;
+        let is_read = |reader: &MetricReader| reader.failure.is_none();
+        if at == self.looked_at
+            || now < self.looks_from
+            || !self.follows_scrapes()
+            || !self.readers.iter().all(is_read)
+        {
+            return;
+        }
+        self.looked_at = at;
+        let mut answers = Vec::new();
+        for reader in &mut self.readers {
+            let source = (&self.server, &*self.matchers);
+            let answer = read_new_scrapes(reader, source, at).await;
+            // The next interval reads what this has missed, and reports a failure that lasts.
+            if answer.as_ref().is_err_and(is_too_much) {
+                self.looks_from = now.plus_ms(LOOK_PAUSE_MS);
+            }
+            let Ok(answer) = answer else { break };
+            answers.push(answer);
+        }
+        self.intervals.add(&self.cluster, &self.readers, answers);
+        self.waiting = self.convert_next_interval();
     }
 
     async fn read_next_intervals(&mut self, now: Timestamp) -> PortResult<()> {
@@ -258,11 +318,11 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             let answers = self.query_all([oldest, from, until, now], span_ms).await?;
             self.intervals.add(&self.cluster, &self.readers, answers);
             self.waiting = self.convert_next_interval();
-            self.was_empty = self.waiting.is_none();
             self.read_from = from;
             self.read_until = Some(until);
         } else {
             self.read_until = Some(from);
+            self.look_for_scrapes(now).await;
         }
         Ok(())
     }
@@ -285,6 +345,10 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             until,
             span_ms,
         };
+        let steps = QueryRange::between(from, until, self.interval_ms());
+        let query = with_matchers(NEWEST_SCRAPE_QUERY, matchers);
+        let newest_scrapes = unless_too_much(server.query_range(&query, steps).await)?;
+        let follows_scrapes = self.follows_scrapes();
         let mut readings = Vec::new();
         for reader in &mut self.readers {
             let reading = reader.read(&poll).await?;
@@ -292,17 +356,46 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
                 poll.has_timed_out |= matches!(error, PortError::Timeout { .. });
                 require_answer(server, matchers).await?;
             }
-            readings.push(reading);
+            let mut times = Vec::new();
+            let steps = reading
+                .series
+                .iter()
+                .flat_map(|series| &series.points)
+                .map(|(at, _)| *at);
+            if let Some(senders) = reader.request_senders().filter(|_| follows_scrapes)
+                && let Some((first, last)) = steps.clone().min().zip(steps.max())
+            {
+                let range = QueryRange {
+                    first,
+                    last,
+                    step_ms: reader.interval_ms,
+                };
+                times = unless_too_much(
+                    reader
+                        .read_scrape_times((server, matchers), senders, range)
+                        .await,
+                )?;
+            }
+            readings.push((reading, times));
         }
-        let accepted = self
-            .readers
-            .iter_mut()
-            .zip(readings)
-            .map(|(reader, reading)| {
-                reader.cursors = reading.cursors;
-                reading.series
-            });
-        Ok(accepted.collect())
+        self.stalls.observe(&newest_scrapes, oldest);
+        self.was_empty = true;
+        let mut accepted = Vec::new();
+        for (reader, (mut reading, times)) in self.readers.iter_mut().zip(readings) {
+            reader.cursors = reading.cursors;
+            if times.is_empty() {
+                self.stalls
+                    .remove_repeats(&mut reading.series, reader.interval_ms);
+            }
+            self.was_empty &= reading.series.iter().all(|series| series.points.is_empty());
+            if let Some(senders) = reader.request_senders().filter(|_| !times.is_empty()) {
+                reader
+                    .scrapes
+                    .pass_on(&mut reading.series, &times, senders, reader.interval_ms);
+            }
+            accepted.push(reading.series);
+        }
+        Ok(accepted)
     }
 
     fn convert_next_interval(&mut self) -> Option<(Timestamp, Vec<SignalBatch>)> {
@@ -313,4 +406,40 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
         }
         Some((at, batches.finish().0))
     }
+}
+
+/// A query about scrapes only refines the others, so they go on without it.
+fn unless_too_much(answer: PortResult<Vec<Series>>) -> PortResult<Vec<Series>> {
+    match answer {
+        Err(error) if is_too_much(&error) => Ok(Vec::new()),
+        answer => answer,
+    }
+}
+
+async fn read_new_scrapes<T: Transport>(
+    reader: &mut MetricReader,
+    (server, matchers): (&Prometheus<T>, &str),
+    at: Timestamp,
+) -> PortResult<Vec<Series>> {
+    let Some(senders) = reader.request_senders() else {
+        return Ok(Vec::new());
+    };
+    let step_ms = reader.interval_ms;
+    let range = QueryRange {
+        first: at,
+        last: at,
+        step_ms,
+    };
+    let times = reader
+        .read_scrape_times((server, matchers), senders, range)
+        .await?;
+    if !reader.scrapes.has_news(&times, senders, step_ms) {
+        return Ok(Vec::new());
+    }
+    let query = fill_query(&reader.measure.query, step_ms, matchers);
+    let mut series = server.query_range(&query, range).await?;
+    reader
+        .scrapes
+        .pass_on(&mut series, &times, senders, step_ms);
+    Ok(series)
 }

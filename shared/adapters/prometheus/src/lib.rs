@@ -17,6 +17,7 @@ mod past;
 mod reader;
 mod requests;
 mod routes;
+mod scrapes;
 mod server;
 mod shard;
 mod signals;

@@ -5,11 +5,13 @@ use super::attention::Attention;
 use super::measures::{MetricQuery, MetricQueryKind, fill_query, with_matchers, without_repeats};
 use super::requests::counts_and_buckets_queries;
 use super::routes::Routes;
+use super::scrapes::{PassedScrapes, SenderLabels, scrape_times_query};
 use super::server::{Prometheus, QueryRange, Transport};
 use super::shard::{SeriesCounts, Shard};
 use super::survey::require_answer;
 use picket_core::config::RequestMetricUnit;
 use picket_core::ports::{PortError, PortResult};
+use picket_core::request_metrics::NOT_FOUND_METRIC;
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -71,6 +73,7 @@ pub(super) struct MetricReader {
     /// Empty before the first read.
     pub cursors: Vec<Cursor>,
     pub failure: Option<(Shard, PortError)>,
+    pub scrapes: PassedScrapes,
     cost_max: f64,
     rests_until: Timestamp,
     attention: Attention,
@@ -86,6 +89,7 @@ impl MetricReader {
             routes: Routes::default(),
             cursors: Vec::new(),
             failure: None,
+            scrapes: PassedScrapes::default(),
             cost_max: QUERY_COST_MAX,
             rests_until: Timestamp(0),
             attention: Attention::default(),
@@ -110,6 +114,33 @@ impl MetricReader {
         self.measure
             .shard_labels
             .map_or("namespace", |labels| labels.0)
+    }
+
+    /// Returns the labels of its senders, if the server has the metric and it counts requests.
+    pub fn request_senders(&self) -> Option<SenderLabels> {
+        match &self.measure.kind {
+            _ if self.interval_ms == 0 => None,
+            MetricQueryKind::Requests(metric) => Some(metric.sender),
+            MetricQueryKind::Gauge(NOT_FOUND_METRIC, _) => self.measure.shard_labels,
+            _ => None,
+        }
+    }
+
+    pub fn is_large(&self) -> bool {
+        Shard::ALL.size(&self.counts) > HISTOGRAMS_READ_WHOLE_MAX
+    }
+
+    /// Returns when each of its senders was last scraped, at each step.
+    pub async fn read_scrape_times<T: Transport>(
+        &self,
+        (server, matchers): (&Prometheus<T>, &str),
+        senders: SenderLabels,
+        range: QueryRange,
+    ) -> PortResult<Vec<Series>> {
+        let query = scrape_times_query(&self.measure.source, senders);
+        server
+            .query_range(&with_matchers(&query, matchers), range)
+            .await
     }
 
     /// Estimates how many series the query reads for each that was counted.
@@ -175,7 +206,6 @@ impl MetricReader {
             return Ok(reading);
         };
         let source = (poll.server, poll.matchers);
-        let is_large = Shard::ALL.size(&self.counts) > HISTOGRAMS_READ_WHOLE_MAX;
         let apart = match &self.measure.kind {
             MetricQueryKind::Requests(metric) if self.measure.shard_labels.is_some() => {
                 counts_and_buckets_queries(metric, &self.routes)
@@ -184,7 +214,7 @@ impl MetricReader {
             _ => None,
         };
         match apart {
-            Some((metric, [counts, buckets])) if is_large => {
+            Some((metric, [counts, buckets])) if self.is_large() => {
                 self.read_shards(source, (&counts, 2.0), due, &mut reading)
                     .await?;
                 let turns = self.take_turns(&reading.series, newest);

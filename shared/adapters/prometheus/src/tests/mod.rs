@@ -8,6 +8,7 @@ mod libraries;
 mod library_defaults;
 mod past;
 mod program;
+mod scrapes;
 mod signals;
 mod usage;
 
