@@ -199,6 +199,7 @@ const fn state_label(record: &IncidentRecord) -> &'static str {
         (IncidentStatus::Open, Some(_)) => "needs a person",
         (IncidentStatus::Open, None) => "open",
         _ if record.incident.merged_into.is_some() => "merged",
+        _ if record.incident.has_given_way => "gave way",
         (IncidentStatus::Resolved, _) => "resolved",
     }
 }

@@ -109,6 +109,7 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
         fingerprint: "f".into(),
         service: service_id("pricing"),
         merged_into: None,
+        has_given_way: false,
         subgraph: graph.calls_around(&services),
         services,
         severity: Severity::Three,

@@ -200,6 +200,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 if let Some(case) = self.cases.get_mut(&id) {
                     case.has_recovered = !std::mem::take(&mut case.is_accepted)
                         && incident.merged_into.is_none()
+                        && !incident.has_given_way
                         && view.runs(&incident.service);
                     case.resolve(incident);
                 }

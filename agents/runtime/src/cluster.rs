@@ -326,7 +326,10 @@ impl ClusterView {
             self.detector.blind_spots(),
             self.findings.blind_spots(),
         ];
-        let spots = all.into_iter().flatten();
+        let now = self.last_tick.map(|tick| tick.at).max(self.last_blind_look);
+        let correlators = self.correlators.iter();
+        let limits = correlators.flat_map(|(_, one)| one.blind_spots(now.unwrap_or_default()));
+        let spots = all.into_iter().flatten().chain(limits);
         spots.map(|spot| spot.in_cluster(&self.cluster)).collect()
     }
 
@@ -518,7 +521,7 @@ impl ClusterView {
                 self.unproven.covers(anomaly)
                     || (is_security_event(anomaly) && self.containing.contains(&anomaly.service))
             });
-            let before = correlator.suppressed_incident_count();
+            let known = correlator.blind_spots(now);
             events.extend(correlator.ingest(
                 &anomalies,
                 &self.graph,
@@ -526,14 +529,15 @@ impl ClusterView {
                 seen,
                 now,
             ));
-            let more = correlator.suppressed_incident_count() - before;
-            if more > 0 {
-                let (cluster, open) = (self.cluster.as_str(), correlator.open_incidents().count());
-                tracing::warn!(
-                    cluster,
-                    open,
-                    "incident storm: {more} more problems were merged into open incidents"
-                );
+            for spot in correlator.blind_spots(now) {
+                if known.iter().all(|earlier| earlier.kind != spot.kind) {
+                    tracing::warn!(
+                        cluster = self.cluster.as_str(),
+                        "{} {}",
+                        spot.what,
+                        spot.fix
+                    );
+                }
             }
         }
         events

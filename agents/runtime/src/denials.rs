@@ -118,6 +118,7 @@ mod tests {
             status: IncidentStatus::Open,
             anomalies: Vec::new(),
             merged_into: None,
+            has_given_way: false,
             subgraph: Vec::new(),
         }
     }

@@ -155,6 +155,7 @@ fn incident_state(
             over: false,
             ..entry.state.clone()
         },
+        _ if record.incident.has_given_way => of("gave_way", "gave way at a limit", Tone::Quiet),
         _ if open && record.needs_person_since.is_some() => {
             of("needs_person", "needs a person", Tone::Asks)
         }

@@ -49,6 +49,7 @@ pub(crate) fn build_and_rank_incident(
         fingerprint: String::new(),
         service: services.first()?.clone(),
         merged_into: None,
+        has_given_way: false,
         subgraph: context.graph.calls_around(&services),
         services,
         severity: Severity::Three,

@@ -131,6 +131,7 @@ fn incident(id: &str, service: &ServiceId, at: Timestamp) -> Incident {
         status: IncidentStatus::Open,
         anomalies: Vec::new(),
         merged_into: None,
+        has_given_way: false,
         subgraph: Vec::new(),
     }
 }

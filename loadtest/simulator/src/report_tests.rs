@@ -77,6 +77,7 @@ fn incident(id: &str, name: &str, opened_s: i64, symptom: Symptom) -> Incident {
         status: IncidentStatus::Open,
         anomalies: vec![anomaly],
         merged_into: None,
+        has_given_way: false,
         subgraph: vec![],
     }
 }

@@ -6,6 +6,7 @@ mod flows;
 mod history;
 pub(crate) mod learned;
 pub(crate) mod limits;
+mod metric_loss;
 pub(crate) mod published_weeks;
 mod recovery;
 mod routes;
@@ -83,6 +84,7 @@ pub struct Detector {
     /// The highest recent novelty scores of gauges that have no dedicated detector.
     records: HighestNoveltyScores,
     attributions: Attributions,
+    sources: metric_loss::MetricSources,
 }
 
 impl Detector {
@@ -110,6 +112,7 @@ impl Detector {
             late_ms: 0,
             records: HighestNoveltyScores::default(),
             attributions: Attributions::default(),
+            sources: metric_loss::MetricSources::default(),
         }
     }
 
@@ -247,6 +250,7 @@ impl Detector {
             return self.active.clone();
         }
         self.closed = Some(now);
+        self.sources.tick(now);
         self.forget_ended_services(now);
         self.apply_restored_state();
         self.apply_acceptances(now);

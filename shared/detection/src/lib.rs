@@ -15,7 +15,7 @@
 //! | `seasonal` | swings of load that recur at the same time of the day or week |
 //! | `suppress` | consecutive-breach persistence with hysteresis |
 //! | `harm` | requests that fail or are late, beyond the week of their route |
-//! | `undone` | steady work that ends, and backlogs that grow while their consumers do less |
+//! | `undone` | steady work that ends, and backlogs that grow while their consumers do less, or for an hour |
 //! | `refusals` | answers of 401, 403 and 404 that take the place of successes |
 //! | `connections` | TCP connections that worked and now all fail |
 //! | `forecast` | Theil–Sen line to a bound |

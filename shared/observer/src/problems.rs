@@ -412,8 +412,8 @@ fn make_room(judged: &mut [Judgement], open: &BTreeMap<ServiceId, IncidentRecord
             .filter(|_| is_open)
             .map(|mut record| {
                 record.incident.status = IncidentStatus::Resolved;
-                let why = format!("Not recovered: {INCIDENTS_MAX} graver incidents are open");
-                record.with_decision(Some(why.into()))
+                record.incident.has_given_way = true;
+                record
             });
     }
     left_out.len()

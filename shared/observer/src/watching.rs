@@ -169,6 +169,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 pods: self.pods_of(service),
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
+                has_lost_metrics: self.detector.has_lost_metrics_of(service),
                 quiet_needed_ms: None,
                 usual_start_ms: None,
                 is_amid_shared_fault: (self.problems)
@@ -308,6 +309,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 pods: self.pods_at_permit.remove(&entry.id),
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
+                has_lost_metrics: self.detector.has_lost_metrics_of(service),
                 quiet_needed_ms: self.published.quiet_needed_ms(service),
                 usual_start_ms: self.detector.usual_start_ms(service),
                 is_amid_shared_fault: false,

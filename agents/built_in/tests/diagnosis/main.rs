@@ -208,6 +208,7 @@ impl IncidentScene {
             fingerprint: "f".into(),
             service: services[0].clone(),
             merged_into: None,
+            has_given_way: false,
             subgraph: self.context.graph.calls_around(&services),
             services,
             severity: Severity::Three,

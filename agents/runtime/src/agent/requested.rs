@@ -127,6 +127,7 @@ fn without_symptoms(service: &ServiceId, now: Timestamp) -> Incident {
         updated_at: now,
         status: IncidentStatus::Open,
         merged_into: None,
+        has_given_way: false,
         anomalies: Vec::new(),
         subgraph: Vec::new(),
     }

@@ -35,6 +35,7 @@ fn sample_case() -> IncidentCase {
         status: IncidentStatus::Open,
         anomalies: Vec::new(),
         merged_into: None,
+        has_given_way: false,
         subgraph: Vec::new(),
     };
     IncidentCase::new(incident, Timestamp(5_000), Timestamp(0))

@@ -8,6 +8,7 @@ use picket_core::clues::Clues;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::ServiceId;
 use picket_core::incident::ChangeKind;
+use picket_core::ports::Readings;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_detection::Surroundings;
@@ -18,6 +19,21 @@ const RELEASE_LOOKBACK_MS: i64 = 5 * 60_000;
 
 /// Metrics count a request when it ends, so they may show an outage only this long after it.
 const OUTAGE_MEMORY_MS: i64 = 2 * 60_000;
+
+/// Parts of the errors with which programs say that they cannot reach another.
+const NETWORK_WORDS: [&str; 11] = [
+    "connect",
+    "econn",
+    "dial ",
+    "unreachable",
+    "timeout",
+    "timed out",
+    "no such host",
+    "resol",
+    "getaddrinfo",
+    "unknownhost",
+    "not known",
+];
 
 /// The workloads that have had a ready pod, each with the start and end of a recent time without.
 #[derive(Debug, Default)]
@@ -40,6 +56,22 @@ impl PodLosses {
             }
         }
     }
+}
+
+/// See [`Surroundings::may_be_victims`].
+fn may_be_victim(known: &Readings, is_down: impl Fn(&ServiceId) -> bool) -> bool {
+    let mut callees = known
+        .wiring
+        .iter()
+        .flat_map(|wiring| &wiring.hinted_callees);
+    callees.any(is_down)
+        || known.api.as_deref().is_some_and(|api| {
+            let words = api.last_words().unwrap_or_default().to_lowercase();
+            api.pods
+                .as_ref()
+                .is_some_and(|pods| pods.killed_by.is_some())
+                || NETWORK_WORDS.iter().any(|word| words.contains(word))
+        })
 }
 
 impl ClusterView {
@@ -72,15 +104,24 @@ impl ClusterView {
             });
         let dns = self.detector.cluster_dns(&self.cluster);
         let dns_outage = dns.as_ref().and_then(|dns| *self.pod_losses.0.get(dns)?);
+        let lost_pods: BTreeMap<_, _> = lost.collect();
+        let stalled = self.detector.stalled_workloads(now);
+        let is_down = |one: &ServiceId| lost_pods.contains_key(one) || stalled.contains_key(one);
+        let suspects = services.iter().chain(stalled.keys());
+        let victims = suspects.filter(|one| {
+            self.readings(one)
+                .is_some_and(|known| may_be_victim(known, is_down))
+        });
         Surroundings {
+            may_be_victims: victims.cloned().collect(),
             clues: (services.iter())
                 .map(|one| (one.clone(), self.detector.clues(one, &self.graph, now)))
                 .collect(),
             nodes: self.detector.node_loads(now),
             dns,
             dns_outage: dns_outage.map(|(since, end)| (since, end.unwrap_or(now))),
-            lost_pods: lost.collect(),
-            stalled: self.detector.stalled_workloads(now),
+            lost_pods,
+            stalled,
             releases: releases.map(|change| (change.service, change.at)).collect(),
             broken_by_change: services.iter().filter(is_broken).cloned().collect(),
         }

@@ -193,6 +193,7 @@ impl AgentFindings {
                 updated_at: now,
                 status: IncidentStatus::Open,
                 merged_into: None,
+                has_given_way: false,
                 anomalies: vec![anomaly.clone()],
                 subgraph: Vec::new(),
             });

@@ -242,6 +242,7 @@ fn generate_incident(
         fingerprint: String::new(),
         service: root,
         merged_into: None,
+        has_given_way: false,
         subgraph: graph.calls_around(&touched),
         services: touched,
         severity: Severity::Three,

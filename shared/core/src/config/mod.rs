@@ -147,7 +147,7 @@ section! {
     CorrelationEngine {
         /// Anomalies with the same cause within this window form one incident.
         deduplication_window: Span = Span::from_s(120),
-        /// Maximum number of open incidents per service. Further ones are merged.
+        /// Maximum number of open incidents per service. Beyond it, the least severe gives way.
         max_incidents_per_service: u32 = 5,
     }
 }

@@ -41,6 +41,10 @@ pub struct Incident {
     /// service has not recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merged_into: Option<IncidentId>,
+    /// True if Picket stopped following it at a limit, in favour of graver ones. Its status is
+    /// `Resolved`, but the service has not recovered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_given_way: bool,
     /// The anomalies, ordered by their start; at most [`Incident::ANOMALIES_MAX`].
     pub anomalies: Vec<Anomaly>,
     /// Calls (caller, callee) among its services and their neighbours.

@@ -233,15 +233,10 @@ impl Anomaly {
         }
     }
 
-    /// Returns true for a backlog that has grown for hours without urgency. A stall pages long before.
+    /// Returns true for a backlog that has outgrown its usual size while its consumers keep working.
     #[must_use]
     pub fn is_slow_backlog(&self) -> bool {
-        self.symptom == crate::harm::BACKLOG_GROWING
-            && self
-                .harm
-                .as_ref()
-                .is_some_and(|harm| harm.urgency < Urgency::Page)
-            && self.last_seen.since_ms(self.onset) >= 60 * 60_000
+        self.symptom == crate::harm::BACKLOG_GROWING && self.detector == DetectorKind::Baseline
     }
 
     /// Returns true if TCP connections to `peer` fail. `series` then says so, with the counts.

@@ -4,8 +4,8 @@
 use crate::anomaly::{NOTICEABLE_DELAY_MS, Symptom};
 use serde::{Deserialize, Serialize};
 
-/// A backlog grows while its consumers do less. The anomaly's `object` names the queue, `value` is
-/// its length and `expected` its length before.
+/// A backlog grows while its consumers do less, or for an hour. The anomaly's `object` names the
+/// queue, `value` is its length and `expected` its length before.
 pub const BACKLOG_GROWING: Symptom = Symptom::named("backlog_growing");
 /// Steady work has ended at an hour when it never does. `value` and `expected` are per second.
 pub const WORK_STOPPED: Symptom = Symptom::named("work_stopped");
@@ -64,7 +64,7 @@ pub fn incident_after_ms(share: f64) -> i64 {
 /// Returns how long the harm of an incident must last before it wakes a person.
 #[must_use]
 pub fn page_after_ms(share: f64) -> i64 {
-    ((45_000.0 / share.max(0.0)) as i64).min(PAGE_WAIT_MAX_MS)
+    ((30_000.0 / share.max(0.0)) as i64).min(PAGE_WAIT_MAX_MS)
 }
 
 /// What a measurement calls for.

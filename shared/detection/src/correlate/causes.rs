@@ -127,6 +127,7 @@ impl CommonCauses {
             let recovering = earlier.remove(&one.root).filter(|(leader, at)| {
                 round.seen.since_ms(*at) <= RECOVERY_MS
                     && one.own < OwnFault::Release
+                    && !one.has_own_evidence
                     && one.onset <= at.plus_ms(*round.later_ms.end())
                     && failures.iter().all(|other| other.root != *leader)
             });
@@ -199,6 +200,7 @@ impl CommonCauses {
                 around: round.around,
                 apart_since,
                 is_starved: false,
+                has_own_evidence: round.around.has_own_evidence(root, &harm, round.graph),
                 harm,
                 onset,
                 own,
@@ -280,7 +282,7 @@ fn find_causes(
             let is_explained = (!cause.is_named && around.stalled.contains_key(&one.root))
                 || (is_guess
                     && one.root != cause.root
-                    && one.calls_one_that_is_down(graph, &cause.root));
+                    && (one.has_own_evidence || one.calls_one_that_is_down(graph, &cause.root)));
             !is_explained
                 && is_exposed
                 && may_follow

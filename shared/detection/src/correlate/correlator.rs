@@ -1,6 +1,7 @@
 //! Opens, updates, merges, reopens and resolves incidents.
 
 mod ending;
+mod limits;
 mod merging;
 mod tracked;
 mod undone;
@@ -15,6 +16,7 @@ use super::symptoms::{
     AnomalyRole, anomaly_role, holds_incident_open, is_about_peer, is_outage, is_undone_work,
     may_open_incident,
 };
+use crate::detector::limits::ReachedLimits;
 use picket_core::anomaly::{Anomaly, SHARED_FAULT, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
@@ -45,7 +47,8 @@ pub struct CorrelationSettings {
     pub dedup_window_ms: i64,
     /// Maximum number of open incidents per service.
     pub max_incidents_per_service: usize,
-    /// Maximum number of open incidents in the cluster, not counting those of silent services.
+    /// Maximum number of an agent's open incidents in the cluster, not counting those of silent
+    /// services.
     pub max_incidents: usize,
     /// Time without any of its anomalies after which an incident that has recovered is resolved.
     pub quiet_ms: i64,
@@ -87,7 +90,7 @@ pub enum IncidentEvent {
     Opened(Incident),
     /// The incident's services, severity, root cause or values changed.
     Updated(Incident),
-    /// The incident has recovered, was accepted, or was merged into the incident of its cause.
+    /// The incident has recovered, was accepted, gave way, or was merged into that of its cause.
     Resolved(Incident),
 }
 
@@ -107,6 +110,15 @@ type StandaloneRiskKey = Option<(Symptom, Option<String>)>;
 /// The key by which anomalies are grouped into incidents: the root cause service and, for a risk
 /// with its own incident, that risk.
 type GroupKey = (ServiceId, StandaloneRiskKey);
+
+/// What one round knows besides its anomalies.
+#[derive(Copy, Clone)]
+struct IncidentRound<'a> {
+    graph: &'a ServiceGraph,
+    facts: Option<&'a ClusterFacts>,
+    seen: Timestamp,
+    now: Timestamp,
+}
 
 /// Groups the anomalies of one cluster into incidents.
 #[derive(Clone, Debug)]
@@ -128,7 +140,7 @@ pub struct Correlator {
     monitored: BTreeSet<ServiceId>,
     around: Arc<Surroundings>,
     common: CommonCauses,
-    suppressed: u64,
+    limits: ReachedLimits,
 }
 
 impl Correlator {
@@ -147,7 +159,7 @@ impl Correlator {
             monitored: BTreeSet::new(),
             around: Arc::default(),
             common: CommonCauses::default(),
-            suppressed: 0,
+            limits: ReachedLimits::default(),
         }
     }
 
@@ -176,12 +188,6 @@ impl Correlator {
                 && (self.common.is_named(&one.service)
                     || now.since_ms(one.opened_at) < GUESS_MAX_MS)
         })
-    }
-
-    /// Returns how often an incident was not opened because a limit was reached.
-    #[must_use]
-    pub const fn suppressed_incident_count(&self) -> u64 {
-        self.suppressed
     }
 
     /// Sets the services that report the requests that they serve
@@ -267,13 +273,18 @@ impl Correlator {
             later_ms: &later_ms,
             seen,
         };
+        let open_roots = self.open.iter().map(|o| &o.incident.service);
+        let were_shared = open_roots
+            .filter(|root| self.common.is_root(root))
+            .cloned()
+            .collect();
         let shared = self.common.assign(round, &mut roots).into_iter();
         let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = shared
             .map(|a| ((a.service.clone(), None), vec![a]))
             .collect();
         let mut events = Vec::new();
         self.update_roots(&mut roots, &anomalies, now, &mut events);
-        self.release_former_victims(&roots, &anomalies);
+        self.release_former_victims(&roots, &were_shared, &anomalies);
 
         for anomaly in &anomalies {
             let root = roots.get(&anomaly.service).filter(|root| {
@@ -329,16 +340,22 @@ impl Correlator {
         self.drop_harmless_groups(&mut groups);
         self.attach_context_anomalies(&anomalies, graph, &mut groups);
         (self.waiting).retain(|root, _| groups.contains_key(&(root.clone(), None)));
-        let open_before = self.open.len();
+        let round = IncidentRound {
+            graph,
+            facts,
+            seen,
+            now,
+        };
         for (place, group) in groups {
-            events.extend(self.open_or_update_incident(place, group, graph, facts, seen, now));
+            self.open_or_update_incident(place, group, round, &mut events);
         }
-        if (self.open[open_before..].iter()).any(|o| o.incident.shared_fault().is_some()) {
+        if (events.iter())
+            .any(|e| matches!(e, IncidentEvent::Opened(new) if new.shared_fault().is_some()))
+        {
             self.update_roots(&mut roots, &anomalies, now, &mut events);
         }
         for (root, group) in self.place_undone_work(undone, graph, seen, now, &mut events) {
-            let place = (root, None);
-            events.extend(self.open_or_update_incident(place, group, graph, facts, seen, now));
+            self.open_or_update_incident((root, None), group, round, &mut events);
         }
         self.report_harm(graph, facts, now, &mut events);
         self.resolve_quiet_incidents(graph, facts, now, &mut events);
@@ -401,11 +418,14 @@ impl Correlator {
         &mut self,
         (root, subject): GroupKey,
         group: Vec<Anomaly>,
-        graph: &ServiceGraph,
-        facts: Option<&ClusterFacts>,
-        seen: Timestamp,
-        now: Timestamp,
-    ) -> Option<IncidentEvent> {
+        IncidentRound {
+            graph,
+            facts,
+            seen,
+            now,
+        }: IncidentRound<'_>,
+        events: &mut Vec<IncidentEvent>,
+    ) {
         if let Some(open) = self
             .open
             .iter_mut()
@@ -418,65 +438,42 @@ impl Correlator {
             if changed || now.since_ms(open.reported) >= self.settings.refresh_ms {
                 open.incident.updated_at = now;
                 open.reported = now;
-                return Some(IncidentEvent::Updated(open.incident.clone()));
+                events.push(IncidentEvent::Updated(open.incident.clone()));
             }
-            return None;
+            return;
         }
         if !group.iter().any(may_open_incident)
             || (subject.is_none() && self.should_wait_for_callee(&root, &group, seen, now))
         {
-            return None;
+            return;
         }
         let root_symptom = root_symptom(&root, &group);
         let print = incident_fingerprint(&root, root_symptom, subject.as_ref());
-        let is_active = |o: &&TrackedIncident| {
-            !o.awaits_recovery || now.since_ms(o.last_active) < self.settings.quiet_ms
-        };
-        if self.open.iter().filter(is_active).count() >= self.settings.max_incidents
-            || self
-                .open
-                .iter()
-                .filter(|o| o.incident.service == root)
-                .count()
-                >= self.settings.max_incidents_per_service
-        {
-            self.suppressed += 1;
-            // The limit on open incidents is reached, so add the anomalies to an existing one.
-            if let Some(open) = self
-                .open
-                .iter_mut()
-                .filter(|o| o.incident.service == root)
-                .min_by_key(|o| o.subject.is_some())
-            {
-                open.add_anomalies(group);
-            }
-            return None;
-        }
         let again = self.resolved.iter().position(|o| {
             now.since_ms(o.incident.updated_at) <= self.settings.dedup_window_ms
                 && (o.incident.fingerprint == print || o.is_recurrence(&root, &subject, &group))
         });
-        let mut open = match again.and_then(|i| self.resolved.remove(i)) {
-            Some(mut open) => {
-                open.reopen(&group);
-                open
-            }
-            None => {
-                let id = IncidentId(format!(
-                    "{}-{}-{}",
-                    self.settings.id_prefix, self.cluster, self.next
-                ));
-                self.next += 1;
-                TrackedIncident::new(id, root, subject, root_symptom, print, now)
-            }
+        let mut open = if let Some(place) = again {
+            let mut open = self.resolved[place].clone();
+            open.reopen(&group);
+            open
+        } else {
+            let id = format!("{}-{}-{}", self.settings.id_prefix, self.cluster, self.next);
+            TrackedIncident::new(IncidentId(id), root, subject, root_symptom, print, now)
         };
         (open.last_active, open.root_seen, open.reported) = (now, seen, now);
         open.add_anomalies(group);
         open.rebuild_incident(graph, facts);
         open.incident.updated_at = now;
-        let event = IncidentEvent::Opened(open.incident.clone());
+        if !self.make_room_for(&open, now, events) {
+            return self.add_to_incident_of_service(open);
+        }
+        match again {
+            Some(place) => drop(self.resolved.remove(place)),
+            None => self.next += 1,
+        }
+        events.push(IncidentEvent::Opened(open.incident.clone()));
         self.open.push(open);
-        Some(event)
     }
 
     /// Returns true if opening an incident should wait because only callers show anomalies. The

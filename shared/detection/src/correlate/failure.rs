@@ -31,6 +31,9 @@ pub struct Surroundings {
     pub lost_pods: BTreeMap<ServiceId, Timestamp>,
     /// Since when each workload that was busy has used no CPU at all.
     pub stalled: BTreeMap<ServiceId, Timestamp>,
+    /// The workloads that may crash or hang because of something else: a probe kills them, their
+    /// last words are about the network, or they name a workload that is down.
+    pub may_be_victims: BTreeSet<ServiceId>,
     pub releases: Vec<(ServiceId, Timestamp)>,
     /// The workloads whose failure the change of an object explains.
     pub broken_by_change: BTreeSet<ServiceId>,
@@ -51,6 +54,26 @@ pub(super) enum OwnFault {
 impl Surroundings {
     pub(super) fn has(&self, service: &ServiceId, holds: impl Fn(&Clues) -> bool) -> bool {
         self.clues.get(service).is_some_and(holds)
+    }
+
+    fn is_down(&self, service: &ServiceId) -> bool {
+        self.stalled.contains_key(service) || self.lost_pods.contains_key(service)
+    }
+
+    /// See [`Failure::has_own_evidence`].
+    pub(super) fn has_own_evidence(
+        &self,
+        root: &ServiceId,
+        harm: &[&Anomaly],
+        graph: &ServiceGraph,
+    ) -> bool {
+        let crashes = |a: &&Anomaly| a.service == *root && a.symptom == Symptom::CrashLoop;
+        (self.stalled.contains_key(root) || harm.iter().any(crashes))
+            && !self.may_be_victims.contains(root)
+            && !graph
+                .dependencies(root)
+                .keys()
+                .any(|callee| callee != root && self.is_down(callee))
     }
 
     pub(super) fn own_fault(
@@ -103,6 +126,9 @@ pub(super) struct Failure<'a> {
     pub harm: Vec<&'a Anomaly>,
     pub onset: Timestamp,
     pub own: OwnFault,
+    /// Whether the root keeps crashing or hangs, and nothing suggests that it is a victim. That
+    /// others fail at the same time then says nothing about its cause.
+    pub has_own_evidence: bool,
     /// Whether it is known for long enough that a change behind it would have been found.
     pub is_settled: bool,
     /// Since when it has had errors that no shared cause explained.
@@ -227,8 +253,8 @@ impl Failure<'_> {
             || errors.any(|e| e.first_at > time)
     }
 
-    /// Returns true for errors that a slow node does not explain: they come quickly, hit most
-    /// requests, or did either before the node slowed them down.
+    /// Returns true for what a slow node does not explain: evidence of its own, or errors that come
+    /// quickly, hit most requests, or did either before the node slowed them down.
     pub fn stands_out(&self) -> bool {
         let is_out = |a: &&Anomaly| {
             a.peer.is_none() && failing_share(a).map(Degree::of) == Some(Degree::Outage)
@@ -236,7 +262,8 @@ impl Failure<'_> {
         // A starved workload loses its pods when its probes time out.
         let has_pods = !self.around.lost_pods.contains_key(&self.root);
         !self.is_starved
-            && (self.apart_since.is_some()
+            && (self.has_own_evidence
+                || self.apart_since.is_some()
                 || self.fails_by_itself()
                 || (has_pods && self.harm.iter().any(is_out)))
     }
@@ -244,11 +271,8 @@ impl Failure<'_> {
     /// Returns true if a workload that the root is known to call, other than `besides`, hangs or has
     /// no pods. That explains it better than what only happened at the same time.
     pub fn calls_one_that_is_down(&self, graph: &ServiceGraph, besides: &ServiceId) -> bool {
-        let (stalled, lost) = (&self.around.stalled, &self.around.lost_pods);
-        let is_down =
-            |callee: &ServiceId| stalled.contains_key(callee) || lost.contains_key(callee);
         let mut callees = graph.dependencies(&self.root).into_keys();
-        !self.is_starved && callees.any(|callee| callee != *besides && is_down(&callee))
+        !self.is_starved && callees.any(|callee| callee != *besides && self.around.is_down(&callee))
     }
 
     /// Returns true if requests fail quickly, which no lack of CPU explains while the root has pods.

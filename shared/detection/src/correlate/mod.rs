@@ -20,7 +20,7 @@ mod symptoms;
 
 pub use correlator::{CorrelationSettings, Correlator, IncidentEvent};
 pub use failure::Surroundings;
-pub(crate) use symptoms::needs_evidence_of_recovery;
+pub(crate) use symptoms::{holds_incident_open, needs_evidence_of_recovery};
 
 #[cfg(test)]
 mod tests;

@@ -34,7 +34,10 @@ pub(super) fn leader<'a>(
     apart_ms: &RangeInclusive<i64>,
 ) -> Option<&'a ServiceId> {
     let around = of.around;
-    if of.own == OwnFault::Certain || !around.has(&of.root, |clues| clues.callees_unknown) {
+    if of.own == OwnFault::Certain
+        || of.has_own_evidence
+        || !around.has(&of.root, |clues| clues.callees_unknown)
+    {
         return None;
     }
     let is_near = |other: &ServiceId, since: Timestamp, own: OwnFault| {

@@ -143,8 +143,8 @@ impl<'a> Search<'a> {
         !one.own_error(self.now).is_none_or(is_elsewhere)
     }
 
-    /// Takes out the failures that a cause without a name must not explain: those with errors of
-    /// their own, and those that have waited long enough for a remedy.
+    /// Takes out the failures that a cause without a name must not explain: those with evidence
+    /// of their own, and those that have waited long enough for a remedy.
     pub fn take_beyond_guessing(&mut self) -> Vec<Failure<'a>> {
         let is_grave = |one: &Failure<'_>| !one.is_only_slow() || one.waits();
         let are_few = self.select(is_grave).len() <= COINCIDENCE_MAX;
@@ -155,7 +155,8 @@ impl<'a> Search<'a> {
                 || self.around.stalled.contains_key(&one.root)
                 || (are_few && is_grave(one));
             let apart_ms = one.apart_since.map(|since| self.now.since_ms(since));
-            (is_overdue && may_have_remedy)
+            one.has_own_evidence
+                || (is_overdue && may_have_remedy)
                 || apart_ms > Some(self.together_ms + TOGETHER_MS)
                 || (one.stands_out() && self.has_unique_error(one))
         });

@@ -49,6 +49,7 @@ impl Starvation {
         let is_broken =
             |(service, share)| share >= BROKEN_SHARE && !self.struggling.contains_key(service);
         one.own >= OwnFault::Release
+            || one.has_own_evidence
             || one.apart_since.is_some()
             || one.fails_by_itself()
             || failing_shares(one).any(is_broken)

@@ -1,5 +1,6 @@
 //! Classifies symptoms for correlation.
 
+use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
 use picket_core::harm::{BACKLOG_GROWING, BUDGET_BURNING, Degree, WORK_STOPPED};
 use picket_core::ids::AgentKind;
@@ -48,10 +49,27 @@ pub(super) fn is_only_evidence(anomaly: &Anomaly) -> bool {
 }
 
 /// Returns true for confirmed harm and for other faults. A shared cause counts only by its victims.
-pub(super) fn holds_incident_open(anomaly: &Anomaly) -> bool {
+pub(crate) fn holds_incident_open(anomaly: &Anomaly) -> bool {
     anomaly_role(anomaly) != AnomalyRole::Context
         && anomaly.symptom != SHARED_FAULT
         && !is_only_evidence(anomaly)
+}
+
+/// Returns true for an anomaly that would not page by itself.
+pub(super) fn is_informational(anomaly: &Anomaly) -> bool {
+    match (anomaly.alert_level(), anomaly.symptom) {
+        (Some(level), _) => level == Level::Info,
+        (None, Symptom::Restarts) => anomaly.value <= 1.0,
+        (None, Symptom::OverRequested | Symptom::Idle) => true,
+        (None, _) => !holds_incident_open(anomaly),
+    }
+}
+
+/// Orders the anomalies of a full incident. A measured fault counts like a critical alert.
+pub(super) fn importance(anomaly: &Anomaly) -> (bool, Option<Level>) {
+    let level = anomaly.alert_level().unwrap_or(Level::Critical);
+    let is_fault = anomaly.symptom == SHARED_FAULT || !is_informational(anomaly);
+    (!anomaly.is_harmless(), is_fault.then_some(level))
 }
 
 /// Like [`holds_incident_open`], but false for harm that is already ending.

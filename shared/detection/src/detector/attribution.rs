@@ -80,6 +80,9 @@ impl Detector {
         self.attributions.previous = Some((key, is_metric.then_some(at)));
         // Senders report many metrics at once, and the first tells all about their resource.
         if !is_metric || previous != self.attributions.previous {
+            if is_metric {
+                self.sources.record_report(signal.resource());
+            }
             if found.is_lasting {
                 let owner = self.services.id_at(found.position);
                 self.directory.learn_name(resource, owner, at);

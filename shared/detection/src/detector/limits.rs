@@ -15,6 +15,8 @@ pub(crate) enum Limit {
     Events,
     Gauges,
     Alerts,
+    Incidents,
+    IncidentsOfService,
     Connections,
     Graph,
     RemoteWrite,
@@ -65,8 +67,18 @@ impl Limit {
             ],
             Self::Alerts => [
                 "alerts",
-                "Too many alerts fire at once, so further ones open no incident",
+                "Too many alerts fire at once, so the least severe open no incident",
                 "Route fewer alerts to Picket.",
+            ],
+            Self::Incidents => [
+                "incidents",
+                "Too many incidents are open, so the least severe problems have none and do not page",
+                "Repair or accept the open incidents, or route fewer alerts to Picket.",
+            ],
+            Self::IncidentsOfService => [
+                "incidents_of_service",
+                "A service has too many open incidents, so its least severe problems have none of their own",
+                "Raise detection.correlation_engine.max_incidents_per_service.",
             ],
             Self::Connections => [
                 "connections",

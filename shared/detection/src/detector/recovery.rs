@@ -51,8 +51,8 @@ impl Acceptance {
 
 impl Detector {
     /// Returns true if measurements show that the incident's anomalies, which are no longer
-    /// reported, have ended. A service that was dropped at `services_max` counts as recovered, which
-    /// bounds the number of incidents.
+    /// reported, have ended. It is also true for what a limit has dropped, which bounds the number of
+    /// incidents. Those end as having given way.
     #[must_use]
     pub fn has_recovered<'a>(
         &self,
@@ -61,6 +61,9 @@ impl Detector {
     ) -> bool {
         let mut anomalies = anomalies.into_iter();
         anomalies.all(|anomaly| {
+            if self.is_out_of_sight(anomaly) {
+                return false;
+            }
             if anomaly.is_about_connections() {
                 return !self.connections.lasts(anomaly);
             }
@@ -71,6 +74,12 @@ impl Detector {
             !needs_evidence_of_recovery(anomaly)
                 || state.is_none_or(|state| state.has_recovered(anomaly, now, &self.settings))
         })
+    }
+
+    /// Returns true if a limit has dropped the anomaly's alert or service.
+    pub(crate) fn has_dropped(&self, anomaly: &Anomaly) -> bool {
+        self.alerts.has_dropped(anomaly)
+            || (anomaly.confirmed_harm().is_some() && !self.has_seen(&anomaly.service))
     }
 
     pub(crate) fn is_deleted(&self, service: &ServiceId) -> bool {

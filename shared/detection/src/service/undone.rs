@@ -176,6 +176,7 @@ impl ServiceState {
             let is_new = queue.bytes().filter(u8::is_ascii_digit).count() >= 4;
             if let Some([first, _]) = redis.filter(|_| point.name == REDIS_LENGTH && !is_new) {
                 watch.backlog.was_empty_for(at.since_ms(first).max(0));
+                watch.creep.was_empty_for(at.since_ms(first).max(0));
             }
         }
         let series = match reading.is_length {
@@ -271,13 +272,12 @@ impl ServiceState {
                 } else {
                     Direction::Up
                 };
-                let mut one = self.new_detection(
-                    symptom,
-                    DetectorKind::Direct,
-                    name,
-                    DIRECT_SCORE,
-                    direction,
-                );
+                let detector = if found.is_slow {
+                    DetectorKind::Baseline
+                } else {
+                    DetectorKind::Direct
+                };
+                let mut one = self.new_detection(symptom, detector, name, DIRECT_SCORE, direction);
                 let a = &mut one.anomaly;
                 (a.value, a.expected, a.harm) = (found.value, found.expected, Some(found.harm));
                 a.onset = self.arrival.local_time(found.onset);
@@ -302,10 +302,8 @@ impl ServiceState {
             if watch.stop.shortfall().is_some_and(is_seen) {
                 watch.stop.accept();
             }
-            if watch.backlog.shortfall().is_some_and(is_seen) {
+            if watch.shortfalls()[1].is_some_and(is_seen) {
                 watch.backlog.accept();
-            }
-            if watch.creep.found.as_ref().is_some_and(is_seen) {
                 watch.creep.accept();
             }
         }
@@ -322,13 +320,14 @@ impl ServiceState {
                 value: anomaly.value,
                 expected: anomaly.expected,
                 harm: harm.clone(),
+                is_slow: anomaly.is_slow_backlog(),
             };
             watch.queue.clone_from(&anomaly.object);
             watch.is_silent_when_idle |= anomaly.series == TASKS;
             if anomaly.symptom == WORK_STOPPED {
                 watch.stop.inherit(found);
-            } else if anomaly.is_slow_backlog() {
-                watch.creep.found = Some(found);
+            } else if found.is_slow {
+                watch.creep.inherit(found);
             } else {
                 watch.backlog.inherit(found);
             }

@@ -47,6 +47,8 @@ pub(crate) struct Shortfall {
     pub value: f64,
     pub expected: f64,
     pub harm: Harm,
+    /// True for a backlog whose consumers keep working.
+    pub is_slow: bool,
 }
 
 impl Shortfall {

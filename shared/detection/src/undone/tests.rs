@@ -198,35 +198,49 @@ fn silent_spans_count_only_while_other_spans_arrive() {
     }
 }
 
-/// Returns the minutes at which a report begins and ends. The consumers can do 10 messages a second.
-fn creeps(days: i64, arrivals: fn(i64) -> f64) -> Vec<i64> {
-    let (mut watch, mut length, mut changes) = (CreepWatch::default(), 0.0_f64, Vec::new());
-    for minute in 0..days * DAY {
-        length = (length + 60.0 * (arrivals(minute) - 10.0)).max(0.0);
-        let at = START.plus_ms(minute * MINUTE_MS);
-        watch.observe(
-            Step {
-                at,
-                ms: MINUTE_MS,
-                done: 600.0,
-            },
-            length,
-        );
-        let urgency = watch.found.as_ref().map(|found| found.harm.urgency);
-        assert_ne!(urgency, Some(Urgency::Page));
-        if urgency.is_some() != (changes.len() % 2 == 1) {
-            changes.push(minute);
-        }
-    }
-    changes
+/// Returns the minutes at which pages begin and end. The consumers can do 10 messages a second, and
+/// always leave `usual` ones waiting.
+fn creeps(step_s: i64, minutes: i64, usual: f64, arrivals: impl Fn(i64) -> f64) -> Vec<i64> {
+    let (mut watch, mut seed, mut length) = (CreepWatch::default(), 1, usual);
+    let second = |minute| {
+        length += draw(arrivals(minute), &mut seed);
+        let done = (length - usual).min(10.0);
+        length -= done;
+        (done, length)
+    };
+    pages(step_s, minutes, second, |step, length| {
+        watch.observe(step, length, true);
+        watch.shortfall().map(|found| found.harm.urgency)
+    })
 }
 
 #[test]
-fn a_backlog_that_grows_for_hours_is_reported_unless_it_does_so_every_day() {
-    let once = |m| 9.0 + when((3 * DAY..3 * DAY + 600).contains(&m), 2.0);
-    assert_eq!(creeps(5, once), [3 * DAY + 180, 3 * DAY + 899]);
-    assert_eq!(creeps(5, |m| 9.0 + when(m % DAY < 600, 2.0)), [0; 0]);
-    assert_eq!(creeps(5, |_| 11.0), [0; 0]);
+fn a_backlog_that_has_grown_for_an_hour_pages_once() {
+    for step_s in STEPS_S {
+        for usual in [0.0, 500.0] {
+            let arrivals = |m| 9.0 + when((25..265).contains(&m), 2.0);
+            assert_eq!(creeps(step_s, 600, usual, arrivals), [85, 385], "{step_s}");
+        }
+    }
+    // It is long already, and takes 150 minutes to become four times as long.
+    assert_eq!(
+        creeps(60, 600, 3_000.0, |m| 9.0 + when(m >= 25, 2.0)),
+        [175]
+    );
+}
+
+#[test]
+fn batches_stay_quiet_and_hide_no_backlog_at_another_hour() {
+    let at_once = |m| 5.0 + when(m % DAY == 120, 2_000.0);
+    assert_eq!(creeps(60, 3 * DAY, 0.0, at_once), [0; 0]);
+    let short = |m| 9.0 + when((120..170).contains(&(m % DAY)), 20.0);
+    assert_eq!(creeps(60, 3 * DAY, 0.0, short), [0; 0]);
+    // Only the first night of a long batch is news, although each begins later than the one before.
+    let long = |m: i64| 5.0 + when((120..300).contains(&(m % (DAY + 40))), 10.0);
+    assert_eq!(creeps(60, 5 * DAY, 0.0, long), [180, 390]);
+    let noon = 2 * DAY + 720;
+    let both = |m| long(m) + when(m >= noon, 6.0);
+    assert_eq!(creeps(60, noon + 240, 0.0, both), [180, 390, noon + 60]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Watches one kind of work: the requests of a service, its tasks, or a queue.
 
 use super::backlog::{BacklogWatch, PastRise};
-use super::creep::CreepWatch;
+use super::creep::{CreepWatch, PastCreep};
 use super::meter::WorkMeter;
 use super::queue::{QueueSeries, is_parking_queue};
 use super::stop::{StopHabits, StopWatch};
@@ -22,14 +22,13 @@ const ENDED_MS: i64 = 10_000;
 pub(crate) struct WorkHabits {
     stops: StopHabits,
     rises: Vec<PastRise>,
-    /// The greatest length of a queue on each day.
-    peaks: Vec<(i64, f64)>,
+    creeps: Vec<PastCreep>,
 }
 
 impl WorkHabits {
     /// Orders histories by their length.
     pub fn extent(&self) -> usize {
-        self.stops.known_hours() + self.rises.len() + self.peaks.len()
+        self.stops.known_hours() + self.rises.len() + self.creeps.len()
     }
 }
 
@@ -77,7 +76,7 @@ impl WorkWatch {
     pub fn shortfalls(&self) -> [Option<&Shortfall>; 2] {
         [
             self.stop.shortfall(),
-            self.backlog.shortfall().or(self.creep.found.as_ref()),
+            self.backlog.shortfall().or(self.creep.shortfall()),
         ]
     }
 
@@ -93,21 +92,25 @@ impl WorkWatch {
         WorkHabits {
             stops: self.stop.habits.clone(),
             rises: self.backlog.past.clone(),
-            peaks: self.creep.peaks.clone(),
+            creeps: self.creep.past.clone(),
         }
     }
 
     pub fn restore(&mut self, habits: WorkHabits) {
         if habits.extent() > self.habits().extent() {
             (self.stop.habits, self.backlog.past) = (habits.stops, habits.rises);
-            self.creep.peaks = habits.peaks;
+            self.creep.past = habits.creeps;
         }
     }
 
     /// Temporary queues come and go, and have no habits to keep.
     pub fn is_forgotten(&self, now: Timestamp) -> bool {
         let silent_ms = now.since_ms(self.seen_at);
-        let is_new = || self.backlog.past.is_empty() && self.stop.habits.known_hours() < 24;
+        let is_new = || {
+            self.backlog.past.is_empty()
+                && self.creep.past.is_empty()
+                && self.stop.habits.known_hours() < 24
+        };
         silent_ms > HOUR_MS && !self.is_harmed() && (silent_ms > MEMORY_MS || is_new())
     }
 
@@ -164,7 +167,7 @@ impl WorkWatch {
                 self.backlog.excuse_rise();
             }
             self.backlog.observe(step, length, is_counted, around.sigma);
-            self.creep.observe(step, length);
+            self.creep.observe(step, length, is_counted);
             self.used[1] = Some(step);
         }
     }

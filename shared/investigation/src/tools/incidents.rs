@@ -144,6 +144,7 @@ fn summary(record: &IncidentRecord) -> String {
     let symptoms = Vec::from_iter(incident.symptoms().iter().map(variant_name)).join(", ");
     let state = match incident.status {
         IncidentStatus::Open => "still open".to_owned(),
+        _ if incident.has_given_way => "gave way at a limit, and may go on".to_owned(),
         IncidentStatus::Resolved => format!("closed {}", incident.updated_at.to_rfc3339()),
     };
     let diagnosis = record.diagnosis.as_ref().map(|one| one.sentence.as_str());

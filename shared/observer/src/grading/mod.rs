@@ -108,9 +108,18 @@ impl WatchedAction {
             good @ Some(Outcome::Recovered { .. }) => self.doubt_recovery().or(good),
             other => other,
         };
-        match &self.trigger {
+        let grade = match &self.trigger {
             Some(watched) => self.grade_by_trigger(watched, measured, now, window_ms),
             None => measured,
+        };
+        let has_lost_metrics = self.after.last().unwrap_or(&self.before).has_lost_metrics;
+        match grade {
+            Some(Outcome::Recovered { .. }) if has_lost_metrics => {
+                let why = "the cluster has lost its metrics, so the effect is unknown".to_owned();
+                (now.since_ms(self.applied_at) >= window_ms)
+                    .then_some(Outcome::Inconclusive { why })
+            }
+            grade => grade,
         }
     }
 
@@ -237,7 +246,10 @@ impl WatchedAction {
             _ => self.applied_at,
         };
         let earliest = begin.max(self.applied_at.plus_ms(IGNORE_SAMPLES_AFTER_WRITE_MS));
-        let settled = self.after.iter().filter(|l| l.target.at >= earliest);
+        let settled = self
+            .after
+            .iter()
+            .filter(|l| l.target.at >= earliest && !l.has_lost_metrics);
         let mut last = None;
         let is_new = |(_, verdict): &(&HealthSample, SampleVerdict)| {
             let Some((reported, every_ms)) = verdict.report else {

@@ -50,6 +50,8 @@ pub struct HealthSample {
     pub request_rate: Option<f64>,
     /// Whether no telemetry shows the target's requests or memory.
     pub is_blind: bool,
+    /// Whether the cluster has lost the metrics that would show the target's harm.
+    pub has_lost_metrics: bool,
     /// Before the action: how long pods must run to outlast the target's last crash.
     pub quiet_needed_ms: Option<i64>,
     /// Before the action: how long the target's pods usually need to start.

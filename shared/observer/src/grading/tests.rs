@@ -93,6 +93,19 @@ fn three_healthy_samples_mean_recovery() {
 }
 
 #[test]
+fn lost_metrics_show_no_recovery() {
+    let sample = |at| HealthSample {
+        has_lost_metrics: true,
+        ..sample_of_target(health(at, 0.1, 0.0, &[]))
+    };
+    let watch = watched_rollback((15..60).step_by(5).map(sample).collect());
+    assert_eq!(
+        [55, 60].map(|s| grade_of(&watch, s)),
+        [None, Some("inconclusive")]
+    );
+}
+
+#[test]
 fn three_worse_samples_mean_regression() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
     assert_eq!(grade_rollback(vec![worse(15), worse(20)], 20), None);

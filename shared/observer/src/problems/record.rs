@@ -183,6 +183,7 @@ pub(super) fn incident_for_problem(
             status: IncidentStatus::Open,
             anomalies: problem.symptom.into_iter().map(anomaly).collect(),
             merged_into: None,
+            has_given_way: false,
             subgraph: Vec::new(),
             service: workload.clone(),
         },

@@ -52,7 +52,9 @@ impl<'a> Reading<'a> {
             place: diagnosis
                 .and_then(Diagnosis::place)
                 .unwrap_or(&incident.service),
-            is_over: incident.status == IncidentStatus::Resolved && incident.merged_into.is_none(),
+            is_over: incident.status == IncidentStatus::Resolved
+                && incident.merged_into.is_none()
+                && !incident.has_given_way,
         }
     }
 

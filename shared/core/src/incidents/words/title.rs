@@ -11,6 +11,7 @@ use crate::change::ChangeType;
 use crate::details::Hang;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::evidence::EvidenceSource;
+use crate::incident::IncidentStatus;
 use crate::legacy;
 use crate::mitigation::Assessment;
 use crate::revert::BAD_CHANGE;
@@ -30,6 +31,10 @@ impl Reading<'_> {
             (None, None) if self.record.is_from_api() => self.tell_api_problem(),
             (None, None) => self.tell_symptoms(),
         };
+        if self.incident.has_given_way {
+            let why = "It gave way to graver incidents at a limit, and may still go on";
+            sentences.insert(0, Some(why.to_owned()));
+        }
         if sentences.iter().flatten().all(|one| *one == title) {
             sentences.push(Some(match self.verdict {
                 _ if self.incident.merged_into.is_some() => {
@@ -385,7 +390,7 @@ impl Reading<'_> {
     /// Says why Picket names no cause.
     fn doubt(&self) -> Option<String> {
         let Some(Verdict::Abstained { why }) = self.verdict else {
-            let is_open = !self.is_over && self.incident.merged_into.is_none();
+            let is_open = self.incident.status == IncidentStatus::Open;
             return is_open.then(|| "Diagnosing…".to_owned());
         };
         let best = self.record.diagnosis.as_ref()?.ranking.first();

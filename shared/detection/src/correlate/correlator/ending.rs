@@ -22,6 +22,12 @@ impl Correlator {
     pub fn check_recoveries(&mut self, detector: &Detector, now: Timestamp) {
         for open in &mut self.open {
             open.awaits_recovery = !detector.has_recovered(open.members.values(), now);
+            open.is_out_of_sight = open.members.values().any(|a| detector.is_out_of_sight(a));
+            open.has_lost_evidence = open.members.values().any(|a| detector.has_dropped(a));
+            if open.is_out_of_sight {
+                // The quiet time begins once the metrics are back.
+                open.last_active = now;
+            }
             // What was deleted cannot relapse.
             if open
                 .members
@@ -137,8 +143,9 @@ impl Correlator {
         }
     }
 
-    fn resolve(&mut self, mut open: TrackedIncident, now: Timestamp) -> IncidentEvent {
+    pub(super) fn resolve(&mut self, mut open: TrackedIncident, now: Timestamp) -> IncidentEvent {
         (open.incident.status, open.incident.updated_at) = (IncidentStatus::Resolved, now);
+        open.incident.has_given_way = open.has_lost_evidence;
         let event = IncidentEvent::Resolved(open.incident.clone());
         self.resolved.push_back(open);
         event

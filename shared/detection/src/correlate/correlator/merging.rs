@@ -185,13 +185,17 @@ impl Correlator {
     pub(super) fn release_former_victims(
         &mut self,
         roots: &BTreeMap<ServiceId, ServiceId>,
+        were_shared: &BTreeSet<ServiceId>,
         anomalies: &[Anomaly],
     ) {
         let faults = anomalies.iter().filter(|a| may_open_incident(a));
         let harmed: BTreeSet<_> = faults.map(|a| &a.service).collect();
         for open in &mut self.open {
             let root = &open.incident.service;
-            if open.incident.shared_fault().is_some() || self.common.is_root(root) {
+            if open.incident.shared_fault().is_some()
+                || self.common.is_root(root)
+                || were_shared.contains(root)
+            {
                 open.members.retain(|_, a| match a.symptom {
                     SHARED_FAULT => a.service == *root,
                     _ if !a.is_harmless() && !harmed.contains(&a.service) => true,

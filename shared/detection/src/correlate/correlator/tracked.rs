@@ -2,7 +2,8 @@
 
 use super::StandaloneRiskKey;
 use crate::correlate::symptoms::{
-    holds_incident_open, is_only_evidence, is_undone_work, responsible_agent, specificity_rank,
+    holds_incident_open, importance, is_informational, is_only_evidence, is_undone_work,
+    responsible_agent, specificity_rank,
 };
 use picket_core::anomaly::{Anomaly, SHARED_FAULT, Symptom};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
@@ -37,6 +38,12 @@ pub(super) struct TrackedIncident {
     pub reported: Timestamp,
     /// Whether evidence of a recovery is missing.
     pub awaits_recovery: bool,
+    /// Whether the metrics that would show its end are lost.
+    pub is_out_of_sight: bool,
+    /// Whether a limit has dropped what would show its end.
+    pub has_lost_evidence: bool,
+    /// Whether it is more than informational, and the severity that people see.
+    pub gravity: (bool, Severity),
     /// For each member with harm: the harm before its newest bout.
     bouts: BTreeMap<AnomalyKey, Harm>,
     /// The members whose harm this round has confirmed.
@@ -67,6 +74,7 @@ impl TrackedIncident {
             status: IncidentStatus::Open,
             anomalies: Vec::new(),
             merged_into: None,
+            has_given_way: false,
             subgraph: Vec::new(),
         };
         Self {
@@ -78,6 +86,9 @@ impl TrackedIncident {
             root_seen: now,
             reported: now,
             awaits_recovery: false,
+            is_out_of_sight: false,
+            has_lost_evidence: false,
+            gravity: (false, Severity::Four),
             bouts: BTreeMap::new(),
             confirmed: BTreeSet::new(),
             has_news: false,
@@ -118,15 +129,17 @@ impl TrackedIncident {
         has_new
     }
 
-    /// Returns false if the incident is full. Harmless anomalies give way to others.
+    /// Returns false if the incident is full. The least important anomaly gives way.
     fn make_room_for(&mut self, anomaly: &Anomaly) -> bool {
         // The last place is for a shared cause that becomes clear late.
         let spare = usize::from(anomaly.symptom != SHARED_FAULT);
         if self.members.len() + spare < Incident::ANOMALIES_MAX {
             return true;
         }
-        let harmless = self.members.values().find(|a| a.is_harmless());
-        let key = harmless.filter(|_| !anomaly.is_harmless()).map(anomaly_key);
+        let least = self.members.values().min_by_key(|a| importance(a));
+        let key = least
+            .filter(|least| importance(least) < importance(anomaly))
+            .map(anomaly_key);
         key.is_some_and(|key| self.members.remove(&key).is_some())
     }
 
@@ -170,6 +183,8 @@ impl TrackedIncident {
     /// recurrence and does not date it.
     pub(super) fn reopen(&mut self, group: &[Anomaly]) {
         self.incident.status = IncidentStatus::Open;
+        self.incident.has_given_way = false;
+        self.has_lost_evidence = false;
         self.members.retain(|_, a| a.confirmed_harm().is_some());
         for anomaly in group.iter().filter(|a| !a.is_harmless()) {
             if let Some(known) = self.members.get_mut(&anomaly_key(anomaly)) {
@@ -183,7 +198,8 @@ impl TrackedIncident {
     pub(super) fn close_round(&mut self, is_stale: bool) -> bool {
         let confirmed = std::mem::take(&mut self.confirmed);
         for (key, member) in &mut self.members {
-            let is_over = !member.is_harmless() && !confirmed.contains(key);
+            let is_over =
+                !self.is_out_of_sight && !member.is_harmless() && !confirmed.contains(key);
             if let Some(harm) = member.harm.as_mut().filter(|_| is_over) {
                 self.has_news |= std::mem::take(&mut harm.goes_on);
             }
@@ -278,6 +294,9 @@ impl TrackedIncident {
         incident.severity = severity;
         incident.services = services;
         incident.anomalies = anomalies;
+        let least = incident.outage().map_or(Severity::Four, |_| Severity::Two);
+        let may_page = !incident.anomalies.iter().all(is_informational);
+        self.gravity = (may_page, severity.more_severe(least));
         std::mem::take(&mut self.has_news) || changed
     }
 

@@ -1,6 +1,7 @@
 //! Tests how incidents are updated, resolved, reopened and limited in number.
 
 use super::*;
+use picket_core::alert::Level;
 
 #[test]
 fn severity_only_rises() {
@@ -81,7 +82,8 @@ fn number_of_open_incidents_is_limited() {
         5,
         "one service must have at most five open incidents"
     );
-    assert_eq!(bench.correlator.suppressed_incident_count(), 45);
+    let spots = bench.correlator.blind_spots(at_second(0));
+    assert_eq!(spots[0].kind, "incidents_of_service");
     let others: Vec<_> = (0..50)
         .map(|i| object_anomaly(&format!("s{i}"), Symptom::DiskFilling, "data"))
         .collect();
@@ -91,6 +93,77 @@ fn number_of_open_incidents_is_limited() {
         8,
         "the cluster must have at most eight open incidents"
     );
+}
+
+fn alert_of_level(service: &str, name: &str, level: Level) -> Anomaly {
+    Anomaly {
+        score: level.score(),
+        ..alert_anomaly(service, Symptom::AlertFiring, name, 0)
+    }
+}
+
+#[test]
+fn least_severe_incident_gives_way_until_there_is_room_again() {
+    let mut bench = CorrelatorFixture::with_settings(CorrelationSettings {
+        max_incidents: 2,
+        ..CorrelationSettings::default()
+    });
+    let mut changes = |second, alerts: &[(&str, Level)]| {
+        let alerts = Vec::from_iter(
+            alerts
+                .iter()
+                .map(|(service, level)| alert_of_level(service, "Rule", *level)),
+        );
+        let events = bench.ingest_as_seen_at(second, &alerts).into_iter();
+        Vec::from_iter(events.filter_map(|event| match event {
+            IncidentEvent::Opened(new) => Some(format!("{} opens", new.service.name)),
+            IncidentEvent::Resolved(old) if old.has_given_way => {
+                Some(format!("{} gives way", old.service.name))
+            }
+            IncidentEvent::Resolved(old) => Some(format!("{} ends", old.service.name)),
+            IncidentEvent::Updated(_) => None,
+        }))
+    };
+    let mut alerts = vec![
+        ("a", Level::Info),
+        ("b", Level::Info),
+        ("c", Level::Warning),
+    ];
+    assert_eq!(changes(0, &alerts), ["a opens", "c opens"]);
+    alerts.push(("d", Level::Critical));
+    assert_eq!(changes(5, &alerts), ["a gives way", "d opens"]);
+    alerts.push(("e", Level::Warning));
+    assert_eq!(changes(10, &alerts), [""; 0]);
+    alerts.truncate(3);
+    assert_eq!(changes(40, &alerts), ["d ends"]);
+    assert_eq!(changes(45, &alerts), ["a opens"]);
+    assert!(
+        bench
+            .open_incidents()
+            .iter()
+            .all(|open| !open.has_given_way)
+    );
+    assert_eq!(
+        bench.correlator.blind_spots(at_second(45))[0].kind,
+        "incidents"
+    );
+}
+
+#[test]
+fn lesser_problems_of_a_service_keep_out_no_graver_one() {
+    let volumes = (0..5).map(|i| object_anomaly("db", Symptom::DiskFilling, &format!("data-{i}")));
+    let hints = (0..300).map(|i| alert_of_level("db", &format!("Hint{i}"), Level::Info));
+    for mut anomalies in [Vec::from_iter(volumes), Vec::from_iter(hints)] {
+        let mut bench = CorrelatorFixture::new();
+        bench.ingest_as_seen_at(0, &anomalies);
+        anomalies.push(alert_of_level("db", "Outage", Level::Critical));
+        let events = bench.ingest_as_seen_at(5, &anomalies);
+        assert!(
+            events
+                .iter()
+                .any(|event| event.incident().severity == Severity::Two)
+        );
+    }
 }
 
 /// The caller reports once a minute, and its callee 30 seconds after it.

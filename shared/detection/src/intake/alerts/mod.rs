@@ -80,6 +80,11 @@ impl FiringAlert {
         !self.is_outdated && (self.is_awaited || !self.is_ignored)
     }
 
+    /// Orders the alerts at the limit.
+    const fn gravity(&self) -> (bool, Level) {
+        (self.counts(), self.level)
+    }
+
     /// Returns false for alerts about disks and certificates, which a node failure does not cause.
     const fn can_result_from_node_failure(&self) -> bool {
         !matches!(
@@ -103,6 +108,10 @@ pub(crate) struct AlertTracker {
     pub inherited: inherited::InheritedAlerts,
     /// Whether an alert was dropped since the last tick.
     pub is_full: bool,
+    /// No firing alert is less severe. It saves a search for each alert of a flood.
+    least_gravity: Option<(bool, Level)>,
+    /// When an alert last gave way to a graver one, by its workload and name.
+    given_way: BTreeMap<(ServiceId, String), Timestamp>,
 }
 
 impl AlertTracker {
@@ -199,10 +208,6 @@ impl AlertTracker {
             known.last_seen = known.last_seen.max(log.at);
             return;
         }
-        if self.firing.len() >= ALERTS_MAX && !self.firing.contains_key(&key) {
-            self.is_full = true;
-            return;
-        }
         let resource = &log.resource;
         let is_ignored = is_ignored(log, name);
         let symptom = if is_ignored {
@@ -236,7 +241,47 @@ impl AlertTracker {
             is_outdated: false,
             is_awaited: false,
         };
-        self.firing.insert(key, alert);
+        if self.firing.len() < ALERTS_MAX
+            || self.firing.contains_key(&key)
+            || self.make_room_for(&alert)
+        {
+            self.least_gravity = None;
+            self.firing.insert(key, alert);
+        }
+    }
+
+    /// Drops the least severe alert. Returns false if that is `new`.
+    fn make_room_for(&mut self, new: &FiringAlert) -> bool {
+        self.is_full = true;
+        if self.least_gravity >= Some(new.gravity()) {
+            return false;
+        }
+        let least = self
+            .firing
+            .iter()
+            .min_by_key(|(_, alert)| (alert.gravity(), Reverse(alert.since)));
+        self.least_gravity = least.map(|(_, alert)| alert.gravity());
+        let key = least
+            .filter(|(_, alert)| alert.gravity() < new.gravity())
+            .map(|(key, _)| key.clone());
+        let Some(least) = key.and_then(|key| self.firing.remove(&key)) else {
+            return false;
+        };
+        if self.given_way.len() >= ALERTS_MAX {
+            self.given_way.pop_first();
+        }
+        self.given_way
+            .insert((least.service, least.name), new.last_seen);
+        true
+    }
+
+    /// Returns true if the anomaly's alert was lately dropped, so that its end is unknown.
+    pub fn has_dropped(&self, anomaly: &Anomaly) -> bool {
+        let name = anomaly.alert_name().filter(|_| !self.given_way.is_empty());
+        name.is_some_and(|name| {
+            self.given_way
+                .contains_key(&(anomaly.service.clone(), name.to_owned()))
+        })
     }
 
     /// Sets aside the alerts about failed Jobs that a later success has outdated. They stay aside
@@ -312,6 +357,8 @@ impl AlertTracker {
         }
         self.resolved
             .retain(|_, alert| now.since_ms(alert.last_seen) <= RESOLVED_KEPT_MS);
+        self.given_way
+            .retain(|_, at| now.since_ms(*at) <= RESOLVED_KEPT_MS);
         self.ended
             .retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
         self.heartbeats

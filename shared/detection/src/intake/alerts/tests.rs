@@ -1,6 +1,7 @@
 //! Tests how alerts become incidents.
 
 mod inherited;
+mod limits;
 mod outdated;
 mod triggers;
 
@@ -143,6 +144,7 @@ impl AlertPipeline {
         for _ in 0..seconds / TICK_S {
             let now = at_second(self.now_s);
             let anomalies = self.detector.tick(now);
+            self.correlator.check_recoveries(&self.detector, now);
             events.extend(self.correlator.ingest(
                 &anomalies,
                 &ServiceGraph::default(),
@@ -572,21 +574,5 @@ fn ignores_inhibitor_and_test_alerts() {
             .with_attribute("alert.label.instance", "Grafana"),
         Alert::new("", "Deployment", "", 0),
     ]);
-    assert!(bench.anomalies().is_empty());
-}
-
-#[test]
-fn alerts_are_bounded_and_expire() {
-    let mut bench = AlertPipeline::new();
-    for n in 0..super::ALERTS_MAX + 5 {
-        let alert = Alert {
-            pod: Some(n.to_string()),
-            ..Alert::new("Custom", "Deployment", "cart", 0)
-        };
-        bench.detector.observe(&alert.to_signal(0, None));
-    }
-    assert_eq!(bench.anomalies()[0].value, super::ALERTS_MAX as f64);
-    assert_eq!(bench.detector.blind_spots()[0].kind, "alerts");
-    bench.now_s = 27 * 3_600;
     assert!(bench.anomalies().is_empty());
 }

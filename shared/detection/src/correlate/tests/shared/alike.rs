@@ -136,3 +136,57 @@ fn guess_lets_failing_victims_go_within_five_minutes_unless_they_are_many() {
         assert_eq!(cluster.run(240..300).len(), incidents);
     }
 }
+
+#[test]
+fn crash_loops_and_hangs_that_begin_at_once_keep_their_incidents() {
+    for (is_traced, hangs, teams) in
+        (0..8).map(|bits| (bits & 1 > 0, bits & 2 > 0, [1, 7][bits / 4]))
+    {
+        // The node has no other trouble, a crowd of slow workloads, or too little CPU.
+        for (cores, delay_ms) in [(0.1, None), (0.1, Some(900.0)), (1.8, Some(900.0))] {
+            let mut cluster = slow_node(is_traced, cores, delay_ms.unwrap_or(0.0), 0);
+            cluster.anomalies.retain(|_| delay_ms.is_some());
+            for number in 0..7 {
+                let service = id(20 + number % teams, &format!("app{number}"));
+                let clues = cluster.around.clues[&id(0, "api")].clone();
+                cluster.around.clues.insert(service.clone(), clues);
+                if hangs {
+                    cluster.add(service.clone(), Symptom::LatencyHigh, 2_400.0, 0);
+                    cluster.add(service, Symptom::ErrorRateHigh, 1.0, 0);
+                } else {
+                    cluster.add(service.clone(), Symptom::Restarts, 1.0, 0);
+                    cluster.add(service.clone(), Symptom::CrashLoop, 2.0, 30);
+                    cluster.around.lost_pods.insert(service, at_second(0));
+                }
+            }
+            // The evidence comes after the first symptoms.
+            cluster.run(0..30);
+            let apps = cluster
+                .around
+                .clues
+                .keys()
+                .filter(|one| hangs && one.name.starts_with("app"));
+            cluster.around.stalled = apps.map(|app| (app.clone(), at_second(0))).collect();
+            cluster.run(30..45);
+            let open = cluster.fixture.open_incidents().into_iter();
+            let own =
+                open.filter(|one| one.service.name.starts_with("app") && one.services.len() == 1);
+            assert_eq!(
+                own.count(),
+                7,
+                "{is_traced} {hangs} {teams} {cores} {delay_ms:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn workloads_that_crash_because_of_a_neighbour_share_its_incident() {
+    let mut cluster = Cluster::new(false);
+    for name in ["front", "api", "db"] {
+        cluster.add(id(0, name), Symptom::CrashLoop, 2.0, 0);
+        cluster.around.lost_pods.insert(id(0, name), at_second(0));
+    }
+    cluster.around.may_be_victims = [id(0, "front"), id(0, "api")].into();
+    assert_eq!(cluster.run(0..60), ["east/team0/db"]);
+}

@@ -1,0 +1,78 @@
+//! Tests that neither a limit nor the loss of metrics passes for the end of an alert.
+
+use super::*;
+use crate::intake::alerts::ALERTS_MAX;
+use picket_core::signal::SignalBatch;
+
+#[test]
+fn alerts_are_bounded_and_expire() {
+    let mut bench = AlertPipeline::new();
+    for n in 0..ALERTS_MAX + 5 {
+        let alert = Alert {
+            pod: Some(n.to_string()),
+            ..Alert::new("Custom", "Deployment", "cart", 0)
+        };
+        bench.detector.observe(&alert.to_signal(0, None));
+    }
+    assert_eq!(bench.anomalies()[0].value, ALERTS_MAX as f64);
+    assert_eq!(bench.detector.blind_spots()[0].kind, "alerts");
+    bench.now_s = 27 * 3_600;
+    assert!(bench.anomalies().is_empty());
+}
+
+#[test]
+fn least_severe_alert_gives_way_and_does_not_recover() {
+    let mut bench = AlertPipeline::new();
+    let warnings = (1..ALERTS_MAX).map(|n| Alert {
+        pod: Some(n.to_string()),
+        ..Alert::new("Custom", "Deployment", "cart", 0).with_level(Level::Warning)
+    });
+    bench.send_firing(&Vec::from_iter(warnings));
+    bench.send_firing(&[Alert::new("Hint", "Deployment", "blog", 0).with_level(Level::Info)]);
+    bench.run_for_seconds(5);
+    bench.send_firing(&[Alert::new("Outage", "Deployment", "pay", 5)]);
+    let last = bench
+        .run_for_seconds(30)
+        .into_iter()
+        .rfind(|event| event.incident().service.name == "blog");
+    assert!(matches!(last, Some(IncidentEvent::Resolved(blog)) if blog.has_given_way));
+    let open = Vec::from_iter(
+        bench
+            .open_incidents()
+            .iter()
+            .map(|open| open.service.name.as_str()),
+    );
+    assert_eq!(open, ["cart", "pay"]);
+}
+
+#[test]
+fn no_incident_ends_until_lost_metrics_are_back() {
+    let mut bench = AlertPipeline::new();
+    let alerts = [Alert::new("HighErrorRate", "Deployment", "cart", 0)];
+    let report = |bench: &mut AlertPipeline, reports: usize, attribute: &str| {
+        for _ in 0..reports {
+            bench.detector.observe(&Signal::Metric(MetricPoint {
+                resource: Resource {
+                    service: alerts[0].service.clone(),
+                    attributes: [(attribute.to_owned(), "any".to_owned())].into(),
+                    ..Resource::default()
+                },
+                name: "container.memory.working_set".to_owned(),
+                unit: "By".to_owned(),
+                attributes: Default::default(),
+                at: at_second(bench.now_s),
+                value: MetricValue::Gauge { value: 1e6 },
+            }));
+            bench.run_for_seconds(30);
+        }
+        bench.open_incidents().len()
+    };
+    bench.send_firing(&alerts);
+    assert_eq!(report(&mut bench, 10, "scraped"), 1);
+    // Other metrics go on, and Alertmanager gives up on the alert.
+    report(&mut bench, 8, SignalBatch::SOURCE_ATTRIBUTE);
+    bench.send_resolved(&alerts);
+    assert_eq!(report(&mut bench, 60, "telemetry.sdk.language"), 1);
+    assert_eq!(report(&mut bench, 2, "scraped"), 1);
+    assert_eq!(report(&mut bench, 2, "scraped"), 0);
+}
