@@ -10,7 +10,7 @@ use crate::setup::wiring::Wiring;
 use anyhow::{bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry};
-use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::steering::{IncidentRef, Mute, Notes, Remark, SteeringStep};

@@ -3,7 +3,6 @@
 use picket_core::action::Reversibility;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
-use picket_core::time::Timestamp;
 use serde::Serialize;
 
 /// Returns a value's JSON name with spaces: `memory_limit_too_low` becomes `memory limit too low`.
@@ -94,7 +93,10 @@ mod tests {
         ] {
             assert_eq!(Timestamp(s * 1000).to_rfc3339(), text);
         }
-        assert_eq!(Timestamp(45_296_000).time_of_day(), "12:34:56 UTC");
+        assert_eq!(
+            picket_core::time::Timestamp(45_296_000).time_of_day(),
+            "12:34:56 UTC"
+        );
         // Extreme values must not cause a panic.
         let (_, _) = (
             Timestamp(i64::MAX).to_rfc3339(),

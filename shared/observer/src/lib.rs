@@ -16,6 +16,7 @@ mod grading;
 mod graph;
 mod isolated;
 mod logs;
+mod lost_metrics;
 mod names;
 mod objects;
 mod outbox;
@@ -148,6 +149,7 @@ pub struct Observer<B, C, R> {
     blind_sample_at: Option<Timestamp>,
     problems: ProblemIncidents,
     problems_at: Option<Timestamp>,
+    lost_metrics: lost_metrics::LostMetrics,
     /// The result of the last scan; `None` if the problems are unknown.
     listed_problems: Option<Vec<ClusterProblem>>,
     failures: SuspectedFailures,
@@ -217,6 +219,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             blind_sample_at: None,
             problems: ProblemIncidents::default(),
             problems_at: None,
+            lost_metrics: lost_metrics::LostMetrics::default(),
             listed_problems: None,
             failures: SuspectedFailures::default(),
             names: PublishedNames::default(),
@@ -369,21 +372,23 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             self.listed_problems = self.spare_unused_routes(self.reader.problems(now).await);
             self.search_suspects(now).await;
         }
-        if is_scan_due && let Some(found) = &self.listed_problems {
+        if is_scan_due && let Some(listed) = &self.listed_problems {
+            let cluster = &self.settings.cluster;
+            let lost = self.lost_metrics.problem(
+                cluster,
+                self.detector.last_metrics_report(),
+                self.problems.is_open(&ServiceId::metrics_of(cluster)),
+                self.detector.median_request_report_interval_ms(),
+                now,
+            );
+            let found = Vec::from_iter(lost.into_iter().chain(listed.iter().cloned()));
             let facts = self.known.as_ref().map(|facts| &facts.services);
             let is_seen_by_agents = self
                 .others_at
                 .0
                 .is_some_and(|at| now.since_ms(at) <= TELEMETRY_AGE_MS_MAX);
             self.problems
-                .update(
-                    &self.bus,
-                    &self.settings.cluster,
-                    found,
-                    facts,
-                    is_seen_by_agents,
-                    now,
-                )
+                .update(&self.bus, cluster, &found, facts, is_seen_by_agents, now)
                 .await?;
         }
         if mark_if_due(&mut self.names_at, now, WORKLOAD_NAMES_INTERVAL_MS)
@@ -394,6 +399,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .update(&self.bus, &self.settings.cluster, &names, now)
                 .await?;
             for names in news {
+                self.problems.note_names(&names);
                 self.triggers.signed.register_workload(names.clone(), now);
                 self.detector.register_workload(names);
             }

@@ -23,6 +23,7 @@ use picket_core::pages::{ProblemPage, Quiet, why_quiet};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::topics;
+use picket_core::workload_names::WorkloadNames;
 use record::{incident_for_problem, page_for_problem, severity_of};
 use situation::Circumstances;
 use std::cmp::Reverse;
@@ -66,6 +67,8 @@ pub(super) struct ProblemIncidents {
     left_out: usize,
     /// The workloads whose ready pods no request reaches.
     cut_off: BTreeSet<ServiceId>,
+    /// The CronJobs that have succeeded after a failure.
+    succeeded: BTreeSet<ServiceId>,
 }
 
 impl ProblemIncidents {
@@ -104,6 +107,14 @@ impl ProblemIncidents {
     /// Returns true while an agent sees a shared fault that reaches a workload on these nodes.
     pub fn is_amid_shared_fault(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {
         self.agents.exposes(workload, nodes)
+    }
+
+    pub fn note_names(&mut self, names: &WorkloadNames) {
+        if names.outdated_jobs.is_empty() {
+            self.succeeded.remove(&names.workload);
+        } else {
+            self.succeeded.insert(names.workload.clone());
+        }
     }
 
     /// Takes the suspects for the next update.
@@ -179,6 +190,7 @@ impl ProblemIncidents {
             if is_healthy(&record.incident.service) {
                 record.incident.status = IncidentStatus::Resolved;
                 record.has_recovered = record.incident.services.iter().any(runs)
+                    || self.succeeded.contains(&record.incident.service)
                     || (record.incident.service.is_metrics() && has_telemetry);
             }
             Judgement {
@@ -213,7 +225,9 @@ impl ProblemIncidents {
             tracing::warn!(%cluster, left_out, "too many problems; the least severe get no incident");
         }
         self.left_out = left_out;
-        let has_recovered = |workload: &ServiceId| runs(workload) || recovered.contains(workload);
+        let has_recovered = |workload: &ServiceId| {
+            runs(workload) || recovered.contains(workload) || self.succeeded.contains(workload)
+        };
         // A crash loop is a mere risk whenever its pods are ready for a moment.
         let risks = problems
             .iter()

@@ -35,12 +35,21 @@ const SEVERITY_LABELS: [&str; 4] = ["severity", "priority", "level", "criticalit
 /// resent within it.
 const DEDUPE_WINDOW_MS: i64 = 5_000;
 
-/// Converts each alert to a log record of the workload or node that it is about, with the labels as
-/// attributes.
+/// Converts a message of alerts to the batches that the gateway would publish.
 ///
 /// # Errors
 /// Returns what is wrong with the message.
-pub fn parse_alerts(
+pub fn normalise_alerts(
+    body: &[u8],
+    cluster: &ClusterName,
+    received_at: Timestamp,
+) -> Result<Vec<SignalBatch>, String> {
+    parse_alerts(body, cluster, received_at, &Room::default()).map_err(|refusal| refusal.message)
+}
+
+/// Converts each alert to a log record of the workload or node that it is about, with the labels as
+/// attributes.
+pub(super) fn parse_alerts(
     body: &[u8],
     cluster: &ClusterName,
     received_at: Timestamp,

@@ -41,7 +41,7 @@ mod tests;
 mod tls;
 mod traces;
 
-pub use alertmanager::{parse_alerts as normalise_alerts, service_of_alert};
+pub use alertmanager::{normalise_alerts, service_of_alert};
 pub use batches::SignalBatcher;
 pub use batches::{BATCH_BYTES_MAX, BATCH_SIGNALS_MAX, Rejected};
 pub use falco::normalise_falco;

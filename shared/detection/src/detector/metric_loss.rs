@@ -67,18 +67,23 @@ impl MetricSources {
     }
 
     /// SDKs also fall silent when their applications are deleted, so scraped metrics decide.
+    fn deciding(&self) -> Option<&Source> {
+        let mut sources = [&self.scraped, &self.sdks].into_iter();
+        sources.find(|source| source.reports >= REPORTS_MIN)
+    }
+
     fn lost_since(&self) -> Option<Timestamp> {
-        let is_scraped = self.scraped.reports >= REPORTS_MIN;
-        let source = if is_scraped {
-            &self.scraped
-        } else {
-            &self.sdks
-        };
-        source.loss.map(|(since, _)| since)
+        self.deciding()?.loss.map(|(since, _)| since)
     }
 }
 
 impl Detector {
+    /// Returns when the cluster's metrics last arrived, if it has had any.
+    #[must_use]
+    pub fn last_metrics_report(&self) -> Option<Timestamp> {
+        self.sources.deciding().map(|source| source.last_at)
+    }
+
     /// Returns true if the cluster has lost its metrics, and nothing else has reported the
     /// service's requests since.
     #[must_use]
