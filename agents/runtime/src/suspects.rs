@@ -16,8 +16,7 @@ use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// A problem that does no harm yet, such as an autoscaler without its target.
-pub(crate) const MISCONFIGURED: Symptom = Symptom::named("misconfigured");
+pub(crate) use picket_detection::MISCONFIGURED;
 
 /// Objects that are applied together disagree for a moment.
 const EDIT_PATIENCE_MS: i64 = 15_000;

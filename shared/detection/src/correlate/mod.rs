@@ -20,6 +20,7 @@ mod symptoms;
 
 pub use correlator::{CorrelationSettings, Correlator, IncidentEvent};
 pub use failure::Surroundings;
+pub use symptoms::MISCONFIGURED;
 pub(crate) use symptoms::{holds_incident_open, needs_evidence_of_recovery};
 
 #[cfg(test)]

@@ -5,6 +5,9 @@ use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
 use picket_core::harm::{BACKLOG_GROWING, BUDGET_BURNING, Degree, WORK_STOPPED};
 use picket_core::ids::AgentKind;
 
+/// A problem that does no harm yet, such as an autoscaler without its target.
+pub const MISCONFIGURED: Symptom = Symptom::named("misconfigured");
+
 /// The role of an anomaly in an incident.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum AnomalyRole {
@@ -60,7 +63,7 @@ pub(super) fn is_informational(anomaly: &Anomaly) -> bool {
     match (anomaly.alert_level(), anomaly.symptom) {
         (Some(level), _) => level == Level::Info,
         (None, Symptom::Restarts) => anomaly.value <= 1.0,
-        (None, Symptom::OverRequested | Symptom::Idle) => true,
+        (None, Symptom::OverRequested | Symptom::Idle | MISCONFIGURED) => true,
         (None, _) => !holds_incident_open(anomaly),
     }
 }

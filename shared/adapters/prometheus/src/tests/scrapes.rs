@@ -16,9 +16,8 @@ const STOPPED_S: Range<i64> = 100..355;
 
 /// Returns the second of the last scrape of a target that is scraped `phase_s` into each interval.
 fn last_scrape_s(second: i64, phase_s: i64) -> i64 {
-    let earlier = (0..).map(|ago| second - ago);
-    earlier
-        .into_iter()
+    (second - 600..=second)
+        .rev()
         .find(|s| s.rem_euclid(30) == phase_s && !STOPPED_S.contains(s))
         .unwrap()
 }
