@@ -233,10 +233,10 @@ async fn run_together(
     let mut agents = picket_assembly::agents(&wiring.config, process, members);
     let page_sender = agents.page_sender();
     let mut candidate = Candidate::new(client.clone(), &role);
-    let reporter = ReporterOnDuty {
+    let reporter = Arc::new(ReporterOnDuty {
         reporter: reporters,
         lease: lease.clone(),
-    };
+    });
     let (mut watched, fleet_changed) =
         (WatchedClusters::new(wiring.cluster_names()), Notify::new());
     lease.expect_clusters(&wiring.cluster_names());
@@ -358,26 +358,30 @@ async fn run_together(
     };
     let rest = Rest::until_news_or_message(client.clone(), bus.clone(), WAKING_TOPICS, true);
     let pager = Pager::new(&wiring.config.mesh.page_url);
-    let paging = pages::forward_pages(
-        page_sender,
-        lease.guard(bus.clone()),
-        lease.guard(InstrumentedPort(pager.clone())),
-        client.clone(),
-        |spots| reporter.set_blind_spots("pager", spots),
-    );
+    // In the task of the steps, its work on a storm would delay each of their requests.
+    let paging = (!replay).then(|| {
+        let reporter = reporter.clone();
+        tokio::spawn(pages::forward_pages(
+            page_sender,
+            lease.guard(bus.clone()),
+            lease.guard(InstrumentedPort(pager.clone())),
+            client.clone(),
+            move |spots| reporter.set_blind_spots("pager", spots),
+        ))
+    });
     let beating =
-        heartbeat::keep_calling(&wiring.config, live_kinds, (&bus, &coordinator), &reporter);
+        heartbeat::keep_calling(&wiring.config, live_kinds, (&bus, &coordinator), &*reporter);
     crate::process::metrics_endpoint::set_ready(true);
     let (voter, speed) = ((&coordinator, &mut candidate), wiring.clock.speed());
     tokio::select! {
-        () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
+        () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, step) => {}
         () = duty::renew(&lease, voter, &fleet_changed, speed), if !replay => {}
         () = duty::meet_peers(&lease, &bus, first, speed), if !replay => {}
-        () = Box::pin(paging), if !replay => {}
         () = cap_pages::forward(client.clone(), pager), if !replay => {}
         () = Box::pin(beating) => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
+    paging.inspect(tokio::task::JoinHandle::abort);
     suggesting.inspect(tokio::task::JoinHandle::abort);
     let resigned = futures::future::join(lease.resign(&client), candidate.resign());
     _ = tokio::time::timeout(RESIGN_TIMEOUT, resigned).await;

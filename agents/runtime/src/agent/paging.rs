@@ -23,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const OTHER_OFFERS_MAX: usize = 8;
 /// A coordinator that is away for longer has not just lost its leader.
 const ELECTION_MS_MAX: i64 = 20_000;
+/// After this much real time, the other pages wait for the next step. A graver one may be due by then.
+const PUBLISHING_MS: f64 = 1_000.0;
 /// Metrics show a crash up to this much later.
 const CRASH_LAG_MS: i64 = 60_000;
 
@@ -90,10 +92,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 due.push((id.clone(), quiet));
             }
         }
-        due.sort_by_key(|(id, _)| Reverse(self.cases[id].severity()));
-        let mut result = Ok(());
+        due.sort_by_key(|(id, _)| {
+            let case = &self.cases[id];
+            (Reverse(case.severity()), case.paging.renewed_at)
+        });
+        let (mut result, began) = (Ok(()), (self.settings.stopwatch)());
         for (id, quiet) in due {
             result = result.and(self.publish_page(&id, quiet, now).await);
+            if (self.settings.stopwatch)() - began >= PUBLISHING_MS {
+                break;
+            }
         }
         result
     }
