@@ -5,6 +5,7 @@ use super::{CaseStage, IncidentCase, Wait};
 use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
+use picket_core::diagnosis::Verdict;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
 use picket_core::pages::{Effort, Situation, Stake};
@@ -31,6 +32,12 @@ impl IncidentCase {
     pub(crate) fn situation(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Situation {
         let (mut stake, mut since) = self.stake(now, interval_ms);
         let mut effort = self.effort(now, search_ms, interval_ms);
+        // More evidence would not bring a remedy for a cause that has none.
+        let has_no_remedy =
+            matches!(effort, Effort::Searching { .. }) && self.is_beyond_remedy(now);
+        if stake == Stake::Outage && has_no_remedy {
+            effort = Effort::Exhausted;
+        }
         // The playbook's owner must hear of it, whatever has become of the fault.
         if self.playbooks.matches.suspension.is_some() {
             (stake, effort) = (stake.max(Stake::Fault), Effort::Asking);
@@ -61,6 +68,11 @@ impl IncidentCase {
         let since = self.paging.repair_since;
         let start = if self.paged { now } else { Timestamp(0) };
         self.paging.repair_since = self.is_repair_running().then(|| since.unwrap_or(start));
+    }
+
+    fn is_beyond_remedy(&self, now: Timestamp) -> bool {
+        let verdict = self.diagnosis.as_ref().map(|diagnosis| &diagnosis.verdict);
+        matches!(verdict, Some(Verdict::Cause { action: None, .. })) && !self.awaits_recovery(now)
     }
 
     fn is_repair_running(&self) -> bool {
