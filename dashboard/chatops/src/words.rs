@@ -80,6 +80,7 @@ pub fn format_duration(ms: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_core::time::Timestamp;
 
     #[test]
     fn formats_dates() {
@@ -93,10 +94,7 @@ mod tests {
         ] {
             assert_eq!(Timestamp(s * 1000).to_rfc3339(), text);
         }
-        assert_eq!(
-            picket_core::time::Timestamp(45_296_000).time_of_day(),
-            "12:34:56 UTC"
-        );
+        assert_eq!(Timestamp(45_296_000).time_of_day(), "12:34:56 UTC");
         // Extreme values must not cause a panic.
         let (_, _) = (
             Timestamp(i64::MAX).to_rfc3339(),

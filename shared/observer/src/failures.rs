@@ -126,6 +126,14 @@ impl SuspectedFailures {
                 failing.entry(&problem.workload).or_default().problem = Some(problem);
             }
         }
+        // What cuts a failing workload off explains more than its own trouble does.
+        for problem in seen.problems.iter().filter(|problem| cuts_off(problem)) {
+            for victim in &problem.affected {
+                failing
+                    .entry(victim)
+                    .and_modify(|signs| signs.problem = Some(problem));
+            }
+        }
         self.callees.retain(|id, _| failing.contains_key(id));
         self.is_full = failing.len() >= FAILURES_MAX;
         self.found.clear();
@@ -252,7 +260,7 @@ impl Signs<'_> {
 
     /// Returns one question for each sign, with that sign and those after it. A suspect must be
     /// older than the symptom, so an old symptom would otherwise hide the cause of a new one. Clear
-    /// signs come first, and the oldest of them first.
+    /// signs come first, and the oldest of them first, but a broken way to the workload before all.
     fn by_onset(&self, calls: &FailureSigns) -> Vec<FailureSigns> {
         let of_anomaly = |a: &&Anomaly| {
             let symptom = if is_about_unreached_pods(a) {
@@ -265,7 +273,8 @@ impl Signs<'_> {
         let of_problem = |p: &ClusterProblem| (p.impact == Impact::AtRisk, p.since, None);
         let anomalies = self.anomalies.iter().map(of_anomaly);
         let mut signs: Vec<_> = anomalies.chain(self.problem.map(of_problem)).collect();
-        signs.sort_unstable();
+        let is_cut_off = self.problem.is_some_and(cuts_off);
+        signs.sort_unstable_by_key(|&sign| (!(is_cut_off && sign.2.is_none()), sign));
         let mut known = BTreeSet::new();
         signs.retain(|(.., symptom)| known.insert(*symptom));
         let question = |first: usize| {
@@ -280,6 +289,10 @@ impl Signs<'_> {
         };
         (0..signs.len()).map(question).collect()
     }
+}
+
+fn cuts_off(problem: &ClusterProblem) -> bool {
+    problem.impact == Impact::Down && problem.symptom.is_none()
 }
 
 /// Returns true for the symptoms that load alone seldom causes.

@@ -376,9 +376,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let cluster = &self.settings.cluster;
             let lost = self.lost_metrics.problem(
                 cluster,
-                self.detector.last_metrics_report(),
+                self.detector.metrics_reports(),
                 self.problems.is_open(&ServiceId::metrics_of(cluster)),
-                self.detector.median_request_report_interval_ms(),
                 now,
             );
             let found = Vec::from_iter(lost.into_iter().chain(listed.iter().cloned()));

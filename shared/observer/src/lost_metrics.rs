@@ -20,22 +20,22 @@ pub(super) struct LostMetrics {
 }
 
 impl LostMetrics {
-    /// `is_open` says whether the incident is open, perhaps from an earlier observer. `interval_ms`
-    /// is the usual time between two reports.
+    /// `is_open` says whether the incident is open, perhaps from an earlier observer. `reports` has the
+    /// time of the last report, and the usual time between two.
     pub fn problem(
         &mut self,
         cluster: &ClusterName,
-        last_report: Option<Timestamp>,
+        reports: Option<(Timestamp, i64)>,
         is_open: bool,
-        interval_ms: i64,
         now: Timestamp,
     ) -> Option<ClusterProblem> {
+        let (last_report, interval_ms) = reports.unzip();
         let gap_ms = self.looked_at.replace(now).map_or(0, |at| now.since_ms(at));
         self.silent_ms += gap_ms.min(LOOK_GAP_MS_MAX);
         if std::mem::replace(&mut self.last_report, last_report) != last_report {
             self.silent_ms = 0;
         }
-        let most_ms = SILENCE_MS_MAX.max(interval_ms * 5 / 2);
+        let most_ms = SILENCE_MS_MAX.max(interval_ms.unwrap_or(0) * 5 / 2);
         let is_lost = match last_report {
             Some(at) => now.since_ms(at) >= most_ms && (is_open || self.silent_ms >= most_ms),
             None => is_open,
@@ -68,9 +68,9 @@ mod tests {
     fn lost_at(step_s: usize, is_open: bool, last_s: impl Fn(i64) -> Option<i64>) -> Option<i64> {
         let mut watch = LostMetrics::default();
         (0..900).step_by(step_s).find(|&second| {
-            let last = last_s(second).map(|s| Timestamp(s * 1000));
+            let last = last_s(second).map(|s| (Timestamp(s * 1000), 30_000));
             let now = Timestamp(second * 1000);
-            let found = watch.problem(&"east".into(), last, is_open, 30_000, now);
+            let found = watch.problem(&"east".into(), last, is_open, now);
             found.is_some()
         })
     }

@@ -36,8 +36,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         now: Timestamp,
     ) {
         for case in self.cases.values_mut() {
+            let mut anomalies = case.incident.anomalies.iter();
             if case.is_open()
-                && (case.is_measured() || case.incident.outage().is_some())
+                && (case.is_measured()
+                    || anomalies.any(|a| a.is_down() || is_about_unreached_pods(a)))
                 && let Some(view) = clusters.get(&case.incident.service.cluster)
             {
                 case.update_incident(view.current(&case.incident), now);

@@ -19,6 +19,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let mut changed = Vec::new();
         for (id, case) in &mut self.cases {
             if case.is_open() && case.incident.service.cluster == *cluster {
+                let own = view
+                    .readings(&case.incident.service)
+                    .and_then(|known| known.failure.as_ref());
+                if let Some(problem) = own.and_then(|failure| failure.problem.as_ref()) {
+                    case.note_problem(problem);
+                }
                 let failure = failure_of(&case.incident, |service| view.readings(service));
                 if case.record_suspects(failure.map(|f| f.suspects).unwrap_or_default(), now) {
                     let best = case

@@ -1,6 +1,7 @@
 //! Follows an incident whose cause turns out to lie in another workload.
 
 use super::{CaseStage, IncidentCase};
+use picket_core::anomaly::Anomaly;
 use picket_core::incident::Incident;
 use picket_core::ledger::EntryState;
 use picket_core::severity::Severity;
@@ -26,7 +27,8 @@ impl IncidentCase {
     pub(crate) fn update_incident(&mut self, incident: Incident, now: Timestamp) {
         let before = self.severity();
         self.note_ended_alerts(&incident);
-        self.was_down |= incident.outage().is_some();
+        let is_down = |a| Anomaly::is_down(a) && !self.is_left_to_observer(a);
+        self.was_down |= incident.anomalies.iter().any(is_down);
         self.incident = incident;
         if self.severity() > before {
             self.worsened_at = Some(now);

@@ -3,7 +3,7 @@
 use super::{CaseStage, IncidentCase};
 use picket_core::action::Digest;
 use picket_core::anomaly::Anomaly;
-use picket_core::cluster_problem::is_about_unreached_pods;
+use picket_core::cluster_problem::{ClusterProblem, Impact, is_about_unreached_pods};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ledger::EntryState;
 use picket_core::pages::{PageContext, ProblemPage, Quiet, cause_of_harm, is_later_fault};
@@ -35,6 +35,7 @@ pub(crate) struct PageState {
     pub repair_since: Option<Timestamp>,
     /// True without a coordinator. A request for approval may then have reached nobody.
     pub is_ledger_lost: bool,
+    pub has_later_cut_off: bool,
 }
 
 impl IncidentCase {
@@ -70,16 +71,16 @@ impl IncidentCase {
         )
     }
 
-    fn cut_off(&self) -> Option<&Anomaly> {
-        let mut anomalies = self.incident.anomalies.iter();
-        anomalies.find(|a| a.is_down() && is_about_unreached_pods(a))
+    /// Notes a problem of its workload in the cluster's API. If that has cut the workload off later
+    /// than the incident began, it is a fault of its own, and the observer's page tells it.
+    pub(crate) fn note_problem(&mut self, problem: &ClusterProblem) {
+        self.paging.has_later_cut_off |= problem.impact == Impact::Down
+            && problem.symptom.is_none()
+            && is_later_fault(problem.since, self.incident.onset);
     }
 
-    /// Returns the outage, if the diagnosis and the action are those of an earlier fault.
-    fn undiagnosed_cut_off(&self) -> Option<&Anomaly> {
-        self.cut_off().filter(|cut| {
-            is_later_fault(cut.onset, self.incident.onset) && self.proposed_revert().is_none()
-        })
+    pub(super) fn is_left_to_observer(&self, anomaly: &Anomaly) -> bool {
+        self.paging.has_later_cut_off && is_about_unreached_pods(anomaly)
     }
 
     /// Returns what is broken and what Picket has done about it, and the next step.
@@ -95,20 +96,11 @@ impl IncidentCase {
             lines.why = latest.why;
             next = latest_next;
         }
-        if let Some(cut) = self.undiagnosed_cut_off()
-            && let Some(suspect) = self.suspicion.suspects.first()
-        {
-            lines = PageLines {
-                what: format!("Requests no longer reach {}", cut.service.workload_name()),
-                why: suspect.why.clone(),
-                ..PageLines::default()
-            };
-            next = Some(suspect.next_step(cut.onset));
-        }
         if let Some(outage) = self
             .incident
             .outage()
             .filter(|a| a.service == self.incident.service || lines.what.is_empty())
+            .filter(|a| !self.is_left_to_observer(a))
         {
             lines.down_min = Some((now.since_ms(outage.onset) / 60_000).max(1));
         }
@@ -156,7 +148,7 @@ impl IncidentCase {
     /// Returns the page with the incident's present severity and text.
     pub(crate) fn page(&self, now: Timestamp) -> ProblemPage {
         let (incident, (lines, next)) = (&self.incident, self.lines(now));
-        let is_announced = self.is_announced_by_ledger() && self.undiagnosed_cut_off().is_none();
+        let action_severity = self.paging.action_severity;
         let page = ProblemPage {
             workload: incident.service.clone(),
             incident: incident.id.clone(),
@@ -171,13 +163,12 @@ impl IncidentCase {
             context: PageContext {
                 agent: Some(incident.agent),
                 workloads: incident.services.clone(),
-                action_severity: self.paging.action_severity.filter(|_| is_announced),
+                action_severity: action_severity.filter(|_| self.is_announced_by_ledger()),
                 is_offer: self.is_offer_open(),
                 has_suspension: self.playbooks.matches.suspension.is_some(),
                 lines: Some(Box::new(lines)),
                 causes: self.keys_of_cause(),
                 worsened_at: self.worsened_at,
-                cut_off_at: self.cut_off().map(|cut| cut.onset),
                 ..PageContext::default()
             },
         };

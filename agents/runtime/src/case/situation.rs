@@ -5,6 +5,7 @@ use super::{CaseStage, IncidentCase, Wait};
 use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
+use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::diagnosis::Verdict;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
 use picket_core::ledger::EntryState;
@@ -90,10 +91,15 @@ impl IncidentCase {
         if self.stage == CaseStage::Helped && !self.have_symptoms_returned(interval_ms) {
             return (Stake::NoHarm, now);
         }
+        // Like failed requests, and unlike a crash, lost ones count only while they go on.
+        let has_ended = |a: &Anomaly| {
+            is_about_unreached_pods(a) && (self.is_left_to_observer(a) || !lasts(a, now))
+        };
         let has_fault = if self.is_measured() {
-            self.other_faults(now, interval_ms).any(|a| !is_hint(a))
+            self.other_faults(now, interval_ms)
+                .any(|a| !is_hint(a) && !has_ended(a))
         } else {
-            anomalies.is_empty() || !anomalies.iter().all(is_context)
+            anomalies.is_empty() || !anomalies.iter().all(|a| is_context(a) || has_ended(a))
         };
         let onsets = self.other_faults(now, interval_ms).map(|a| a.onset);
         let began_at = onsets.min().max(self.flapped_at).unwrap_or_default();
@@ -103,19 +109,19 @@ impl IncidentCase {
         let gravest = harm
             .chain(fault)
             .max_by_key(|&(stake, since)| (stake, Reverse(since)));
-        let calm = if self.is_measured() || self.incident.is_mild() {
-            Stake::NoHarm
-        } else {
-            Stake::Information
-        };
+        let calm =
+            if self.is_measured() || self.incident.is_mild() || anomalies.iter().any(has_ended) {
+                Stake::NoHarm
+            } else {
+                Stake::Information
+            };
         gravest.unwrap_or((calm, now))
     }
 
     fn stake_of(&self, anomaly: &Anomaly, now: Timestamp) -> Option<(Stake, Timestamp)> {
         let Some(harm) = anomaly.ongoing_harm() else {
-            // An incident keeps its anomalies after they have ended.
-            let lasts = now.since_ms(anomaly.last_seen) <= FAULT_ENDS_AFTER_MS;
-            return (anomaly.is_down() && lasts).then_some((Stake::Outage, anomaly.onset));
+            let counts = lasts(anomaly, now) && !self.is_left_to_observer(anomaly);
+            return (anomaly.is_down() && counts).then_some((Stake::Outage, anomaly.onset));
         };
         let is_widespread = harm.bad >= OUTAGE_FAILURES_MIN;
         // Harm that comes and goes has paged before, and pages again only if it stays.
@@ -187,7 +193,8 @@ impl IncidentCase {
 
     pub(super) fn has_only_measured_harm(&self) -> bool {
         let mut anomalies = self.incident.anomalies.iter();
-        anomalies.all(|a| a.harm.is_some() || is_context(a) || is_hint(a))
+        anomalies
+            .all(|a| a.harm.is_some() || is_about_unreached_pods(a) || is_context(a) || is_hint(a))
     }
 
     /// Returns true if the newest reports show nothing left to repair.
@@ -244,6 +251,11 @@ impl IncidentCase {
         (anomalies.iter().all(is_hint) && !anomalies.is_empty())
             || (self.incident.is_mild() && !anomalies.iter().any(is_warning))
     }
+}
+
+/// An incident keeps its anomalies after they have ended.
+fn lasts(anomaly: &Anomaly, now: Timestamp) -> bool {
+    now.since_ms(anomaly.last_seen) <= FAULT_ENDS_AFTER_MS
 }
 
 fn is_hint(a: &Anomaly) -> bool {

@@ -185,6 +185,7 @@ fn a_node_is_no_other_team() {
         kind: StepKind::Send,
         key: 1,
         told: Told {
+            cut_off_at: None,
             incident: page.incident.clone(),
             workload: page.workload.clone(),
             agent: None,

@@ -78,10 +78,11 @@ impl MetricSources {
 }
 
 impl Detector {
-    /// Returns when the cluster's metrics last arrived, if it has had any.
+    /// Returns when the cluster's metrics last arrived and how often they usually do, if it has had any.
     #[must_use]
-    pub fn last_metrics_report(&self) -> Option<Timestamp> {
-        self.sources.deciding().map(|source| source.last_at)
+    pub fn metrics_reports(&self) -> Option<(Timestamp, i64)> {
+        let source = self.sources.deciding()?;
+        Some((source.last_at, source.cadence.usual_interval_ms()))
     }
 
     /// Returns true if the cluster has lost its metrics, and nothing else has reported the

@@ -64,6 +64,15 @@ impl AgentIncidents {
             let both = best.zip(record.suspects.first());
             both.is_some_and(|(own, theirs)| own.change.object == theirs.change.object)
         };
+        let is_earlier = |record: &IncidentRecord| {
+            let remedy = record
+                .diagnosis
+                .as_ref()
+                .and_then(|found| found.verdict.remedy());
+            let reverts = remedy.is_some_and(|(_, action)| action.remediation.revert().is_some());
+            is_later_fault(problem.since, record.incident.onset)
+                && !(reverts && has_same_cause(&record))
+        };
         // A job has no requests, so an alert about it is about its runs.
         let is_job = matches!(problem.workload.kind(), Some("CronJob" | "Job"));
         let is_about_job =
@@ -73,7 +82,7 @@ impl AgentIncidents {
                 is_about_failure(record) || has_symptom(record) || is_about_job(record)
             })
             .chain(self.open.values().filter(has_same_cause))
-            .filter(|record| !(is_cut_off && is_later_fault(problem.since, record.incident.onset)))
+            .filter(|record| !(is_cut_off && is_earlier(record)))
             // The incident of one victim does not stand for what many workloads share.
             .filter(|_| problem.affected.is_empty())
             .max_by_key(|record| record.needs_person_since.is_some())

@@ -12,6 +12,9 @@ use picket_core::anomaly::Symptom;
 use picket_core::error_runbook::{End, Step};
 use picket_core::incident::Incident;
 
+/// The first requests of new pods take a moment.
+const SERVED_WELL_MS: i64 = 60_000;
+
 pub(super) const RULES: &[Rule] = &[
     (Advice, runbook_advises_against),
     (Veto, something_else_happened),
@@ -74,7 +77,35 @@ fn served_well(facts: &Facts<'_>, candidate: &Candidate) -> bool {
 fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     facts
         .advice_against(Step::RollBack, &candidate.action.service)
-        .filter(|_| candidate.ground == Ground::Guess || served_well(facts, candidate))
+        .filter(|_| {
+            candidate.ground == Ground::Guess
+                || served_well(facts, candidate)
+                || dependency_failed_later(facts, candidate)
+        })
+}
+
+/// Returns true if the error points to a dependency, and began after the new pods had served for a
+/// while. Metrics cannot tell that from a release that came with the harm, but the log's times can.
+fn dependency_failed_later(facts: &Facts<'_>, candidate: &Candidate) -> bool {
+    let one = &candidate.action.service;
+    let known = facts.scene.readings(one);
+    let ready_at = known.and_then(|known| known.circumstances.history.first_ready_at);
+    let times = ready_at.zip(
+        facts
+            .place
+            .error
+            .as_ref()
+            .map(|error| error.pattern.first_at),
+    );
+    facts
+        .place
+        .dependency
+        .as_ref()
+        .is_some_and(|other| other != one)
+        && times.is_some_and(|(ready_at, error_at)| {
+            error_at.min(facts.harm.since).since_ms(ready_at) > SERVED_WELL_MS
+        })
+        && !pods_fail(facts, candidate)
 }
 
 /// A release that began well is blamed only if nothing else explains the harm.
