@@ -193,7 +193,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     .entry(id.clone())
                     .or_insert_with(|| IncidentCase::new(incident.clone(), diagnose_at, now));
                 case.follow(incident, now);
-                case.reopen_if_symptoms_returned(now, view.report_interval_ms());
+                let interval_ms = view.report_interval_ms();
+                case.reopen_if_symptoms_returned(now, interval_ms);
+                self.explain_new_case(&id, view, interval_ms, now);
             }
             IncidentEvent::Resolved(incident) => {
                 self.earlier_events.record(&incident);

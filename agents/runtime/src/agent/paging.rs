@@ -47,6 +47,23 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
     }
 
+    /// Gives a new case its reason for silence before its first record is published.
+    pub(super) fn explain_new_case(
+        &mut self,
+        id: &IncidentId,
+        view: &ClusterView,
+        interval_ms: i64,
+        now: Timestamp,
+    ) {
+        let is_new = |case: &&IncidentCase| case.paging.quiet.is_none() && !case.paged;
+        let new = self.cases.get(id).filter(is_new);
+        let quiet =
+            new.and_then(|case| why_quiet(&self.situation(case, view, interval_ms, now), now));
+        if let Some(case) = self.cases.get_mut(id).filter(|_| quiet.is_some()) {
+            case.paging.quiet = quiet;
+        }
+    }
+
     /// Judges every case, and publishes the reasons and the pages that have changed.
     pub(crate) async fn publish_pages(
         &mut self,
@@ -67,7 +84,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             // The harm of a cluster that this step has not read may have ended.
             let Some(view) = clusters.get(cluster).filter(|_| case.is_open()) else {
                 if !case.is_open() && case.open_page().is_some() {
-                    due.push((id.clone(), None));
+                    due.push((id.clone(), None, true));
                 }
                 continue;
             };
@@ -79,27 +96,28 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 ..self.situation(case, view, interval_ms, now)
             };
             let quiet = why_quiet(&situation, now);
-            let is_page_due = match (case.open_page(), pages(quiet.as_ref())) {
-                (None, pages) => pages,
-                (Some(page), true) => {
+            let pages = pages(quiet.as_ref());
+            let is_news = match case.open_page() {
+                None => pages,
+                Some(page) if pages => {
                     page.context.is_handled
                         || case.needs_person_since.is_none()
                         || case.severity() > page.severity
                         || with_new_offers.contains(id)
-                        || now.since_ms(case.paging.renewed_at) >= self.settings.again_ms
                 }
-                (Some(page), false) => !page.context.is_handled && case.has_need_lapsed(now),
+                Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
             };
-            if is_page_due || quiet != case.paging.quiet {
-                due.push((id.clone(), quiet));
+            let is_old = pages && now.since_ms(case.paging.renewed_at) >= self.settings.again_ms;
+            if is_news || is_old || quiet != case.paging.quiet {
+                due.push((id.clone(), quiet, is_news));
             }
         }
-        due.sort_by_key(|(id, _)| {
+        due.sort_by_key(|(id, _, is_news)| {
             let case = &self.cases[id];
-            (Reverse(case.severity()), case.paging.renewed_at)
+            (!is_news, Reverse(case.severity()), case.paging.renewed_at)
         });
         let (mut result, began) = (Ok(()), (self.settings.stopwatch)());
-        for (id, quiet) in due {
+        for (id, quiet, _) in due {
             result = result.and(self.publish_page(&id, quiet, now).await);
             if (self.settings.stopwatch)() - began >= PUBLISHING_MS {
                 break;

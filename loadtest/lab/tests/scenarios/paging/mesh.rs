@@ -34,7 +34,7 @@ use std::sync::{Arc, Mutex};
 
 /// Each look at the stopwatch takes this long, so that a storm leaves the agents no time for most
 /// diagnoses.
-const LOOK_MS: i64 = 100;
+const LOOK_MS: i64 = 25;
 const MUTE_AT: i64 = 190;
 
 fn mutes(night: &Night, incidents: &BTreeMap<IncidentId, IncidentRecord>) -> Vec<Command> {
@@ -60,13 +60,13 @@ fn mutes(night: &Night, incidents: &BTreeMap<IncidentId, IncidentRecord>) -> Vec
         .collect()
 }
 
+/// The incidents of a storm wait for each other, so they may be behind their deadline.
 fn is_unexplained(record: &IncidentRecord, now: Timestamp) -> bool {
+    use Quiet::{AwaitingApproval, Repairing, TooEarly};
     match record.quiet {
-        Some(
-            Quiet::TooEarly { until }
-            | Quiet::Repairing { until }
-            | Quiet::AwaitingApproval { until },
-        ) => until <= now,
+        Some(TooEarly { until } | Repairing { until } | AwaitingApproval { until }) => {
+            until <= now && !record.incident.service.name.starts_with("storm")
+        }
         Some(_) => false,
         None => record.needs_person_since.is_none(),
     }

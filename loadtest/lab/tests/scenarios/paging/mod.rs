@@ -103,10 +103,16 @@ async fn run(seed: u64, planted: Option<Planted>) -> Vec<String> {
 }
 
 async fn check(seeds: impl Iterator<Item = u64>) {
+    let mut has_failed = false;
     for seed in seeds {
         let found = run(seed, None).await;
-        assert!(found.is_empty(), "seed {seed}:\n{}", found.join("\n"));
+        has_failed |= !found.is_empty();
+        found
+            .iter()
+            .take(20)
+            .for_each(|text| println!("seed {seed}: {text}"));
     }
+    assert!(!has_failed);
 }
 
 #[tokio::test]
