@@ -33,6 +33,9 @@ pub(crate) fn crash_anomalies(
     let Some(pods) = known.pods.filter(|_| !known.was_crashing_before) else {
         return Vec::new();
     };
+    let history = &known.circumstances.history;
+    let has_served = history.first_ready_at.is_some() || history.revisions.len() > 1;
+    let lost = (has_served && pods.desired > 0 && pods.ready() == 0).then_some(pods.desired);
     let pods = pods.current;
     let is_down = pods.ready < pods.total;
     let is_looping = pods.restarts >= CRASH_LOOP_RESTARTS_MIN;
@@ -68,6 +71,17 @@ pub(crate) fn crash_anomalies(
             harm: None,
         })
     };
+    // The detector follows only the replicas of workloads with telemetry. Without this, the page
+    // would be less grave than the observer's, which would then page again.
+    let outage = lost.filter(|_| is_blind).and_then(|desired| {
+        Some(Anomaly {
+            series: "ready pods in the cluster's API".to_owned(),
+            direction: Direction::Down,
+            value: 0.0,
+            expected: f64::from(desired),
+            ..anomaly((Symptom::ReplicasUnavailable, pods.crashed_at))?
+        })
+    });
     [
         (Symptom::OomKilled, pods.oom_killed_at),
         (Symptom::Restarts, pods.crashed_at),
@@ -75,6 +89,7 @@ pub(crate) fn crash_anomalies(
     ]
     .into_iter()
     .filter_map(anomaly)
+    .chain(outage)
     .collect()
 }
 

@@ -28,7 +28,7 @@ use picket_kubernetes::{KubernetesReader, WatchingReader};
 use picket_lab::eval::change_feed::ChangeFeed;
 use picket_loadtest::SimCluster;
 use picket_state_machine::InMemoryCoordinator;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -157,7 +157,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
     ];
 
     let (mut incidents, mut revision, mut steering) = (BTreeMap::new(), 0, Steering::default());
-    let (mut repairs, mut unexplained) = (Vec::new(), BTreeMap::new());
+    let (mut repairs, mut unexplained, mut blamed) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
     for now in (0..END_AT).step_by(STEP_S as usize) {
         let has_coordinator = !night
             .without_coordinator
@@ -209,6 +209,13 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         incidents.retain(|_, record| {
             record.incident.status == IncidentStatus::Open && !record.incident.is_episode()
         });
+        for IncidentRecord { incident, .. } in incidents.values() {
+            let victims = incident
+                .services
+                .iter()
+                .filter(|one| **one != incident.service);
+            blamed.extend(victims.map(|one| (one.clone(), incident.service.clone())));
+        }
         for record in incidents
             .values()
             .filter(|record| is_unexplained(record, at(now)))
@@ -230,6 +237,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
     Outcome {
         receivers: receivers.into(),
         incidents: incidents.into_values().collect(),
+        blamed,
         repairs,
         unexplained: unexplained.into_values().collect(),
     }

@@ -8,11 +8,13 @@ mod ports;
 mod receivers;
 
 use night::{Fault, Kind, Night, Storm};
+use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::Quiet;
 use picket_core::severity::Severity;
 use ports::Planted;
 use receivers::Receiver;
+use std::collections::BTreeSet;
 
 /// A receiver that has failed is tried again within this time, and a slow one takes the graver pages.
 const CATCH_UP_S: i64 = 45;
@@ -22,6 +24,8 @@ struct Outcome {
     receivers: Vec<Receiver>,
     /// The open incidents at the end, with their mutes as their reason.
     incidents: Vec<IncidentRecord>,
+    /// Each workload that an incident has named, with the workload that it blamed.
+    blamed: BTreeSet<(ServiceId, ServiceId)>,
     /// When Picket repaired each workload.
     repairs: Vec<(String, i64)>,
     /// Incidents that were silent without a reason, or beyond its deadline.
@@ -63,14 +67,20 @@ fn violations(night: &Night, outcome: &Outcome) -> Vec<String> {
             Kind::CrashInMaintenance => matches!(quiet, Some(Quiet::Muted { .. })),
             _ => false,
         });
+        // Without traces, failed requests count as the effect of a neighbour that goes down with them.
+        let is_victim_of = |cause: &ServiceId| {
+            let pair = (fault.workload.clone(), cause.clone());
+            fault.kind == Kind::FailingRequests && outcome.blamed.contains(&pair)
+        };
         let mut repairs = outcome.repairs.iter();
         let repair = repairs.find(|(name, _)| *name == fault.workload.name);
         let ends_at = repair.map_or(fault.ends, |(_, at)| *at);
         for receiver in outcome.receivers.iter().filter(|one| one.gets(fault)) {
             let (name, due_at) = (receiver.plan.name, due_at(fault, receiver, night));
             let heard = Vec::from_iter(receiver.heard_of(fault));
-            let is_reached = heard
-                .iter()
+            let all = receiver.heard();
+            let of_cause = all.iter().filter(|one| is_victim_of(&one.workload));
+            let is_reached = (heard.iter().chain(of_cause))
                 .any(|one| one.at <= due_at && one.severity >= fault.severity());
             if !is_reached && !has_true_reason && due_at < ends_at {
                 found.push(format!(
