@@ -112,9 +112,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 due.push((id.clone(), quiet, is_news));
             }
         }
-        due.sort_by_key(|(id, _, is_news)| {
+        due.sort_by_key(|(id, quiet, is_news)| {
             let case = &self.cases[id];
-            (!is_news, Reverse(case.severity()), case.paging.renewed_at)
+            let is_renewal = !is_news && *quiet == case.paging.quiet;
+            let severity = Reverse(case.severity());
+            (is_renewal, severity, !is_news, case.paging.renewed_at)
         });
         let (mut result, began) = (Ok(()), (self.settings.stopwatch)());
         for (id, quiet, _) in due {
