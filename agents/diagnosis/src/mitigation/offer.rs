@@ -87,7 +87,8 @@ fn observations(facts: &Facts<'_>) -> Vec<String> {
         all.extend(calls.map(|calls| format!("Calls from {origin} to {name}: {calls}")));
         let others = facts.other_clients();
         let names = Vec::from_iter(others.iter().take(NAMES_MAX).map(|one| one.workload_name()));
-        if !names.is_empty() {
+        // A page may give the first observation as its reason, and this one would blame bystanders.
+        if !names.is_empty() && !all.is_empty() {
             all.push(format!(
                 "The other clients of {name} include {}",
                 names.join(", ")

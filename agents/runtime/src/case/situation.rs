@@ -21,6 +21,8 @@ const EVIDENCE_WAIT_MAX_MS: i64 = 10 * 60_000;
 const LIMIT_WAIT_MAX_MS: i64 = 2 * 60_000;
 /// Even an overdue page waits this long for a diagnosis, which may start a repair.
 const DIAGNOSIS_WAIT_MS: i64 = 20_000;
+/// It also waits at most this long for the reports that confirm its harm.
+const CONFIRMATION_MS_MAX: i64 = 2 * 60_000;
 /// A fault that came with measured harm has ended if it was not seen for this long, nor in the last
 /// report.
 const FAULT_ENDS_AFTER_MS: i64 = 20_000;
@@ -38,6 +40,13 @@ impl IncidentCase {
             matches!(effort, Effort::Searching { .. }) && self.is_beyond_remedy(now);
         if stake == Stake::Outage && has_no_remedy {
             effort = Effort::Exhausted;
+        }
+        if let Effort::Searching { until } = effort
+            && let Some(confirmed_at) = self.harm_confirmed_at(interval_ms)
+            && now < until.min(confirmed_at)
+        {
+            let until = until.min(confirmed_at);
+            effort = Effort::FirstLook { until };
         }
         // The playbook's owner must hear of it, whatever has become of the fault.
         if self.playbooks.matches.suspension.is_some() {
@@ -69,6 +78,19 @@ impl IncidentCase {
         let since = self.paging.repair_since;
         let start = if self.paged { now } else { Timestamp(0) };
         self.paging.repair_since = self.is_repair_running().then(|| since.unwrap_or(start));
+    }
+
+    /// Returns when further reports will have shown that the harm lasts. Rare reports can use up a
+    /// deadline with the first one, and most spikes are over by the next.
+    fn harm_confirmed_at(&self, interval_ms: i64) -> Option<Timestamp> {
+        let reports = |a: &Anomaly| match a.ongoing_harm() {
+            Some(harm) if harm.bad < OUTAGE_FAILURES_MIN => Some(2),
+            _ if a.is_down() => Some(0),
+            harm => harm.map(|_| 1),
+        };
+        let reports = self.incident.anomalies.iter().filter_map(reports).min()?;
+        let wait_ms = (reports * interval_ms).min(CONFIRMATION_MS_MAX);
+        Some(self.incident.opened_at.plus_ms(wait_ms))
     }
 
     fn is_beyond_remedy(&self, now: Timestamp) -> bool {

@@ -233,6 +233,12 @@ fn crashing(suspects: Vec<Suspect>) -> Readings {
     readings
 }
 
+fn half_crashing(suspects: Vec<Suspect>) -> Readings {
+    let mut readings = crashing(suspects);
+    readings.pods.as_mut().unwrap().current.ready = 1;
+    readings
+}
+
 #[test]
 fn earlier_crash_does_not_make_the_extra_pod_of_a_rollout_a_symptom() {
     let mut known = failing(
@@ -362,10 +368,7 @@ async fn uncertain_change_does_not_replace_a_proven_one_while_the_pods_recover()
 async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_while() {
     use picket_core::diagnosis::{Abstention, Verdict};
     let recorder = Recorder::default();
-    let broken = failing(
-        vec![edit_of("Service", &["spec", "targetPort"], true)],
-        None,
-    );
+    let broken = half_crashing(vec![edit_of("Service", &["spec", "targetPort"], true)]);
     let record = Mesh::new(&recorder).run_until(20, &broken).await.unwrap();
     let minute = |n: i64| CHANGED_AT.plus_ms(n * 60_000);
     let mut case = crate::IncidentCase::new(record.incident, CHANGED_AT, CHANGED_AT);

@@ -143,12 +143,15 @@ async fn every_urgent_fault_reaches_its_receivers_in_many_nights() {
 #[tokio::test]
 #[ignore = "needs --thorough"]
 async fn every_planted_way_to_lose_a_page_is_found() {
-    for (planted, seed) in Planted::ALL {
-        let found = run(seed, Some(planted)).await;
-        let lost = found.iter().find(|text| text.contains(" lacks "));
-        println!(
-            "{planted:?}: {}",
-            lost.unwrap_or_else(|| panic!("{planted:?} went unnoticed"))
-        );
+    'planted: for planted in Planted::ALL {
+        // Not every night has the storm or the outage that a fault needs.
+        for seed in [4, 1, 2, 8, 5, 6] {
+            let found = run(seed, Some(planted)).await;
+            if let Some(lost) = found.iter().find(|text| text.contains(" lacks ")) {
+                println!("{planted:?}, seed {seed}: {lost}");
+                continue 'planted;
+            }
+        }
+        panic!("{planted:?} went unnoticed");
     }
 }

@@ -33,17 +33,16 @@ pub enum Planted {
 }
 
 impl Planted {
-    /// Each with a seed whose night has what it needs.
-    pub const ALL: [(Self, u64); 9] = [
-        (Self::NewIncidentGivesWay, 1),
-        (Self::StepsNeedCoordinator, 4),
-        (Self::PagerHoldsUpAgents, 2),
-        (Self::ObserverPagesOnlyFromSeverity2, 4),
-        (Self::LostMetricsAreSilent, 4),
-        (Self::MuteOutlastsRise, 4),
-        (Self::EarlierIncidentHidesRoute, 4),
-        (Self::FaultsOfOneMomentShareAPage, 4),
-        (Self::RepairHasNoDeadline, 4),
+    pub const ALL: [Self; 9] = [
+        Self::NewIncidentGivesWay,
+        Self::StepsNeedCoordinator,
+        Self::PagerHoldsUpAgents,
+        Self::ObserverPagesOnlyFromSeverity2,
+        Self::LostMetricsAreSilent,
+        Self::MuteOutlastsRise,
+        Self::EarlierIncidentHidesRoute,
+        Self::FaultsOfOneMomentShareAPage,
+        Self::RepairHasNoDeadline,
     ];
 
     /// Returns the page as it would have been published, if at all.

@@ -5,7 +5,7 @@ use picket_core::pages::{Author, PageContext, PageUrlSender, ProblemPage};
 use picket_core::steering::{Mute, MutedPages, Steering};
 
 fn left_to_person() -> Readings {
-    crashing(vec![Suspect {
+    half_crashing(vec![Suspect {
         way_back: WayBack::Command("kubectl delete networkpolicy api".into()),
         ..edit_of("NetworkPolicy", &["spec", "egress"], true)
     }])
