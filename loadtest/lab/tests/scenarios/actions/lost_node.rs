@@ -69,8 +69,10 @@ async fn a_lost_node_pages_once_however_many_workloads_are_down() {
             mesh.set_status(pod);
             mesh.set_status(deployment);
         }
+        // A cluster that loses all its metrics gets a page about that too.
+        let elsewhere = json!({"resourceMetrics": [memory_of("elsewhere")]});
         for _ in 0..80 {
-            mesh.advance_without_telemetry(5).await;
+            mesh.send_telemetry_for(&elsewhere, 5).await;
             mesh.send_observers_pages().await;
         }
         let pages = mesh.pages();

@@ -144,8 +144,7 @@ async fn every_urgent_fault_reaches_its_receivers_in_many_nights() {
 #[ignore = "needs --thorough"]
 async fn every_planted_way_to_lose_a_page_is_found() {
     'planted: for planted in Planted::ALL {
-        // Not every night has the storm or the outage that a fault needs.
-        for seed in [4, 1, 2, 8, 5, 6] {
+        for seed in (1..).filter(|seed| planted.fits(&Night::of(*seed))).take(3) {
             let found = run(seed, Some(planted)).await;
             if let Some(lost) = found.iter().find(|text| text.contains(" lacks ")) {
                 println!("{planted:?}, seed {seed}: {lost}");

@@ -1,5 +1,6 @@
 //! A coordinator that can be lost, and a bus on which faults can be planted.
 
+use super::night::{Night, Storm};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
@@ -44,6 +45,20 @@ impl Planted {
         Self::FaultsOfOneMomentShareAPage,
         Self::RepairHasNoDeadline,
     ];
+
+    /// Returns true if the night has the storm or the outage that it needs.
+    pub fn fits(self, night: &Night) -> bool {
+        let (is_calm, [.., page_url]) = (night.storm == Storm::None, &night.receivers);
+        match self {
+            Self::NewIncidentGivesWay => night.storm == Storm::Information,
+            Self::PagerHoldsUpAgents => {
+                night.storm == Storm::TooManyWarnings && page_url.message_ms > 1_000
+            }
+            Self::StepsNeedCoordinator => is_calm && night.without_coordinator.is_some(),
+            Self::LostMetricsAreSilent => is_calm && night.blind.is_some(),
+            _ => is_calm,
+        }
+    }
 
     /// Returns the page as it would have been published, if at all.
     async fn spoil(
