@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use super::cluster::{self, at};
-use super::night::{CLUSTER, END_AT, Kind, Night, STEP_S};
+use super::night::{CLUSTER, END_AT, Kind, Night, STEP_S, STORM_AT};
 use super::ports::{LosableCoordinator, Planted, PlantedBus};
 use super::receivers::{Channels, Receiver};
 use crate::actions::mesh::{api_client, build_actuator, signing_key};
@@ -158,6 +158,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
 
     let (mut incidents, mut revision, mut steering) = (BTreeMap::new(), 0, Steering::default());
     let (mut repairs, mut unexplained, mut blamed) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+    let mut held_until = None;
     for now in (0..END_AT).step_by(STEP_S as usize) {
         let has_coordinator = !night
             .without_coordinator
@@ -187,7 +188,14 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         let mutes = Some((&steering, at(now)));
         if has_coordinator || planted != Some(Planted::StepsNeedCoordinator) {
             observer.step(at(now)).await.unwrap();
-            if planted != Some(Planted::PagerHoldsUpAgents) || !senders[0].is_due(mutes) {
+            if planted == Some(Planted::PagerHoldsUpAgents)
+                && now >= STORM_AT
+                && senders[0].is_due(mutes)
+            {
+                let backlog_s = night.storm.warnings() * page_url.plan.message_ms / 1000;
+                held_until.get_or_insert(now + backlog_s);
+            }
+            if held_until.is_none_or(|until| until <= now) {
                 agents.step(at(now)).await.unwrap();
             }
         }

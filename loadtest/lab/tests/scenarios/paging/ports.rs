@@ -23,7 +23,7 @@ pub enum Planted {
     /// With 500 open incidents, an agent's further ones are dropped.
     NewIncidentGivesWay,
     StepsNeedCoordinator,
-    /// The agents do nothing until `page_url` has taken their whole backlog.
+    /// The agents do nothing until `page_url` has had the time to take a storm's pages.
     PagerHoldsUpAgents,
     ObserverPagesOnlyFromSeverity2,
     LostMetricsAreSilent,
