@@ -40,15 +40,20 @@ pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
         let patterns = logs.into_iter().flat_map(|logs| &logs.patterns);
         (patterns.take(SAVED_PATTERNS_MAX.0)).map(move |pattern| (one.clone(), pattern.clone()))
     });
+    let observations = observations(facts);
+    let has_evidence = place.error.is_some() || runbook.is_some() || !observations.is_empty();
     Assessment {
-        place: (place.dependency.as_ref().filter(|_| !is_own))
-            .unwrap_or(&place.origin)
-            .clone(),
+        place: (place
+            .dependency
+            .as_ref()
+            .filter(|_| !is_own && has_evidence))
+        .unwrap_or(&place.origin)
+        .clone(),
         error: (place.error.as_ref()).map(|e| (e.witness.clone(), e.pattern.text.clone())),
         meaning: runbook.map(|known| known.meaning.clone()),
         runbook: runbook.map(|known| known.id.clone()),
         check: runbook.map(|known| known.check.clone()),
-        observations: observations(facts),
+        observations,
         parties: facts.parties(),
         log_patterns: log_patterns.take(SAVED_PATTERNS_MAX.1).collect(),
         ..Assessment::default()
