@@ -27,7 +27,7 @@ async fn start_notifier(run: &mut SignedInRun, process: &str, expected: &str) {
 async fn page(run: &SignedInRun, workload: &str) {
     let page = ProblemPage {
         workload: ServiceId::new(CLUSTER, "shop", workload),
-        incident: "inc-1".into(),
+        incident: format!("inc-{workload}").into(),
         severity: Severity::One,
         summary: "No pod runs".into(),
         next_step: "Read its events".into(),

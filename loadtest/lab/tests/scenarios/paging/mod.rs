@@ -116,6 +116,7 @@ async fn check(seeds: impl Iterator<Item = u64>) {
     let mut has_failed = false;
     for seed in seeds {
         let found = run(seed, None).await;
+        println!("seed {seed} has {} violations", found.len());
         has_failed |= !found.is_empty();
         found
             .iter()
