@@ -1,4 +1,5 @@
 mod releases;
+mod shared;
 
 use super::*;
 use crate::History;

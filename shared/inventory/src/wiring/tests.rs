@@ -1,3 +1,5 @@
+mod kept_data;
+
 use super::*;
 use crate::suspects::{FailingWorkload, find_suspects, find_suspects_with_hints};
 use picket_core::anomaly::Symptom;
