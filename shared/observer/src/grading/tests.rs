@@ -4,6 +4,7 @@ mod reverts;
 mod rollouts;
 mod sufferers;
 mod triggers;
+mod undoing;
 
 use super::*;
 use picket_core::ids::ServiceId;

@@ -1,0 +1,131 @@
+//! Tests that an action is undone only into a state that was seen to serve better.
+
+use super::*;
+use picket_core::pods::{PodGroup, WorkloadPods};
+
+fn pods(ready: u32) -> WorkloadPods {
+    WorkloadPods {
+        desired: 1,
+        current: PodGroup {
+            total: 1,
+            ready,
+            ..PodGroup::default()
+        },
+        ..WorkloadPods::default()
+    }
+}
+
+fn crashing(ready: u32, at_s: i64) -> WorkloadPods {
+    let mut pods = pods(ready);
+    pods.current.restarts = 4;
+    pods.current.crashed_at = Some(Timestamp(at_s * 1000));
+    pods.current.ran_ms = Some(15_000);
+    pods
+}
+
+fn report(at_s: i64, reported_s: i64, error_ratio: f64) -> ServiceHealth {
+    ServiceHealth {
+        reported: Some((Timestamp(reported_s * 1000), 5_000)),
+        ..health(at_s, 0.1, error_ratio, &[])
+    }
+}
+
+fn sample(target: ServiceHealth, pods: WorkloadPods) -> HealthSample {
+    HealthSample {
+        pods: Some((target.at, pods)),
+        ..sample_of_target(target)
+    }
+}
+
+fn failing(at_s: i64) -> HealthSample {
+    sample(report(at_s, at_s, 0.85), pods(1))
+}
+
+fn rollback(symptom: Symptom, before: HealthSample) -> WatchedAction {
+    WatchedAction {
+        symptoms: vec![symptom],
+        before,
+        ..watched_rollback(Vec::new())
+    }
+}
+
+fn first_grade(mut watch: WatchedAction, after: impl Fn(i64) -> HealthSample) -> Outcome {
+    let grade = (5..=600).step_by(5).find_map(|at_s| {
+        watch.after.push(after(at_s));
+        watch.grade(Timestamp(at_s * 1000), 600_000)
+    });
+    grade.expect("the action must get a grade")
+}
+
+#[test]
+fn failing_requests_are_undone_only_if_earlier_ones_were_seen_to_succeed() {
+    use Symptom::{CrashLoop, ErrorRateHigh, OverRequested};
+    let (fresh, stale) = (|| report(0, 0, 0.0), || report(0, -300, 0.0));
+    let beside_old_pod = WorkloadPods {
+        old: pods(1).current,
+        ..crashing(0, -20)
+    };
+    let idle = HealthSample {
+        request_rate: Some(0.0),
+        ..sample(fresh(), pods(1))
+    };
+    let unmeasured = ServiceHealth::default();
+    for (symptom, before, expected) in [
+        (CrashLoop, sample(stale(), crashing(0, -20)), "inconclusive"),
+        (CrashLoop, sample(fresh(), crashing(1, -20)), "inconclusive"),
+        (ErrorRateHigh, sample(fresh(), pods(0)), "inconclusive"),
+        (ErrorRateHigh, sample(stale(), pods(1)), "inconclusive"),
+        (ErrorRateHigh, sample(unmeasured, pods(1)), "inconclusive"),
+        (ErrorRateHigh, idle, "inconclusive"),
+        (ErrorRateHigh, sample(fresh(), pods(1)), "regressed"),
+        (CrashLoop, sample(fresh(), beside_old_pod), "regressed"),
+        (OverRequested, sample(stale(), pods(1)), "regressed"),
+    ] {
+        let grade = first_grade(rollback(symptom, before.clone()), failing);
+        assert_eq!(grade.as_str(), expected, "{grade:?} after {before:?}");
+    }
+}
+
+#[test]
+fn crashes_are_not_undone_into_pods_that_served_nothing() {
+    for (error_ratio, ready, expected) in [
+        (0.0, 0, "inconclusive"),
+        (1.0, 1, "inconclusive"),
+        (0.6, 1, "regressed"),
+    ] {
+        let before = sample(report(0, 0, error_ratio), pods(ready));
+        let grade = first_grade(rollback(Symptom::ErrorRateHigh, before), |at_s| {
+            sample(report(at_s, 0, error_ratio), crashing(0, at_s))
+        });
+        assert_eq!(grade.as_str(), expected, "{error_ratio} {ready}");
+    }
+}
+
+#[test]
+fn caller_that_served_nothing_before_is_no_reason_to_undo() {
+    let with_caller = |caller: ServiceHealth| {
+        let at_s = caller.at.0 / 1000;
+        HealthSample {
+            callers: [(service("front"), caller)].into(),
+            ..sample(report(at_s, at_s, 0.0), pods(1))
+        }
+    };
+    let down = ServiceHealth {
+        active: vec![Symptom::ReplicasUnavailable],
+        ..report(0, 0, 0.0)
+    };
+    for (caller, is_undone) in [
+        (down, false),
+        (report(0, -300, 0.0), false),
+        (report(0, 0, 0.0), true),
+    ] {
+        for revert_for in [None, Some(BTreeSet::new())] {
+            let watch = WatchedAction {
+                revert_for,
+                ..rollback(Symptom::ErrorRateHigh, with_caller(caller.clone()))
+            };
+            let grade = first_grade(watch, |at_s| with_caller(report(at_s, at_s, 0.85)));
+            assert_eq!(grade.as_str() == "regressed", is_undone, "{grade:?}");
+        }
+    }
+}
