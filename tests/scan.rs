@@ -1,5 +1,7 @@
 //! Tests `picket scan` as a user types it.
 
+#[path = "scan/gate.rs"]
+mod gate;
 #[path = "scan/owners.rs"]
 mod owners;
 

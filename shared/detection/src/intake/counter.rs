@@ -415,6 +415,24 @@ mod tests {
     }
 
     #[test]
+    fn a_lagging_bucket_is_no_reset() {
+        let mut counter = Counter::default();
+        counter.advance(Timestamp(100_000), &histogram([3_000, 1_000, 0], 0), None);
+        for (at, counts, added) in [
+            (105_000, [3_000, 1_001, 0], 1),
+            (110_000, [3_001, 1_000, 0], 0),
+            (115_000, [3_000, 1_003, 0], 2),
+        ] {
+            let step = counter.advance(Timestamp(at), &histogram(counts, 0), None);
+            let step = step.unwrap();
+            assert_eq!(
+                (step.count as u64, step.distribution.count()),
+                (added, added)
+            );
+        }
+    }
+
+    #[test]
     fn start_equal_to_timestamp_is_not_a_reset() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &cumulative_sum(500.0, 100_000), None);

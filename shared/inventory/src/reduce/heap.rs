@@ -108,4 +108,26 @@ mod tests {
         let script = json!({"args": ["sh", "-c", "exec java '-Xmx64m' -jar app.jar"]});
         assert_eq!(heap_size(&script), mib(64));
     }
+
+    #[test]
+    fn env_from_may_set_the_heap_of_a_known_runtime() {
+        let unknown = Some(json!("unknown"));
+        for (mut container, expected) in [
+            (json!({"image": "eclipse-temurin:21-jre"}), &unknown),
+            (json!({"command": ["/usr/bin/node", "main.js"]}), &unknown),
+            (
+                json!({"env": [{"name": "SPRING_PROFILES_ACTIVE"}]}),
+                &unknown,
+            ),
+            (json!({"args": ["java", "-Xmx1024"]}), &Some(json!(1024))),
+            (
+                json!({"image": "nginx", "env": [{"name": "NODE_NAME"}]}),
+                &None,
+            ),
+        ] {
+            assert_ne!(heap_size(&container), unknown);
+            container["envFrom"] = json!([{"configMapRef": {"name": "settings"}}]);
+            assert_eq!(heap_size(&container), *expected, "{container}");
+        }
+    }
 }

@@ -5,6 +5,8 @@
 //! combines the samples that belong together.
 
 mod containers;
+#[cfg(test)]
+mod count_tests;
 mod expiring_map;
 mod histograms;
 #[cfg(test)]
