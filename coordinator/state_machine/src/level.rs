@@ -94,8 +94,11 @@ impl RuleLevel {
     /// Language models suggest actions, which people approve. Observers and actuators declare what
     /// they can do.
     pub const SUGGESTIONS: Self = Self(24);
+    /// A proposal says why it needs approval, and keeps the severity of its incident. A safeguard
+    /// that is edited in the configuration applies if it is stricter.
+    pub const APPROVAL_REASONS: Self = Self(25);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::SUGGESTIONS;
+    pub const NEWEST: Self = Self::APPROVAL_REASONS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.

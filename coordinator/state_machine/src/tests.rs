@@ -2,6 +2,7 @@
 //! [`crate::check`].
 
 mod agent_limits;
+mod approval_reasons;
 mod approval_wait;
 mod approvals;
 mod assist;

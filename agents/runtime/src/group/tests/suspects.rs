@@ -325,7 +325,7 @@ async fn chooses_the_remedy_by_the_suspects() {
         let recorder = Recorder::default();
         let record = Mesh::new(&recorder).run_until(90, &readings).await.unwrap();
         let proposal = recorder.coordinator.proposals().pop();
-        assert!(proposal.iter().all(|p| p.severity == Severity::Two));
+        assert!(proposal.iter().all(|p| p.severity == Severity::Three));
         let found = proposal.map(|p| (p.cause, p.action.remediation));
         assert_eq!(found, expected, "{:?}", record.diagnosis);
     }
