@@ -377,3 +377,41 @@ fn only_the_history_of_the_observer_keeps_a_node() {
     }
     assert_eq!(kept, [json!(["observer", "data"])]);
 }
+
+#[test]
+#[ignore = "needs helm"]
+fn only_secrets_hold_the_urls_of_receivers() {
+    let urls = "--set=pageUrl=https://a.example/hush,heartbeatUrl=https://b.example/hush,\
+                notifier.channels.webhook.url=https://c.example/hush";
+    let objects = render(&[urls]);
+    for object in objects.iter().filter(|object| object["kind"] != "Secret") {
+        assert!(!object.to_string().contains("hush"), "{object}");
+    }
+    for name in ["picket.yaml", "channels.yaml"] {
+        assert!(config_file(&objects, name).contains("hush"), "{name}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn observer_has_a_volume_wherever_one_is_sure_to_come() {
+    let (reading, class) = (JOINED[0], "--set=persistence.storageClass=fast");
+    for (values, has_volume) in [
+        (&[][..], true),
+        (EVERYTHING, true),
+        (JOINED, true),
+        (&[reading, class], true),
+        (&["--set=observer.existingClaim=mine"], true),
+        // `--reuse-values` gives the values of the installed release, which lack this key.
+        (&["--set=observer.storage=null"], true),
+        (&[reading], false),
+        (&["--set=persistence.storageClass=-"], false),
+        (&["--set=observer.storage="], false),
+    ] {
+        let objects = render(values);
+        let mut volumes = items(&pods(&objects)["observer"]["volumes"]);
+        let is_lost =
+            volumes.any(|volume| volume["name"] == "data" && volume["emptyDir"].is_object());
+        assert_eq!(!is_lost, has_volume, "{values:?}");
+    }
+}

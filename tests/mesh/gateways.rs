@@ -108,3 +108,53 @@ async fn gateways_store_a_retry_once_and_keep_room_in_a_flood_of_logs() {
     let report: PartReport = serde_json::from_str(&report.await).unwrap();
     assert!(report.failure.is_none(), "{report:?}");
 }
+
+#[tokio::test]
+#[ignore = "needs nats-server"]
+async fn only_the_webhook_token_sends_alerts_and_security_events() {
+    _ = rustls::crypto::ring::default_provider().install_default();
+    let folder = tempfile::tempdir().unwrap();
+    let nats = picket_nats::server::spawn(&folder.path().join("nats"), 0).unwrap();
+    let (new, upgraded) = (folder.path().join("new"), folder.path().join("upgraded"));
+    std::fs::create_dir(&new).unwrap();
+    std::fs::write(new.join("token.webhook"), "hook").unwrap();
+    let gateways = [new, upgraded].map(|dir| start_gateway(&dir, &nats.url()));
+    let post = async |address: &str, token: &str, path: &str, body: &Value| {
+        let send = async || {
+            let request = reqwest::Client::new().post(format!("http://{address}{path}"));
+            request.bearer_auth(token).json(body).send().await.ok()
+        };
+        let answer = eventually("a gateway", send).await;
+        (answer.status().as_u16(), answer.text().await.unwrap())
+    };
+
+    let alerts = json!({"alerts": [{"status": "firing", "labels": {"alertname": "Down"}}]});
+    let event = json!({"rule": "Shell", "priority": "Critical", "output": "a shell", "output_fields": {},
+        "time": wall_clock().to_rfc3339()});
+    let mut logs = log_request(3);
+    let records = &mut logs["resourceLogs"][0]["scopeLogs"][0]["logRecords"];
+    records[0]["body"]["stringValue"] = event.to_string().into();
+    records[1]["attributes"] = json!([{"key": "alert.status", "value": {"stringValue": "firing"}}]);
+    for (address, token, may_alert) in [
+        (&gateways[0].1, "secret", false),
+        (&gateways[0].1, "hook", true),
+        (&gateways[1].1, "secret", true),
+    ] {
+        for (path, body) in [
+            ("/alertmanager", &alerts),
+            ("/grafana", &alerts),
+            ("/falco", &event),
+        ] {
+            let (status, why) = post(address, token, path, body).await;
+            assert_eq!(status, if may_alert { 200 } else { 401 }, "{token} {path}");
+            assert_eq!(why.contains("ingest.token.webhook"), !may_alert, "{why}");
+        }
+        let (status, answer) = post(address, token, "/v1/logs", &logs).await;
+        assert_eq!(status, 200);
+        assert_eq!(
+            answer.contains("2 alert_needs_webhook_token"),
+            !may_alert,
+            "{answer}"
+        );
+    }
+}

@@ -33,6 +33,42 @@ fn crashing_deployment() -> [Value; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
+async fn up_admits_only_the_printed_link_and_its_own_commands() {
+    let up = UpRun::start(Vec::new()).await;
+    let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
+    let client = client.build().unwrap();
+    let me = || client.get(format!("http://{}/api/me", up.listen));
+    let (link, stranger) = up
+        .wait_until("the dashboard", Duration::from_secs(90), async || {
+            let printed = up.output_text("err");
+            let link = printed.split_once("Page: ")?.1.split(' ').next()?;
+            Some((link.to_owned(), me().send().await.ok()?))
+        })
+        .await;
+    assert_eq!(stranger.status(), 401);
+    assert!(stranger.text().await.unwrap().contains("dashboard/link"));
+    let wrong = client.get(format!("{link}0")).send().await.unwrap();
+    assert!(wrong.status() == 401 && !wrong.headers().contains_key("set-cookie"));
+    let opened = client.get(link).send().await.unwrap();
+    let cookie = opened.headers()["set-cookie"].to_str().unwrap();
+    let visitor = me().header("cookie", cookie.split(';').next().unwrap());
+    assert_eq!(visitor.send().await.unwrap().status(), 200);
+
+    let file = up.data_dir().join("picket.yaml");
+    let mut wiring = picket::setup::wiring::Wiring::load(&file).unwrap();
+    wiring.connect_bus().await.unwrap();
+    wiring.config.mesh.nats.password_file.clear();
+    assert!(wiring.connect_bus().await.is_err());
+    let mut ask = crate::run::picket();
+    crate::run::run_successfully(
+        ask.arg("--config")
+            .arg(file)
+            .args(["ask", "what is broken"]),
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn up_shows_cluster_problems_on_the_dashboard() {
     let up = UpRun::start(vec![crashing_pod(
         "broken",

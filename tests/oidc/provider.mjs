@@ -30,10 +30,12 @@ async function providerWithNewKey() {
     pkce: { required: () => true },
     features: { devInteractions: { enabled: false }, userinfo: { enabled: !options.claimsInIdToken } },
     ttl: { AccessToken: 600, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
-    findAccount: (_, login) => ({
-      accountId: login,
-      claims: () => ({ sub: login, name: login, email: `${login}@example.com`, email_verified: true, groups: groups[login] ?? [] }),
-    }),
+    // The account NAME.ANYTHING has chosen the address of NAME, and the provider does not say whether that is verified.
+    findAccount(_, login) {
+      const [name] = login.split(".");
+      const verified = name === login ? { email_verified: true } : {};
+      return { accountId: login, claims: () => ({ sub: login, name, email: `${name}@example.com`, ...verified, groups: groups[name] ?? [] }) };
+    },
     // The user has always consented.
     async loadExistingGrant({ oidc }) {
       const grant = new oidc.provider.Grant({ clientId: oidc.client.clientId, accountId: oidc.session.accountId });

@@ -428,3 +428,15 @@ fn seventh_level_knows_no_roles() {
     w.stop(false);
     assert_eq!(w.state.access, before);
 }
+
+#[test]
+fn restore_revives_no_role_before_an_admin_confirms_it() {
+    let mut w = world_with_admins(demo_settings());
+    let params = RestoreParams {
+        by: human(),
+        restore_epoch: 1,
+        at: w.now,
+    };
+    w.replace_state(w.state.clone().restore(&params).unwrap());
+    assert_eq!(w.state.access_of(&user("ada")).role(), None);
+}

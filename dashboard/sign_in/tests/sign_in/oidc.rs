@@ -6,7 +6,9 @@ use picket_coordinator::pki;
 use picket_core::access::Role;
 use picket_core::config::IdentityProvider;
 use picket_sign_in::api;
-use reqwest::Url;
+use reqwest::{Method, Url};
+use serde_json::{Value, json};
+use std::sync::atomic::Ordering;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs node"]
@@ -111,4 +113,58 @@ async fn providers_user_cannot_take_a_local_users_name() {
     let _provider = started.await;
     let page = mesh.browser().use_provider(api::SIGN_IN, "lee").await;
     page.assert(403, "A local user has the name lee");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
+async fn new_installation_needs_a_verified_address() {
+    let (mesh, _provider) = Mesh::with_provider().await;
+    let page = mesh.browser().use_provider(api::SIGN_IN, "kim.1").await;
+    page.assert(403, "trust_unverified_addresses");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
+async fn upgrade_keeps_an_unverified_address_for_its_first_account_only() {
+    let mut mesh = Mesh::start().await;
+    mesh.grant("group:oncall", Role::Approver).await;
+    let file = mesh.path("sign_in/accounts.json");
+    let started = mesh.restart(|url, settings| {
+        std::fs::write(file, r#"{"users":{},"tokens":{},"sessions":{}}"#).unwrap();
+        let provider = Provider::start(url);
+        settings.provider = provider.settings();
+        provider
+    });
+    let _provider = started.await;
+    let sign_in = async |login| mesh.browser().use_provider(api::SIGN_IN, login).await;
+    assert_eq!(sign_in("kim.1").await.text, "kim@example.com");
+    sign_in("kim.2").await.assert(403, "picket user rm");
+    assert_eq!(sign_in("kim.1").await.text, "kim@example.com");
+
+    let path = format!("{}?name=kim%40example.com", api::USERS);
+    mesh.administer(Method::DELETE, &path, Value::Null).await;
+    assert_eq!(sign_in("kim.2").await.text, "kim@example.com");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
+async fn read_only_token_pauses_a_week_after_its_owners_last_sign_in() {
+    const DAY_MS: i64 = 86_400_000;
+    let (mesh, _provider) = Mesh::with_provider().await;
+    let mut kim = mesh.browser();
+    kim.use_provider(api::SIGN_IN, "kim").await;
+    let request = kim.request(Method::POST, api::READ_ONLY_TOKENS);
+    let request = request
+        .bearer_auth(&kim.cookies["picket_session"])
+        .header("x-picket", "1")
+        .json(&json!({ "name": "mcp", "lifetime_ms": 90 * DAY_MS }));
+    let token: api::Secret = serde_json::from_str(&kim.send(request).await.text).unwrap();
+    let read_after = async |days: i64| {
+        mesh.ahead_ms.store(days * DAY_MS, Ordering::Relaxed);
+        let mut script = mesh.browser();
+        let request = script.request(Method::GET, "/").bearer_auth(&token.secret);
+        script.send(request).await
+    };
+    read_after(6).await.assert(200, "kim@example.com");
+    read_after(8).await.assert(401, "has not signed in");
 }
