@@ -59,6 +59,10 @@ async fn allocates_a_cluster_at_default_prices_and_by_its_bill() {
     std::fs::write(folder.path().join("kubeconfig"), kubeconfig.to_string()).unwrap();
     let bill = format!("{HEADER}\n100,EUR,2024-09-01,VM,i-1\n5,EUR,2024-09-01,Queue,q\n");
     std::fs::write(folder.path().join("bill.csv"), bill).unwrap();
+    // The last demo must not take the place of the current context.
+    let demo = folder.path().join(".cache/picket/demo/current");
+    std::fs::create_dir_all(&demo).unwrap();
+    std::fs::write(demo.join("picket.yaml"), "mesh: { nats_url: no address }").unwrap();
     let run = |arguments: &str| cost(folder.path(), arguments).output().unwrap();
 
     // The pod uses two cores, and requests one.

@@ -36,6 +36,46 @@ fn reference_configuration_is_valid() {
 }
 
 #[test]
+fn unset_variable_of_a_channel_is_reported_and_stops_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let channels = "slack:
+  webhook: ${SLACK_URL}
+  listen: 127.0.0.1:0
+  signing_secret_file: secret
+  people: [{ slack: U1A, person: kim, role: approver }]
+webhook: { url: '${BASE_URL}/hook' }
+pagerduty: { routing_key_file: key } # not ${IN_A_COMMENT}
+";
+    let config = format!(
+        "mesh:
+  pki_dir: pki
+  nats_url: nats://127.0.0.1:{0}
+  coordinators: {{ 1: '127.0.0.1:{0}' }}
+  page_url: ${{PAGE_URL}}
+orchestration: {{ chatops: {{ channels_file: channels.yaml }} }}
+",
+        free_port()
+    );
+    std::fs::write(folder.path().join("channels.yaml"), channels).unwrap();
+    std::fs::write(folder.path().join("picket.yaml"), config).unwrap();
+    let run = |arguments: &[&str]| {
+        let mut command = picket();
+        command.current_dir(folder.path()).env_clear();
+        command.args(["--config", "picket.yaml"]).args(arguments);
+        command.output().unwrap()
+    };
+    let validated = run(&["config", "validate"]);
+    assert!(validated.status.success(), "{}", stderr_text(&validated));
+    let doctor = String::from_utf8(run(&["doctor"]).stdout).unwrap();
+    for printed in [stderr_text(&validated), doctor] {
+        for name in ["PAGE_URL", "mesh.page_url", "SLACK_URL", "BASE_URL"] {
+            assert!(printed.contains(name), "{name}: {printed}");
+        }
+        assert!(!printed.contains("IN_A_COMMENT"), "{printed}");
+    }
+}
+
+#[test]
 fn rejects_config_that_violates_invariant() {
     let text = std::fs::read_to_string(reference_config_path()).unwrap();
     for (right, wrong, key) in [

@@ -2,6 +2,7 @@
 
 mod healing;
 mod roles;
+mod safeguards;
 mod teams;
 
 use crate::run::{free_port, picket};

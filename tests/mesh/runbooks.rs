@@ -215,4 +215,14 @@ fn assert_syncs_runbooks_from_repository(run: &ReferenceRun) {
     let second = commit_and_sync();
     assert_eq!(second["removed"], json!(["ops/old"]));
     assert_eq!(second["to_confirm"], json!([]));
+
+    run.write("other/ops/oom.md", "Another team's text.");
+    assert_fails(
+        &mut kb_without_model(run, &["add", "other/ops"]),
+        "ops/oom comes from",
+    );
+    assert_eq!(
+        run_kb_without_model(run, &["sync", "./ops/"])["to_confirm"],
+        json!([])
+    );
 }

@@ -72,6 +72,11 @@ impl UpRun {
             .env("XDG_DATA_HOME", folder.path().join("data"))
             .env("XDG_CACHE_HOME", folder.path().join("cache"))
             .env_remove("PICKET_MODEL_DIR")
+            // An application's database, which must not become the store.
+            .env(
+                "DATABASE_URL",
+                format!("postgresql://app@127.0.0.1:{}/app", free_port()),
+            )
             .env("PICKET_SUPERVISED", "1")
             .stdin(Stdio::piped())
             .stdout(log("out"))

@@ -414,6 +414,23 @@ mod tests {
         );
     }
 
+    #[test]
+    fn restart_leaves_the_users_file_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("picket.yaml");
+        let text = "# Mine.\nmesh:\n  page_url: \"https://pager.example/${PATH}\"\n  clusters:\n    \
+                    - { name: shop, prometheus_matchers: 'cluster=\"east\"' }\n";
+        std::fs::write(&file, text).unwrap();
+        let cluster = Cluster {
+            name: "shop".into(),
+            ..Cluster::default()
+        };
+        let config = config_with_free_ports(folder.path(), cluster, "127.0.0.1:0").unwrap();
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), text);
+        let matchers = &config.mesh.clusters[0].prometheus_matchers;
+        assert_eq!(matchers, "cluster=\"east\"");
+    }
+
     /// `tests/recipes.rs` checks that the Collector accepts the configurations in the manual.
     #[test]
     fn generated_files_match_docs() {

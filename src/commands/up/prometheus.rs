@@ -401,4 +401,42 @@ mod tests {
             SearchResult::default()
         );
     }
+
+    /// Searches five teams' servers and that of `monitoring`. `series` gets the namespace.
+    async fn search_among_teams(series: fn(&str) -> &'static str) -> SearchResult {
+        let services = ["ads", "blog", "cart", "data", "edge", "monitoring"].map(|namespace| {
+            json!({"metadata": {"namespace": namespace, "name": "prometheus"},
+                "spec": {"ports": [{"port": 9090}]}})
+        });
+        let list = axum::Json(json!({"metadata": {"resourceVersion": "1"}, "items": services}));
+        let query = move |Path(namespace): Path<String>| {
+            let result = json!([{"metric": {"__name__": series(&namespace)}, "value": [1, "1"]}]);
+            let answer = json!({"status": "success", "data": {"result": result}});
+            std::future::ready(axum::Json(answer))
+        };
+        let router = Router::new().route("/api/v1/services", get(list)).route(
+            "/api/v1/namespaces/{namespace}/services/prometheus:9090/proxy/api/v1/query",
+            get(query),
+        );
+        find(ApiObjects::new(client_from_router(router, "t"), 5_000), &[]).await
+    }
+
+    #[tokio::test]
+    async fn tries_every_server_and_chooses_none_of_several_namespaces() {
+        let found = search_among_teams(|namespace| match namespace {
+            "monitoring" => "kube_node_info",
+            _ => "up",
+        });
+        assert_eq!(
+            found.await.url.as_deref(),
+            Some("kubernetes://monitoring/prometheus:9090")
+        );
+        for found in [
+            search_among_teams(|_| "kube_node_info").await,
+            search_among_teams(|_| "up").await,
+        ] {
+            assert_eq!(found.url, None);
+            assert!(found.message.contains("monitoring/"), "{}", found.message);
+        }
+    }
 }

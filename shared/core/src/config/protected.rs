@@ -132,4 +132,14 @@ mod tests {
             "a matching label is enough"
         );
     }
+
+    #[test]
+    fn own_patterns_add_to_the_built_in_ones() {
+        let protected = Protected {
+            namespaces: vec!["platform".to_owned()],
+            components: vec!["edge-proxy".to_owned()],
+        };
+        assert!(protected.is_system("platform") && protected.is_system("kube-system"));
+        assert!(protected.is_component(["edge-proxy"]) && protected.is_component(["cilium"]));
+    }
 }
