@@ -232,3 +232,78 @@ impl ClusterReader for ObserverReader {
         self.cluster.usage().await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_loadtest::SimCluster;
+    use picket_loadtest::kubernetes_api::{ApiTokens, router};
+    use picket_loadtest::parameters::SimParameters;
+    use picket_test_kit::eventually;
+    use serde_json::json;
+    use std::sync::{Arc, Mutex};
+
+    const NOW: Timestamp = Timestamp(1_767_603_600_000);
+
+    /// Serves a cluster with one crashing pod, and returns its address.
+    async fn serve_crashing_pod() -> String {
+        let mut cluster = SimCluster::new("east", 1, NOW, SimParameters::default());
+        let ended =
+            json!({"exitCode": 1, "message": "its farewell", "finishedAt": "2026-01-05T08:59:00Z"});
+        let pod = json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "lab", "name": "broken"},
+            "spec": {"nodeName": "node-1", "containers": [{"name": "app", "image": "app:2"}]},
+            "status": {"phase": "Running",
+                "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-05T08:00:00Z"}],
+                "containerStatuses": [{"name": "app", "ready": false, "restartCount": 7,
+                    "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": ended}}]},
+        });
+        cluster.store.create(pod).unwrap();
+        let tokens = ApiTokens {
+            read: "reads".into(),
+            write: "writes".into(),
+        };
+        let log = axum::routing::get(async || "no such table");
+        let api = axum::Router::new()
+            .route("/api/v1/namespaces/lab/pods/broken/log", log)
+            .fallback_service(router(Arc::new(Mutex::new(cluster)), tokens));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(axum::serve(listener, api).into_future());
+        format!("http://{address}")
+    }
+
+    #[tokio::test]
+    async fn a_crash_is_quoted_unless_read_logs_is_false() {
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let token = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&token, "reads").unwrap();
+        let api_url = serve_crashing_pod().await;
+        for (read_logs, is_quoted) in [(None, true), (Some(true), true), (Some(false), false)] {
+            let cluster = Cluster {
+                name: "east".into(),
+                api_url: api_url.clone(),
+                read_token_file: token.path().display().to_string(),
+                namespaces: vec!["lab".into()],
+                read_logs,
+                ..Cluster::default()
+            };
+            let lists = build_cluster_reader(&cluster).await.unwrap();
+            let reader = ClusterSource::watched(WatchingReader::new(lists)).reader;
+            let problem = eventually("the crash is reported", async || {
+                let problem = format!("{:?}", reader.problems(NOW).await?.pop()?);
+                (problem.contains("no such table") == is_quoted).then_some(problem)
+            })
+            .await;
+            assert!(problem.contains("exit code 1"), "{problem}");
+            assert_eq!(problem.contains("its farewell"), is_quoted, "{problem}");
+
+            let pod = ServiceId::new("east", "lab", "Pod/broken");
+            let evidence = reader.inspect_pod(&pod, "broken", true).await.unwrap();
+            let evidence = format!("{:?}", evidence.record);
+            for output in ["no such table", "its farewell"] {
+                assert_eq!(evidence.contains(output), is_quoted, "{evidence}");
+            }
+        }
+    }
+}

@@ -407,6 +407,34 @@ fn reader_of_one_namespace_does_not_learn_who_depends_on_it() {
 }
 
 #[test]
+fn reader_of_one_namespace_reads_no_diagnosis_of_another_teams_workload() {
+    let mut w = World::new();
+    let mut viewer = binding("user:ada", Role::Viewer);
+    viewer.scope.namespaces.insert("shop".to_owned());
+    w.send(&human(), AccessChange::GrantRole { binding: viewer }.into());
+    let ledger = picket_core::ids::ServiceId::new(CLUSTER, "pay", "ledger");
+    let known = w.facts.services[&service("pay", 1)].clone();
+    w.facts.services.insert(ledger, known);
+    w.advance_and_post_facts();
+    for (n, sentence) in [
+        (1, "s1 leaks"),
+        (2, "s2 waits for ledger. It logs: overdrawn"),
+    ] {
+        let mut proposal = memory_limit_proposal(service("shop", n));
+        proposal.sentence = sentence.to_owned();
+        w.propose(proposal);
+    }
+    for (who, is_shown) in [(human(), true), (user("ada"), false)] {
+        let entries = w.state.entries_for(9, &w.state.access_of(&who));
+        let text = serde_json::to_string(&entries).unwrap();
+        assert!(text.contains("s1 leaks"), "{text}");
+        for foreign in ["ledger", "overdrawn"] {
+            assert_eq!(text.contains(foreign), is_shown, "{text}");
+        }
+    }
+}
+
+#[test]
 fn seventh_level_knows_no_roles() {
     let mut w = world_at_rule_level(RuleLevel::SEVENTH);
     let before = w.state.access.clone();

@@ -3,6 +3,8 @@
 use super::bridge::{RunningService, settings_with_all_channels};
 use super::entries::{START_TIME, entry_awaiting_approval};
 use super::mock::MockServer;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_chatops::answers::answerer::NotifierIntervals;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::pending::MessageSubject;
@@ -11,14 +13,16 @@ use picket_chatops::routing::channel::ChannelOpener;
 use picket_chatops::routing::confine::confine;
 use picket_chatops::routing::routes::{Event, Routes};
 use picket_chatops::routing::surroundings::{FleetNames, Parties, Surroundings};
-use picket_chatops::service::{ChatOps, ServiceClocks};
+use picket_chatops::service::{AlertReplyContext, ChatOps, ServiceClocks};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::summary::MessageContent;
 use picket_core::access::Bindings;
+use picket_core::diagnosis::Verdict;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::pages::{Need, PageContext, ProblemPage, Step, StepKind, Told};
 use picket_core::playbook::{PlaybookRecord, Suspension, SuspensionReason};
+use picket_core::ports::Bus as _;
 use picket_core::requested::ActionRequest;
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
@@ -406,4 +410,62 @@ async fn a_suspension_pages_its_team_without_an_incident_until_the_playbook_is_g
     assert_eq!(end["key"], page["key"]);
     run.stop().await;
     assert!(mock.requests_to("/pay").is_empty() && mock.requests_to("/default").is_empty());
+}
+
+#[tokio::test]
+async fn an_answer_to_an_alert_says_nothing_about_another_team() {
+    let (mock, folder) = (MockServer::start().await, tempfile::tempdir().unwrap());
+    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    let teams = parse(&format!(
+        "{ROUTES}\nreceivers: [{{name: pay}}, {{name: shop}}]"
+    ));
+    (settings.routes, settings.receivers) = (teams.routes, teams.receivers);
+    settings.answers.thread_in = "C9AB".into();
+    settings.answers.grafana.url = mock.url("/grafana");
+    settings.answers.grafana.token_file = settings.slack.bot_token_file.clone();
+    let history = r#"{"ok":true,"messages":[{"ts":"1.0","text":"KubePodCrashLooping cart"}]}"#;
+    mock.script_response("/api/auth.test", 200, None, r#"{"ok":true}"#);
+    mock.script_response("/api/conversations.history", 200, None, history);
+
+    let mut record = super::answers::incident_from_alert("bad_deployment");
+    let ledger = service("east/pay-eu/ledger");
+    record.incident.anomalies[0].service = service("east/shop/cart");
+    record.incident.service = ledger.clone();
+    if let Verdict::Cause { service, .. } = &mut record.diagnosis.as_mut().unwrap().verdict {
+        *service = ledger;
+    }
+    record.incident.id = "inc-3".into();
+    let bus = InMemoryBus::default();
+    let json = serde_json::to_vec(&record).unwrap();
+    bus.put("incident.inc-3", json).await.unwrap();
+
+    let person = ScriptedCoordinator::default().as_person("kim");
+    let approver = ClientsByPerson::new([("kim".to_owned(), person)]);
+    let state = folder.path().join("state");
+    let chat = ChatOps::start(&settings, &state, approver, clocks());
+    let chat = chat.await.unwrap();
+    chat.surroundings()
+        .send_replace(shared_incident("east/pay-eu/ledger"));
+    let _running = chat.with_alert_replies(AlertReplyContext {
+        bus,
+        service_of: Arc::new(|_, _| ServiceId::default()),
+        signer_of: Arc::new(|_, _| Err(String::new())),
+        pace: NotifierIntervals {
+            settle: std::time::Duration::ZERO,
+            ..NotifierIntervals::default()
+        },
+    });
+    // Grafana is searched before it is written to.
+    for (path, count) in [
+        ("/api/chat.postMessage", 1),
+        ("/grafana/api/annotations", 2),
+    ] {
+        let sent = mock.wait_for_requests(path, count).await;
+        let text = sent[count - 1].body.to_string();
+        assert!(text.contains("cart"), "{text}");
+        assert!(
+            !text.contains("ledger") && !text.contains("pay-eu"),
+            "{text}"
+        );
+    }
 }

@@ -185,3 +185,30 @@ async fn a_post_mortem_is_found_once_confirmed_and_only_by_those_who_see_its_inc
     }
     running.shut_down().await;
 }
+
+#[tokio::test]
+async fn a_post_mortem_keeps_ordinary_words_and_its_author_sees_what_was_masked() {
+    let running = start_with_teams().await;
+    samples::publish_incident(
+        &running.bus,
+        &samples::undiagnosed_incident("inc-1", "cart"),
+    )
+    .await;
+    wait_for(&running, "viewer", &routes::INCIDENT.of("inc-1"), "cart").await;
+    let prose = "The zeppelin password was rotated on Friday, and the password is now in Vault.\n\
+                 We lacked basic monitoring. Bearer tokens expire, so we pin to version 3.\n\
+                 First pass: restart the pods. The API key was leaked.\n";
+    let body = json!({ "text": format!("{prose}We had set DB_PASSWORD=hunter2 by hand.\n") });
+    let confirm = routes::CONFIRM_POST_MORTEM.of("inc-1");
+    let (_, answer) = post_as(&running, "approver", &confirm, &body).await;
+    let masked = "We had set DB_PASSWORD=[redacted: secret] by hand.";
+    let (_, stored) = get_as(&running, "viewer", &routes::POST_MORTEM.of("inc-1")).await;
+    assert_eq!(stored, format!("{prose}{masked}\n"));
+    assert!(
+        answer.contains(masked) && !answer.contains("Friday"),
+        "{answer}"
+    );
+    let found = search(&running, "viewer", "was there a zeppelin?").await;
+    assert!(found.contains("password was rotated"), "{found}");
+    running.shut_down().await;
+}

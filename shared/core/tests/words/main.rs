@@ -154,6 +154,19 @@ fn what_an_older_observer_sent_is_masked_on_reading() {
 }
 
 #[test]
+fn no_quotation_is_searched_for_in_a_record_of_today() {
+    let mut written = record("no cause, requests fail");
+    let diagnosis = written.diagnosis.as_mut().unwrap();
+    diagnosis.details = Details::filled();
+    diagnosis.sentence = "It ends with exit code 1: revision 9f86d081, Limits{files: 1}".into();
+    let json = serde_json::to_string(&written).unwrap();
+    assert_eq!(
+        serde_json::from_str::<IncidentRecord>(&json).unwrap(),
+        written
+    );
+}
+
+#[test]
 fn quoted_text_never_becomes_the_next_command() {
     let mut failing = record("no cause, requests fail");
     for quoted in [

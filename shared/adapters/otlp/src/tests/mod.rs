@@ -5,6 +5,7 @@ mod flows;
 mod grpc;
 mod http;
 mod normalise;
+mod redaction;
 mod remote_write;
 mod remote_write_2;
 mod requests;
