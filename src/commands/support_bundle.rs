@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use picket_core::config::Config;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ports::Coordinator as _;
-use picket_diagnosis::redact::redact;
+use picket_core::redact::RedactedProse;
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -128,7 +128,7 @@ fn remove_secrets(bundle: &mut Value, addresses: &[(String, String)]) {
         for (url, server) in addresses {
             *text = text.replace(url, server);
         }
-        *text = redact(text);
+        *text = RedactedProse::new(text).into();
     });
 }
 

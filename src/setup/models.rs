@@ -134,7 +134,7 @@ impl ConfiguredModel<'_> {
             effort: effort_of(self.name, self.settings),
             price: price_of(self.name, self.settings).unwrap_or(ASSUMED_PRICE),
             budget,
-            redact: picket_diagnosis::redact::redact,
+            redact: |text| picket_core::redact::RedactedProse::new(text).into(),
             deadline: Duration::from_millis(
                 deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2),
             ),

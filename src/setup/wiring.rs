@@ -199,6 +199,7 @@ fn api_client(cluster: &Cluster, token_file: &str, timeout_ms: u64) -> anyhow::R
 pub async fn build_cluster_reader(cluster: &Cluster) -> anyhow::Result<KubernetesReader> {
     let objects = read_only_api_client(cluster, READ_TIMEOUT_MS).await?;
     Ok(KubernetesReader::new(cluster.name.as_str().into(), objects)
+        .quoting_output(cluster.quotes_output())
         .limited_to_namespaces(cluster.namespaces.clone()))
 }
 

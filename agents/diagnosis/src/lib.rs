@@ -18,7 +18,7 @@
 //! 4. **Report.** One function converts the choice to a diagnosis.
 //!
 //! If language models are configured, [`model`] asks for their opinion on that diagnosis, and
-//! [`redact`] removes secrets and personal data from the question.
+//! [`redact::RedactedProse`] removes secrets and personal data from the question.
 
 pub mod bm25;
 pub mod calibration;

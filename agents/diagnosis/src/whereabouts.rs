@@ -1,7 +1,6 @@
 //! Tells a person where to look when Picket has no remedy. The text quotes what programs wrote, so
 //! it is added after the diagnosis and reaches no model.
 
-use crate::redact::redact;
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Clues, ErrorKind};
 use picket_core::cluster_problem::ApiFacts;
@@ -9,10 +8,11 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, Readings};
+use picket_core::redact::Redacted;
 use picket_core::severity::has_impact;
 
 /// The coordinator limits the length of a sentence.
-const QUOTE_CHARS_MAX: usize = 240;
+const SUMMARY_CHARS_MAX: usize = 240;
 /// An error is new if it began at most this long before the incident.
 const NEW_ERROR_LEAD_MS: i64 = 120_000;
 
@@ -41,14 +41,9 @@ pub fn add_whereabouts(
         parts.push(sentence);
         details.first_failure = fact;
     }
-    // The summary has the exit code, and the last line of the log is the most telling one.
     if let Some(api) = api_facts(place) {
-        parts.push(quote(&api.summary));
-        parts.extend(
-            api.output
-                .last()
-                .map(|line| quote(&format!("last output: {line}"))),
-        );
+        let summary = api.summary.trim_end_matches('.');
+        parts.push(format!("{summary:.SUMMARY_CHARS_MAX$}"));
     }
     // A program without telemetry shows only in the errors of its callers.
     let callers = incident
@@ -59,21 +54,13 @@ pub fn add_whereabouts(
         ([place].into_iter().chain(callers.map(|a| &a.service))).chain(&incident.services);
     details.new_error = witnesses.find_map(|one| {
         let error = new_error(clues(one)?, incident, context)?;
-        Some((one.clone(), quote(error)))
+        Some((one.clone(), error.clone()))
     });
-    if let Some((witness, error)) = &details.new_error {
-        parts.push(format!("New error in {}: {error}", witness.name));
-    }
     let command = details
         .next_command
         .insert(next_command(place, incident, readings));
     parts.push(format!("Next: {command}"));
     diagnosis.sentence = format!("{} {}", diagnosis.sentence, parts.join(". "));
-}
-
-fn quote(text: &str) -> String {
-    let line = redact(text).replace(['\n', '\r'], " ");
-    format!("{:.QUOTE_CHARS_MAX$}", line.trim().trim_end_matches('.'))
 }
 
 /// Returns the sentence, and its figures as a fact that can stand alone.
@@ -130,7 +117,7 @@ fn new_error<'a>(
     clues: &'a Clues,
     incident: &Incident,
     context: &DiagnosisContext,
-) -> Option<&'a str> {
+) -> Option<&'a Redacted> {
     let errors = clues.current_errors(context.now);
     let new = errors.filter(|error| incident.onset.since_ms(error.first_at) <= NEW_ERROR_LEAD_MS);
     // Later errors tend to follow from the first.

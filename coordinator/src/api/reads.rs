@@ -125,7 +125,9 @@ pub async fn wait_for_changes<C: NodeEnvironment>(
         revisions.borrow_and_update();
         let mut page = build_watch_page(node, principal, revision);
         // The caller may have lost its role while it waited.
-        require_role(node, principal, "watch")?.filter_page(&mut page);
+        let access = require_role(node, principal, "watch")?;
+        node.machine
+            .read(|state| state.filter_page(&access, &mut page));
         if page.compacted || page.revision != revision || C::now() >= deadline {
             return Ok(page);
         }

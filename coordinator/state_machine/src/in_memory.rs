@@ -153,7 +153,7 @@ impl Coordinator for InMemoryHandle {
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
         let state = self.shared.lock()?;
         let mut page = build_watch_page(&state, revision, CHANGES_PER_PAGE_MAX, &self.shared.key);
-        state.access_of(&self.principal).filter_page(&mut page);
+        state.filter_page(&state.access_of(&self.principal), &mut page);
         Ok(page)
     }
 }

@@ -3,12 +3,15 @@
 use crate::data::leases::{Lease, LeaseHolder};
 use crate::state::{State, fault_hooks};
 use crate::{cluster_cap, phase, restore_gate, sample, stop};
-use picket_core::access::Access;
+use picket_core::access::{Access, CallerKind, NameMask, Target};
+use picket_core::approval::ApprovalReason;
 use picket_core::coordination::{
-    BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView,
+    BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView, WatchPage,
 };
 use picket_core::ids::{AgentKind, ClusterName, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
+use picket_core::limits::Violation;
+use picket_core::outcome::Outcome;
 use picket_core::phase::{Phase, evaluate_promotion_gate};
 use picket_core::scope::Scope;
 use picket_core::suggested::Suggestions;
@@ -18,6 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// the status often, so it must stay small.
 const LEASES_SHOWN_MAX: usize = 1000;
 const WAITERS_SHOWN_MAX: usize = 100;
+/// It is no team's, and its name is part of commands and labels.
+const OWN_NAMESPACE: &str = "picket";
+const HIDDEN_DIAGNOSIS: &str =
+    "The diagnosis involves another team's workload. The dashboard shows your part of it.";
 
 impl State {
     fn open_breakers(&self) -> BTreeMap<ClusterName, BreakerView> {
@@ -222,7 +229,71 @@ impl State {
         for entry in &mut entries {
             access.filter_entry(entry);
         }
+        self.hide_foreign_workloads(access, entries.iter_mut());
         entries
+    }
+
+    /// Removes from a page of changes what a caller may not see.
+    pub fn filter_page(&self, access: &Access, page: &mut WatchPage) {
+        access.filter_page(page);
+        let entries = page.changes.iter_mut().map(|change| &mut change.entry);
+        self.hide_foreign_workloads(access, entries);
+    }
+
+    /// The coordinator does not know an entry's incident, so any workload of its cluster may be named.
+    fn hide_foreign_workloads<'a>(
+        &self,
+        access: &Access,
+        entries: impl Iterator<Item = &'a mut LedgerEntry>,
+    ) {
+        if access.kind == CallerKind::Component || access.sees(&Target::mesh()) {
+            return;
+        }
+        let mut masks = BTreeMap::new();
+        for entry in entries {
+            let service = &entry.work.action().service;
+            let book = self.clusters.get(&service.cluster);
+            let facts = book.and_then(|book| book.facts.as_ref());
+            let mask = masks.entry(service.cluster.clone()).or_insert_with(|| {
+                let known = facts.into_iter().flat_map(|facts| facts.services.keys());
+                let of_teams = known.filter(|known| known.namespace != OWN_NAMESPACE);
+                NameMask::new(access, of_teams.chain([service]))
+            });
+            // Without the name, it would still tell that workload's errors and changes.
+            if !entry.proposal.is_requested() && !mask.shows_text(&entry.proposal.sentence) {
+                HIDDEN_DIAGNOSIS.clone_into(&mut entry.proposal.sentence);
+            }
+            let reasons = entry.proposal.approval_reasons.iter_mut();
+            for text in reasons.filter_map(ApprovalReason::text_mut) {
+                if !mask.shows_text(text) {
+                    HIDDEN_DIAGNOSIS.clone_into(text);
+                }
+            }
+            let reasons = entry.proposal.approval_reasons.iter_mut();
+            for text in reasons.filter_map(ApprovalReason::text_mut) {
+                *text = mask.apply(text);
+            }
+            // A limit names only callers by their bare names, and its other words must stay.
+            let own = facts.and_then(|facts| facts.services.get(service));
+            let callers = own.into_iter().flat_map(|own| &own.dependants);
+            let of_callers = NameMask::new(access, callers.chain([service]));
+            for violation in &mut entry.violations {
+                let reason = of_callers.apply(&violation.reason);
+                if reason != violation.reason {
+                    *violation =
+                        Violation::new(violation.rule, violation.invariant, reason.as_str());
+                }
+            }
+            if let Some(
+                Outcome::Recovered { why }
+                | Outcome::NoEffect { why }
+                | Outcome::Regressed { why }
+                | Outcome::Inconclusive { why },
+            ) = &mut entry.outcome
+            {
+                *why = mask.apply(why);
+            }
+        }
     }
 
     fn entries_where(

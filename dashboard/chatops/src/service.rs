@@ -4,6 +4,7 @@
 use crate::answers::alertmanager::AlertmanagerClient;
 use crate::answers::answer_log::AlertReplyLog;
 use crate::answers::answerer::{DiagnosisNotifier, NotifierIntervals};
+use crate::answers::confined::Confined;
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
 use crate::answers::silence::{
@@ -91,7 +92,8 @@ pub struct ChatOps<A> {
 struct AlertReplyClients {
     answer_log: Arc<AlertReplyLog>,
     grafana: Option<GrafanaAnnotations>,
-    thread: Option<SlackThreadReplier>,
+    /// With the receiver whose channel it writes to.
+    thread: Option<(SlackThreadReplier, Option<String>)>,
     silences: Arc<AlertSilencer>,
     has_silences: bool,
     slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,
@@ -216,11 +218,13 @@ impl<A: Approver> ChatOps<A> {
         }
         chat.listen_for_buttons(settings, &opener, approver).await?;
         if !settings.answers.thread_in.is_empty() {
-            chat.answers.thread = Some(SlackThreadReplier::new(
-                opener.slack_client(&SlackDestination::default())?,
-                &settings.answers.thread_in,
-                opener.dashboard.clone(),
-            ));
+            let channel = &settings.answers.thread_in;
+            let client = opener.slack_client(&SlackDestination::default())?;
+            let replier = SlackThreadReplier::new(client, channel, opener.dashboard.clone());
+            let mut owners = receivers.iter().filter(|to| to.slack.channel == *channel);
+            // A channel that several receivers share is read by all their teams.
+            let owner = owners.next().filter(|_| owners.next().is_none());
+            chat.answers.thread = Some((replier, owner.map(|to| to.name.clone())));
         }
         for store in [&chat.store, &chat.parts_store] {
             if let Err(error) = store.update_and_save(|log| log.retain_receivers(&receivers)) {
@@ -290,11 +294,23 @@ impl<A: Approver> ChatOps<A> {
             wall,
         } = &mut self.answers;
         if let Some(grafana) = grafana.take() {
+            let grafana = Confined {
+                sender: grafana,
+                receiver: None,
+                routes: self.routes.clone(),
+                surroundings: self.surroundings.subscribe(),
+            };
             self.workers.spawn(
                 DiagnosisNotifier::new(bus.clone(), grafana, answer_log.clone(), pace).run(),
             );
         }
-        if let Some(thread) = thread.take() {
+        if let Some((sender, receiver)) = thread.take() {
+            let thread = Confined {
+                sender,
+                receiver,
+                routes: self.routes.clone(),
+                surroundings: self.surroundings.subscribe(),
+            };
             self.workers
                 .spawn(DiagnosisNotifier::new(bus.clone(), thread, answer_log.clone(), pace).run());
         }

@@ -9,7 +9,7 @@ use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
 use picket_core::topic::Topic;
 use picket_core::topics;
-use picket_knowledge::redact::redact;
+use picket_knowledge::redact::RedactedProse;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -220,7 +220,7 @@ impl ActivityLog {
                 self.changed.insert(list);
             }
         } else if self.make_room(&list, &note) {
-            note.text = shorten_middle(&redact(&note.text), TEXT_BYTES_MAX);
+            note.text = shorten_middle(&RedactedProse::new(&note.text), TEXT_BYTES_MAX);
             self.lists.entry(list.clone()).or_default().push(note);
             self.total += 1;
             self.changed.insert(list);

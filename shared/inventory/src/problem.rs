@@ -102,6 +102,7 @@ impl Problem {
             summary: self.summary.clone(),
             remarks: self.evidence.clone(),
             output: output.to_vec(),
+            is_masked: true,
             ..(*self.facts).clone()
         }
     }

@@ -2,7 +2,7 @@
 
 use picket_core::ids::IncidentId;
 use picket_core::ports::PortError;
-use picket_knowledge::redact::redact;
+use picket_knowledge::redact::RedactedProse;
 use serde_json::json;
 
 /// About 1,500 tokens.
@@ -63,7 +63,7 @@ impl ToolOutput {
 
 /// Redacts before it truncates, because a truncated secret would match no pattern.
 fn clean(line: &str) -> String {
-    let line = redact(line).replace(char::is_control, " ");
+    let line = RedactedProse::new(line).replace(char::is_control, " ");
     match line.char_indices().nth(LINE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,

@@ -6,7 +6,7 @@ use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::investigation::{Conclusion, InvestigationStep, NamedAction};
 use picket_core::opinion::UnusableReason;
-use picket_knowledge::redact::redact;
+use picket_knowledge::redact::{RedactedProse, has_secret};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -269,12 +269,12 @@ fn is_plain_command(command: &str) -> bool {
         && command.chars().all(is_plain)
         && !command.contains("://")
         && !command.split(' ').any(names_server)
-        && redact(command) == command
+        && !has_secret(command)
 }
 
 /// Redacts before it truncates, because a truncated secret would match no pattern.
 pub(crate) fn clean(text: &str, chars_max: usize) -> String {
-    truncate(redact(text), chars_max)
+    truncate(RedactedProse::new(text).into(), chars_max)
 }
 
 pub(crate) fn truncate(text: String, chars_max: usize) -> String {

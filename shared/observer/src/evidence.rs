@@ -1,7 +1,7 @@
 //! Removes secrets from the record of a pod before it leaves the observer.
 
 use picket_core::pod_inspection::PodRecord;
-use picket_core::redact::{Redacted, redact};
+use picket_core::redact::{Redacted, RedactedProse, has_secret};
 use serde_json::Value;
 
 const REMOVED: &str = "[redacted]";
@@ -14,15 +14,12 @@ pub(super) fn redact_record(mut record: PodRecord) -> PodRecord {
         record.missing.push("the spec is too large".to_owned());
     }
     redact_manifest(&mut record.manifest);
-    for lines in [&mut record.logs, &mut record.events, &mut record.missing] {
-        lines.iter_mut().for_each(|line| *line = redact(line));
-    }
     record
 }
 
 fn redact_manifest(value: &mut Value) {
     match value {
-        Value::String(text) => *text = redact(text),
+        Value::String(text) => *text = RedactedProse::new(text).into(),
         Value::Array(items) => {
             let mut follows_secret_flag = false;
             for item in items {
@@ -63,7 +60,7 @@ fn mask_free_texts(value: &mut Value) {
 /// Returns true for an argument such as `--password`, whose value is the next argument.
 fn is_secret_flag(argument: &str) -> bool {
     let joined = format!("{argument}=x");
-    argument.starts_with('-') && !argument.contains('=') && redact(&joined) != joined
+    argument.starts_with('-') && !argument.contains('=') && has_secret(&joined)
 }
 
 #[cfg(test)]
@@ -81,8 +78,8 @@ mod tests {
         });
         let record = redact_record(PodRecord {
             manifest: json!({"spec": {"containers": [container]}}),
-            logs: vec!["[app] login with password=hunter5".to_owned()],
-            events: vec!["Failed: https://kim:hunter6@registry".to_owned()],
+            logs: vec!["[app] login with password=hunter5".into()],
+            events: vec!["Failed: https://kim:hunter6@registry".into()],
             missing: Vec::new(),
         });
         let text = serde_json::to_string(&record).unwrap();

@@ -1,7 +1,6 @@
 //! Finds what is new in the logs around a harm, and publishes it as redacted patterns.
 
 mod asked;
-mod mask;
 mod novelty;
 mod reading;
 mod schedule;

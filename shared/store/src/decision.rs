@@ -187,7 +187,7 @@ impl RecordBatch {
     #[must_use]
     pub fn from_activity(commands: &[Activity]) -> Self {
         let clean = |command: &Activity| Activity {
-            comment: picket_knowledge::redact::redact(&command.comment),
+            comment: picket_core::redact::RedactedProse::new(&command.comment).into(),
             ..command.clone()
         };
         Self {

@@ -66,13 +66,12 @@ pub use migrations::NEWEST_SCHEMA_VERSION;
 pub use own_part::OwnPart;
 pub use owner::{StoreService, StoreServiceStatus};
 pub use paging::{AuditEvent, ListedIncident, PageKey, PageQuery, RecordPage};
+pub use picket_core::access::{HIDDEN_NAME, NameMask, sees_service};
 pub use port::{DecisionQuery, IncidentQuery, Store, StoredDecision};
 pub use post_mortems::ConfirmedPostMortem;
 pub use postgres::{PostgresSettings, PostgresStore, RolePrivileges};
 pub use question::{QUERY_SUBJECT, StoreRequest, StoreResponse};
-pub use restrict::{
-    HIDDEN_NAME, NameMask, restrict_curves, restrict_incident, sees_service, services_named_in,
-};
+pub use restrict::{restrict_curves, restrict_incident, services_named_in};
 pub use retention::{KEEP_BASELINES_MS, PrunedCounts, Retention};
 pub use search::incident_matches_search;
 pub use seen_before::{IncidentOccurrence, RecurrenceSummary, format_occurrence_count};

@@ -2,14 +2,13 @@
 //! those who see the incident find it.
 
 use crate::backend::SqlBackend;
-use crate::restrict::NameMask;
 use crate::sql::{Cell, KEY_BYTES_MAX, json_cell, text_cell, variant_name};
 use crate::tables::POST_MORTEMS;
-use picket_core::access::{Access, Target};
+use picket_core::access::{Access, NameMask, Target};
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
-use picket_knowledge::redact::redact_document;
+use picket_knowledge::redact::RedactedProse;
 use picket_knowledge::terms::split_into_terms;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -59,7 +58,7 @@ pub async fn put(store: &impl SqlBackend, one: &ConfirmedPostMortem) -> PortResu
         ));
     }
     let one = ConfirmedPostMortem {
-        text: redact_document(&one.text),
+        text: RedactedProse::document(&one.text).into(),
         ..one.clone()
     };
     let row = vec![

@@ -1,6 +1,6 @@
 //! Removes secrets from records before they are stored.
 
-use picket_knowledge::redact::redact;
+use picket_knowledge::redact::RedactedProse;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -72,12 +72,7 @@ pub fn redacted<T: Serialize + DeserializeOwned>(record: &T) -> Option<T> {
 
 pub fn redact_texts(value: &mut Value) {
     match value {
-        Value::String(text) => {
-            let clean = redact(text);
-            if clean != *text {
-                *text = clean;
-            }
-        }
+        Value::String(text) => *text = RedactedProse::new(text).into(),
         Value::Array(items) => items.iter_mut().for_each(redact_texts),
         Value::Object(fields) => fields
             .iter_mut()

@@ -2,116 +2,17 @@
 //! namespaces, and its sentences name the services in it.
 
 use crate::withdrawn::{cites_withdrawn_document, is_withdrawn_document};
-use picket_core::access::{Access, Target};
+use picket_core::access::{Access, HIDDEN_NAME, NameMask, Target};
 use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::ids::ServiceId;
 use picket_core::incident_curves::IncidentCurves;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::revert::BAD_CHANGE;
-use std::collections::BTreeSet;
 
-/// Stands for a name that the caller may not see.
-pub const HIDDEN_NAME: &str = "[another team's workload]";
 const HIDDEN_OUTPUT: &str =
     "The failure involves another team's workload. Ask that team for its errors.";
 const HIDDEN_CHANGE: &str = "A change of another team's object may be the cause.";
-
-/// Returns true if the caller may know the service. Hosts and nodes have no namespace, and belong
-/// to no team.
-#[must_use]
-pub fn sees_service(access: &Access, service: &ServiceId) -> bool {
-    access.sees(&Target::service(service))
-        || (service.namespace.is_empty() && access.sees_cluster(&service.cluster))
-}
-
-/// Hides names in the texts of one record.
-pub struct NameMask<'a> {
-    access: &'a Access,
-    clusters: BTreeSet<ClusterName>,
-    shown: BTreeSet<String>,
-    hidden: BTreeSet<String>,
-}
-
-impl<'a> NameMask<'a> {
-    /// `related` are the services that a text may call by their bare name. A name with its cluster
-    /// and namespace is recognised in any case.
-    pub fn new<'s>(access: &'a Access, related: impl IntoIterator<Item = &'s ServiceId>) -> Self {
-        let mut mask = Self {
-            access,
-            clusters: BTreeSet::new(),
-            shown: BTreeSet::new(),
-            hidden: BTreeSet::new(),
-        };
-        if access.sees(&Target::mesh()) {
-            return mask;
-        }
-        for service in related {
-            mask.clusters.insert(service.cluster.clone());
-            let names = if sees_service(access, service) {
-                &mut mask.shown
-            } else {
-                &mut mask.hidden
-            };
-            names.extend([
-                service.namespace.clone(),
-                service.workload_name().to_owned(),
-            ]);
-        }
-        mask.shown.remove("");
-        mask.hidden.remove("");
-        mask
-    }
-
-    /// A pod's name begins with that of its workload, so the longest known prefix decides.
-    fn hides_name(&self, name: &str) -> bool {
-        let ends = name.rmatch_indices('-').map(|(end, _)| end);
-        let mut prefixes = std::iter::once(name.len())
-            .chain(ends)
-            .map(|end| &name[..end]);
-        let known = prefixes.find(|one| self.shown.contains(*one) || self.hidden.contains(*one));
-        known.is_some_and(|one| !self.shown.contains(one))
-    }
-
-    fn hides_word(&self, word: &str) -> bool {
-        let mut parts = word.split('/');
-        let cluster = ClusterName::from(parts.next().unwrap_or_default());
-        match parts.next() {
-            Some(namespace) if self.clusters.contains(&cluster) => {
-                !sees_service(self.access, &ServiceId::new(cluster, namespace, ""))
-            }
-            _ => self.hides_name(word) || word.split(['/', '.']).any(|name| self.hides_name(name)),
-        }
-    }
-
-    /// Returns the text without the names that the caller may not see.
-    #[must_use]
-    pub fn apply(&self, text: &str) -> String {
-        if self.clusters.is_empty() {
-            return text.to_owned();
-        }
-        let is_in_word = |c: char| c.is_alphanumeric() || "-_./".contains(c);
-        let mut masked = String::with_capacity(text.len());
-        for piece in text.split_inclusive(|c: char| !is_in_word(c)) {
-            let word = piece.trim_end_matches(|c: char| !is_in_word(c) || c == '.');
-            masked.push_str(if self.hides_word(word) {
-                HIDDEN_NAME
-            } else {
-                word
-            });
-            masked.push_str(&piece[word.len()..]);
-        }
-        masked
-    }
-
-    fn shows_text(&self, text: &str) -> bool {
-        self.apply(text) == text
-    }
-
-    fn shows(&self, service: &ServiceId) -> bool {
-        sees_service(self.access, service)
-    }
-}
 
 /// Returns every service that an incident's record names.
 #[must_use]
@@ -241,7 +142,7 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
         .into_iter()
         .chain(target)
         .all(|one| mask.shows(one));
-    // A sentence that ends with a command also quotes the place's last output and the new error.
+    // A sentence that ends with a command also describes the place's pods. Stored ones quote its errors.
     let details = &diagnosis.details;
     if (!is_own && details.next_command.is_some())
         || details.new_error.iter().any(|(one, _)| !mask.shows(one))
@@ -319,7 +220,7 @@ fn restrict_details(
         .into_iter()
         .flatten(),
     );
-    texts.extend(details.new_error.iter_mut().map(|(_, text)| text));
+    let mut quotations = Vec::from_iter(details.new_error.iter_mut().map(|(_, text)| text));
     if let Some(Obstacle::Other(why)) = &mut details.obstacle {
         texts.push(why);
     }
@@ -328,9 +229,7 @@ fn restrict_details(
         api.change.take_if(|text| hides(text));
         api.next.take_if(|advice| hides(&advice.to_string()));
         texts.push(&mut api.summary);
-        for line in &mut api.output {
-            *line = restricted(line).as_str().into();
-        }
+        quotations.extend(&mut api.output);
         texts.extend(api.pods.iter_mut().map(|pods| &mut pods.what));
     }
     if let Some(found) = details.assessment.as_deref_mut() {
@@ -357,11 +256,14 @@ fn restrict_details(
                 .into_iter()
                 .flatten(),
         );
-        texts.extend(found.error.iter_mut().map(|(_, text)| text));
-        texts.extend(found.log_patterns.iter_mut().map(|(_, one)| &mut one.text));
+        quotations.extend(found.error.iter_mut().map(|(_, text)| text));
+        quotations.extend(found.log_patterns.iter_mut().map(|(_, one)| &mut one.text));
     }
     for text in texts {
         *text = restricted(text);
+    }
+    for text in quotations.into_iter().filter(|text| hides(text)) {
+        *text = restricted(text).as_str().into();
     }
 }
 

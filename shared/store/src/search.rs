@@ -19,9 +19,15 @@ pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
     if let Some(diagnosis) = &record.diagnosis {
         texts.push(diagnosis.sentence.clone());
         texts.extend(diagnosis.evidence.iter().map(|one| one.text.clone()));
-        if let Some(assessment) = &diagnosis.details.assessment {
-            texts.extend(assessment.error.iter().map(|(_, error)| error.clone()));
-        }
+        let details = &diagnosis.details;
+        let assessed = details.assessment.iter().flat_map(|found| &found.error);
+        texts.extend(
+            assessed
+                .chain(&details.new_error)
+                .map(|(_, error)| error.to_string()),
+        );
+        let output = details.api.iter().flat_map(|api| &api.output);
+        texts.extend(output.map(ToString::to_string));
         if let Verdict::Cause { cause, .. } = &diagnosis.verdict {
             texts.push(cause.to_string());
         }

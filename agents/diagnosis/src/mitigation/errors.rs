@@ -1,7 +1,6 @@
 //! Finds the most telling new error of each workload, and the runbook for its kind.
 
 use super::scene::Scene;
-use crate::redact::redact;
 use crate::retrieve::Retriever;
 use picket_core::error_runbook::{End, ErrorRunbook};
 use picket_core::ids::ServiceId;
@@ -81,7 +80,7 @@ impl Errors<'_> {
         let logged = logged.filter(|one| one.is_error && one.last_at >= from);
         let sent = clues.current_errors(self.scene.context.now);
         let sent = sent.filter(|e| e.first_at >= from).map(|error| LogPattern {
-            text: redact(&error.text).replace(char::is_control, " "),
+            text: error.text.clone(),
             is_error: true,
             // Telemetry does not count them.
             count: if error.last_at > error.first_at {

@@ -7,7 +7,7 @@
 
 use super::question::{EVIDENCE_MAX, ModelQuestion, PASSAGES_MAX, SERVICES_MAX};
 use crate::catalogue::Catalogue;
-use crate::redact::redact;
+use crate::redact::RedactedProse;
 use picket_core::action::RemediationKind;
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::IncidentId;
@@ -108,7 +108,7 @@ fn question_json(question: &ModelQuestion) -> Value {
                 "id": e.id,
                 "kind": source_label(e.source),
                 "age_s": question.at.since_ms(e.at).max(0) / 1000,
-                "text": shorten_middle(&redact(&e.text), EVIDENCE_BYTES_MAX),
+                "text": shorten_middle(&RedactedProse::new(&e.text), EVIDENCE_BYTES_MAX),
             })
         })
         .collect();
@@ -134,10 +134,10 @@ fn question_json(question: &ModelQuestion) -> Value {
 /// Redacts the text and then truncates it. In the opposite order, a truncated secret would match no
 /// pattern.
 fn redact_then_truncate(text: &str, chars_max: usize) -> String {
-    let text = redact(text);
+    let text = RedactedProse::new(text);
     match text.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
+        None => text.into(),
     }
 }
 

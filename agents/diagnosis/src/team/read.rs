@@ -7,7 +7,7 @@ use crate::catalogue::Catalogue;
 use crate::document::DOCUMENT_MAX_BYTES;
 use crate::fence::Fences;
 use crate::passages::split_into_passages;
-use crate::redact::redact;
+use crate::redact::RedactedProse;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
@@ -61,7 +61,10 @@ pub fn parse_team_runbook(
         .or(heading)
         .filter(|title| !title.is_empty())
         .unwrap_or_else(|| name.replace(['-', '_'], " "));
-    let title: String = redact(&title).chars().take(TITLE_MAX_CHARS).collect();
+    let title: String = RedactedProse::new(&title)
+        .chars()
+        .take(TITLE_MAX_CHARS)
+        .collect();
     let document = Document {
         id: name.into(),
         title,
@@ -101,8 +104,8 @@ pub fn parse_team_runbook(
             .filter(|kind| of_cause.contains(kind))
             .collect();
         TeamPassage {
-            heading: redact(&chunk.heading),
-            text: without_secrets(&chunk.text),
+            heading: RedactedProse::new(&chunk.heading).into(),
+            text: RedactedProse::document(&chunk.text).trim_end().to_owned(),
             cause,
             remedies,
             embedding: None,
@@ -113,18 +116,6 @@ pub fn parse_team_runbook(
         title: document.title,
         passages,
     })
-}
-
-/// Removes secrets and keeps the line breaks, unless there is a secret of several lines, such as a
-/// private key.
-fn without_secrets(text: &str) -> String {
-    let by_line = text.lines().map(redact).collect::<Vec<_>>().join("\n");
-    let whole = redact(text);
-    if whole == by_line.replace('\n', " ") {
-        by_line
-    } else {
-        whole
-    }
 }
 
 #[derive(Default)]

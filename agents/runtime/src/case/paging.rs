@@ -164,6 +164,7 @@ impl IncidentCase {
                 agent: Some(incident.agent),
                 workloads: incident.services.clone(),
                 action_severity: action_severity.filter(|_| self.is_announced_by_ledger()),
+                is_masked: true,
                 is_offer: self.is_offer_open(),
                 has_suspension: self.playbooks.matches.suspension.is_some(),
                 lines: Some(Box::new(lines)),

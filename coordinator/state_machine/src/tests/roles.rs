@@ -425,11 +425,18 @@ fn reader_of_one_namespace_reads_no_diagnosis_of_another_teams_workload() {
         w.propose(proposal);
     }
     for (who, is_shown) in [(human(), true), (user("ada"), false)] {
-        let entries = w.state.entries_for(9, &w.state.access_of(&who));
-        let text = serde_json::to_string(&entries).unwrap();
-        assert!(text.contains("s1 leaks"), "{text}");
-        for foreign in ["ledger", "overdrawn"] {
-            assert_eq!(text.contains(foreign), is_shown, "{text}");
+        let access = w.state.access_of(&who);
+        let key = ed25519_dalek::SigningKey::from_bytes(&[1; 32]);
+        let mut page = crate::build_watch_page(&w.state, 0, 100, &key);
+        w.state.filter_page(&access, &mut page);
+        for text in [
+            format!("{:?}", w.state.entries_for(9, &access)),
+            format!("{page:?}"),
+        ] {
+            assert!(text.contains("s1 leaks"), "{text}");
+            for foreign in ["ledger", "overdrawn"] {
+                assert_eq!(text.contains(foreign), is_shown, "{text}");
+            }
         }
     }
 }

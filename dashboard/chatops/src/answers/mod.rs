@@ -4,6 +4,7 @@
 pub mod alertmanager;
 pub mod answer_log;
 pub mod answerer;
+pub mod confined;
 pub mod finding;
 pub mod grafana;
 pub mod settings;

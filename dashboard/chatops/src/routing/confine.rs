@@ -2,6 +2,7 @@
 
 use super::routes::Routes;
 use super::surroundings::{FleetNames, Parties, Surroundings};
+use crate::answers::finding::AlertDiagnosis;
 use crate::bridge::notice::{Notice, NoticeKind};
 use crate::bridge::pending::MessageSubject;
 use picket_core::coordination::LedgerEntry;
@@ -74,6 +75,47 @@ pub fn confine(
         MessageSubject::Gone(_) | MessageSubject::Part(_) | MessageSubject::Notice(_) => {}
     }
     subject
+}
+
+/// Returns the answer to an alert as `receiver` may read it, or `None` if its routes cover none of
+/// the alerts. Readers that are no receiver learn only about the namespace of the alert.
+pub(crate) fn confine_answer(
+    finding: &AlertDiagnosis,
+    receiver: Option<&str>,
+    routes: &Routes,
+    surroundings: &Surroundings,
+) -> Option<AlertDiagnosis> {
+    if routes.is_empty() || receiver.is_some_and(|name| routes.shows_everything(name)) {
+        return Some(finding.clone());
+    }
+    let place = &finding.incident.service;
+    let alerts = finding
+        .incident
+        .anomalies
+        .iter()
+        .filter(|anomaly| anomaly.alert_level().is_some());
+    let alerted = alerts
+        .map(|alert| &alert.service)
+        .filter(|service| receiver.is_none_or(|name| routes.shows(name, service)))
+        .min_by_key(|service| *service != place)?;
+    let shows = |service: &ServiceId| match receiver {
+        Some(name) => routes.shows(name, service),
+        None => service.cluster == alerted.cluster && service.namespace == alerted.namespace,
+    };
+    let mut shown = finding.clone();
+    shown
+        .incident
+        .anomalies
+        .retain(|anomaly| shows(&anomaly.service));
+    if shows(place) || !has_team(place) {
+        let parties = surroundings.incidents.get(&finding.incident.id);
+        let filter = TextFilter::new(alerted, &shows, parties, surroundings);
+        shown.sentence = filter.filter(&finding.sentence, filter.is_own_story);
+    } else {
+        shown.incident.service = alerted.clone();
+        SHARED.clone_into(&mut shown.sentence);
+    }
+    Some(shown)
 }
 
 /// Returns the workloads behind the subject's texts, or `None` if the bus has not shown them.

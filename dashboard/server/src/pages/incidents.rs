@@ -349,8 +349,13 @@ fn to_kept_pod(view: &View, evidence: PodEvidence) -> KeptPod {
         at_ms: evidence.at.0,
         is_before_quarantine: evidence.is_before_quarantine,
         manifest: format!("{:#}", evidence.record.manifest),
-        logs: evidence.record.logs,
-        events: evidence.record.events,
+        logs: evidence.record.logs.into_iter().map(String::from).collect(),
+        events: evidence
+            .record
+            .events
+            .into_iter()
+            .map(String::from)
+            .collect(),
         connections: evidence.connections.iter().filter_map(describe).collect(),
         missing: evidence.record.missing,
     }

@@ -11,14 +11,18 @@ use axum::extract::Path;
 use axum::response::Response;
 use picket_core::access::{Permission, Target};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::redact::RedactedProse;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::{IncidentDetail, PostMortemRequest};
 use picket_investigation::Scope;
 use picket_store::{
     ConfirmedPostMortem, StoreClient as _, StoreRequest, format_utc, services_named_in,
 };
+use std::collections::BTreeSet;
 
 const TEXT_BYTES_MAX: usize = 32 * 1024;
+/// The answer must fit into a notice.
+const MASKED_LINES_SHOWN_MAX: usize = 5;
 const MARKDOWN: &str = "text/markdown; charset=utf-8";
 
 /// Fails without the store, because a draft must not pass for the confirmed text.
@@ -89,20 +93,44 @@ pub async fn confirm(
         incident_target(&record),
         "",
     );
+    let text = RedactedProse::document(&request.text);
+    let masked = describe_masks(&request.text, &text);
     let post_mortem = Box::new(ConfirmedPostMortem {
         incident: record.incident.id,
         opened_at: record.incident.opened_at,
         agent: record.incident.agent,
         service: record.incident.service,
         services,
-        text: request.text,
+        text: text.into(),
         by: caller.access.who.clone(),
         at: (caller.server.clock)(),
     });
     let request = StoreRequest::PutPostMortem { post_mortem };
     caller.ask(request).await?;
     crate::caller::record(&caller.server, note).await;
-    Ok(done("The post-mortem is confirmed. Questions now find it."))
+    Ok(done(&format!(
+        "The post-mortem is confirmed. Questions now find it.{masked}"
+    )))
+}
+
+/// Shows the author the lines in which something was masked, as they are stored.
+fn describe_masks(written: &str, stored: &RedactedProse) -> String {
+    let written: BTreeSet<&str> = written.lines().collect();
+    let mut masked = (1..)
+        .zip(stored.lines())
+        .filter(|(_, line)| line.contains("[redacted") && !written.contains(line));
+    let shown = masked.by_ref().take(MASKED_LINES_SHOWN_MAX);
+    let mut parts: Vec<_> = shown
+        .map(|(number, line)| format!("line {number}: “{line}”"))
+        .collect();
+    parts.extend(masked.map(|(number, _)| format!("line {number}")));
+    if parts.is_empty() {
+        return String::new();
+    }
+    format!(
+        " Picket masked what looks like a secret or personal data in {}. If it was none, reword it and confirm again.",
+        parts.join(", ")
+    )
 }
 
 /// Keeps a recorded text on one line, and from becoming a link, an image or HTML.
@@ -176,6 +204,7 @@ fn draft(detail: &IncidentDetail) -> String {
         }));
         section("Cause", lines);
     }
+    section("Logs", incident.words.log_lines.clone());
     let hypothesis = detail
         .investigation
         .iter()

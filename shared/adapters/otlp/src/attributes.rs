@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// limits, this keeps a signal far below the size limit of a batch.
 pub(super) const ATTRIBUTES_MAX: usize = 64;
 const KEY_BYTES_MAX: usize = 128;
-const VALUE_BYTES_MAX: usize = 1_024;
+pub(super) const VALUE_BYTES_MAX: usize = 1_024;
 /// Values nested deeper than this are dropped.
 const NESTING_DEPTH_MAX: usize = 8;
 

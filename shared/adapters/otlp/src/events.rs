@@ -2,8 +2,9 @@
 //! as the body, and the k8s_events receiver sends its fields as attributes. This module converts
 //! the first form to the second.
 
-use super::attributes::{insert_text, sanitize, value_as_text};
+use super::attributes::{insert_text, value_as_text};
 use super::logs::BODY_BYTES_MAX;
+use super::redaction::{redact_and_truncate, text_to_redact};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use picket_core::signal::SharedAttributes;
@@ -55,8 +56,9 @@ pub(super) fn extract_kubernetes_event(
     // A modified event has just occurred. An added one may be old, because a Collector sends all
     // existing events when it starts.
     let is_modified = text(body, &["type"]) == "MODIFIED";
+    let note = text_to_redact(find_field(object, &["note", "message"]), BODY_BYTES_MAX);
     Some(KubernetesEvent {
-        note: sanitize(&text(object, &["note", "message"]), BODY_BYTES_MAX),
+        note: redact_and_truncate(&note, BODY_BYTES_MAX),
         severity: SEVERITY_BY_EVENT_TYPE
             .iter()
             .find(|(name, _)| *name == kind)

@@ -31,6 +31,7 @@ mod metrics;
 mod names;
 mod points;
 mod priority;
+mod redaction;
 mod rejections;
 mod remote_write;
 mod resource;

@@ -1,10 +1,11 @@
-//! Converts log records to signals.
+//! Converts log records to signals, and redacts them.
 
-use super::attributes::{hex_text, sanitize, signal_attributes, value_as_text};
+use super::attributes::{hex_text, sanitize, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
 use super::events;
 use super::falco::event_from_log_record;
 use super::points::timestamp_from_nanos;
+use super::redaction::{is_free_text, redact_and_truncate, redact_attributes, text_to_redact};
 use super::resource::convert_resource;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
@@ -68,16 +69,18 @@ fn normalise_log_record(
     if !sent.event_name.is_empty() {
         more.push(("event.name", sanitize(&sent.event_name, 255)));
     }
-    let mut attributes = signal_attributes(&sent.attributes, &more);
+    let attributes = redact_attributes(&sent.attributes, is_free_text);
+    let mut attributes = signal_attributes(&attributes, &more);
     let observed = timestamp_from_nanos(sent.observed_time_unix_nano, received_at);
     let at = timestamp_from_nanos(sent.time_unix_nano, observed);
     let resource = resource.clone();
     let Some(event) = events::extract_kubernetes_event(sent.body.as_ref(), &mut attributes) else {
+        let body = text_to_redact(sent.body.as_ref(), BODY_BYTES_MAX);
         return Ok(LogRecord {
             resource,
             at,
             severity,
-            body: value_as_text(sent.body.as_ref(), BODY_BYTES_MAX),
+            body: redact_and_truncate(&body, BODY_BYTES_MAX),
             attributes,
         });
     };

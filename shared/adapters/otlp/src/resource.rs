@@ -1,6 +1,7 @@
 //! Derives the sending service from the attributes of an OTLP resource.
 
 use super::attributes::convert_attributes;
+use super::redaction::{is_quotation, redact_attributes};
 use opentelemetry_proto::tonic::resource::v1::Resource as OtlpResource;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
@@ -17,9 +18,9 @@ const WORKLOAD_ATTRIBUTES: [&str; 5] = [
 
 /// Converts a resource. `cluster` comes from the sender's token.
 pub(super) fn convert_resource(sent: Option<&OtlpResource>, cluster: &ClusterName) -> Resource {
+    let sent = sent.map_or(&[][..], |resource| &resource.attributes);
     from_attributes(
-        sent.map(|resource| convert_attributes(&resource.attributes))
-            .unwrap_or_default(),
+        convert_attributes(&redact_attributes(sent, is_quotation)),
         cluster,
     )
 }

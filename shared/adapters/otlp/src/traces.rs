@@ -1,8 +1,9 @@
 //! Converts spans to signals.
 
-use super::attributes::{hex_text, sanitize, signal_attributes, value_as_text};
+use super::attributes::{hex_text, sanitize, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
 use super::points::timestamp_from_nanos;
+use super::redaction::{redact_and_truncate, text_to_redact};
 use super::resource::convert_resource;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span as OtlpSpan;
@@ -103,14 +104,14 @@ fn normalise_span(
 /// Returns the message of the status, or else the type and the message of the last exception.
 fn error_message(of_status: &str, sent: &OtlpSpan) -> Option<String> {
     if !of_status.is_empty() {
-        return Some(sanitize(of_status, MESSAGE_BYTES_MAX));
+        return Some(redact_and_truncate(of_status, MESSAGE_BYTES_MAX));
     }
     let exception = sent.events.iter().rfind(|one| one.name == "exception")?;
     let parts = ["exception.type", "exception.message"].map(|key| {
         let pair = exception.attributes.iter().find(|pair| pair.key == key);
-        value_as_text(pair.and_then(|p| p.value.as_ref()), MESSAGE_BYTES_MAX)
+        text_to_redact(pair.and_then(|p| p.value.as_ref()), MESSAGE_BYTES_MAX)
     });
-    Some(sanitize(&parts.join(": "), MESSAGE_BYTES_MAX))
+    Some(redact_and_truncate(&parts.join(": "), MESSAGE_BYTES_MAX))
 }
 
 fn convert_span_kind(sent: i32) -> SpanKind {

@@ -3,7 +3,7 @@
 use crate::anomaly::{Anomaly, Symptom};
 use crate::change::Suspect;
 use crate::ids::ServiceId;
-use crate::redact::{Redacted, older};
+use crate::redact::Redacted;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -43,11 +43,8 @@ pub struct ClusterProblem {
     pub symptom: Option<Symptom>,
     pub impact: Impact,
     /// A description in one sentence.
-    #[serde(deserialize_with = "older::sentence")]
     pub summary: String,
-    /// Supporting facts: earlier changes, symptoms elsewhere, and the last log lines of a container
-    /// that ended.
-    #[serde(deserialize_with = "older::sentences")]
+    /// Supporting facts: earlier changes, and symptoms elsewhere.
     pub evidence: Vec<String>,
     /// The recommended next step for the on-call engineer.
     pub next_step: String,
@@ -74,25 +71,26 @@ impl ClusterProblem {
 #[serde(default)]
 pub struct ApiFacts {
     /// One sentence. A message of the cluster or of a program may follow a colon.
-    #[serde(deserialize_with = "older::sentence")]
     pub summary: String,
     /// Set if the summary is about pods.
     pub pods: Option<PodFacts>,
     /// Earlier changes, and symptoms elsewhere.
-    #[serde(deserialize_with = "older::sentences")]
     pub remarks: Vec<String>,
     /// The remark on the most suspect change.
     pub change: Option<String>,
     /// The last messages of a container that ended, oldest first. They end with its error.
     pub output: Vec<Redacted>,
     pub next: Option<Advice>,
+    /// False in the records of earlier releases, whose sentences are masked on reading.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_masked: bool,
 }
 
 impl ApiFacts {
     /// Returns the last message of the output that is more than a farewell such as `Exiting`.
     #[must_use]
-    pub fn last_words(&self) -> Option<String> {
-        let messages = self.output.iter().rev().map(ToString::to_string);
+    pub fn last_words(&self) -> Option<Redacted> {
+        let messages = self.output.iter().rev().cloned();
         let mut telling = messages
             .clone()
             .take(2)
@@ -105,7 +103,6 @@ impl ApiFacts {
 #[serde(default)]
 pub struct PodFacts {
     /// The summary without the counts.
-    #[serde(deserialize_with = "older::sentence")]
     pub what: String,
     /// The pods in this state and all pods, if there are several.
     pub failing: Option<(usize, usize)>,

@@ -2,6 +2,7 @@
 
 use crate::action::Digest;
 use crate::ids::{EntryId, IncidentId, ServiceId};
+use crate::redact::Redacted;
 use crate::time::Timestamp;
 use crate::topics;
 use serde::{Deserialize, Serialize};
@@ -53,8 +54,8 @@ pub struct PodInspection {
 pub struct PodRecord {
     pub manifest: Value,
     /// The last lines of each container, which begin with its name.
-    pub logs: Vec<String>,
-    pub events: Vec<String>,
+    pub logs: Vec<Redacted>,
+    pub events: Vec<Redacted>,
     /// What could not be read, and why.
     pub missing: Vec<String>,
 }

@@ -142,7 +142,8 @@ pub struct Cluster {
     /// Namespaces that the observer and the actuator may read; empty for all.
     pub namespaces: Vec<String>,
     /// Whether the observer reads the logs of running pods during an incident, and publishes
-    /// redacted patterns (docs/guides/logs.md). If it is not set, only a sandbox does.
+    /// redacted patterns (docs/guides/logs.md). If it is not set, only a sandbox does. `false` also
+    /// keeps the output of crashes and of quarantined pods in the cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read_logs: Option<bool>,
     /// File with the actuator's bearer token.
@@ -194,6 +195,12 @@ impl Cluster {
     #[must_use]
     pub fn reads_logs(&self) -> bool {
         self.read_logs.unwrap_or(self.sandbox)
+    }
+
+    /// Returns true unless the owner has forbidden all logs, including the last lines of a crash.
+    #[must_use]
+    pub fn quotes_output(&self) -> bool {
+        self.read_logs != Some(false)
     }
 
     /// Returns true if the observer takes its credentials from a kubeconfig.

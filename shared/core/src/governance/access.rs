@@ -4,6 +4,7 @@
 mod binding;
 mod change;
 mod decision;
+mod names;
 mod note;
 mod role;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod user;
 pub use binding::{AccessScope, Binding, Bindings, Subject, Target};
 pub use change::{AccessChange, Activity, AdminRequest, CertificateUse, RolesView, SecondAdmin};
 pub use decision::{Access, Grant};
+pub use names::{HIDDEN_NAME, NameMask, sees_service};
 pub use note::UserNote;
 pub use role::{CallerKind, Permission, Role};
 pub use user::{

@@ -8,6 +8,7 @@ use crate::cluster_problem::ApiFacts;
 use crate::ids::{EntryId, ServiceId};
 use crate::mitigation::Assessment;
 use crate::playbook::PlaybookRef;
+use crate::redact::Redacted;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,8 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Details {
     /// False if the author wrote only sentences, as earlier releases do. They are then parsed.
     pub is_filled: bool,
+    /// False in the records of earlier releases, whose sentences are masked on reading.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_masked: bool,
     pub assessment: Option<Box<Assessment>>,
     /// What the cluster's API says about the incident's service.
+    #[serde(deserialize_with = "crate::redact::older::api_facts")]
     pub api: Option<Box<ApiFacts>>,
     /// The figures that the evidence quotes, by the evidence's id.
     pub measurements: BTreeMap<String, Measurement>,
@@ -51,8 +56,8 @@ pub struct Details {
     pub warnings: Vec<String>,
     /// The requests or calls that show where the failure begins.
     pub first_failure: Option<String>,
-    /// The first new error, redacted, with the workload that reported it.
-    pub new_error: Option<(ServiceId, String)>,
+    /// The first new error, with the workload that reported it.
+    pub new_error: Option<(ServiceId, Redacted)>,
     /// A command that shows more of the failure.
     pub next_command: Option<String>,
     /// What `IncidentRecord::decision` says.
@@ -77,6 +82,7 @@ impl Details {
     pub fn filled() -> Self {
         Self {
             is_filled: true,
+            is_masked: true,
             ..Self::default()
         }
     }

@@ -57,7 +57,7 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
                 name: name.to_owned(),
                 ..record.incident.service.clone()
             };
-            Some((service, error.to_owned()))
+            Some((service, error.into()))
         }),
         next_command: command.map(str::to_owned),
         ..Details::default()

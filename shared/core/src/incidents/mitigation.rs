@@ -5,6 +5,7 @@ use crate::cause::Cause;
 use crate::ids::{DocumentId, ServiceId};
 use crate::log_patterns::LogPattern;
 use crate::playbook::PlaybookRef;
+use crate::redact::Redacted;
 use serde::{Deserialize, Serialize};
 
 /// What a mitigation has in the place of a cause.
@@ -57,8 +58,8 @@ pub struct Assessment {
     pub place: ServiceId,
     /// The workloads that the texts may name.
     pub parties: Vec<ServiceId>,
-    /// The most telling new error, redacted, with the workload that reported it.
-    pub error: Option<(ServiceId, String)>,
+    /// The most telling new error, with the workload that reported it.
+    pub error: Option<(ServiceId, Redacted)>,
     /// What that error means, according to `runbook`.
     pub meaning: Option<String>,
     pub runbook: Option<DocumentId>,

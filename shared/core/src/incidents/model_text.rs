@@ -1,6 +1,6 @@
 //! Takes out of a model's text what an approver might click or paste. A log line may have dictated it.
 
-use crate::redact::redact;
+use crate::redact::RedactedProse;
 
 /// What follows one of these, up to the end of the sentence, counts as a command.
 const COMMAND_STARTS: [&str; 14] = [
@@ -23,7 +23,7 @@ const COMMAND_STARTS: [&str; 14] = [
 /// Returns one line of at most `chars_max` characters, without secrets, links and common commands.
 #[must_use]
 pub fn plain(text: &str, chars_max: usize) -> String {
-    let text = redact(text).replace('`', "");
+    let text = RedactedProse::new(text).replace('`', "");
     let words = text.split(|c: char| c.is_whitespace() || c.is_control());
     let words = words.filter(|word| !word.is_empty());
     let words: Vec<_> = words

@@ -24,11 +24,12 @@ use crate::severity::Severity;
 use crate::time::Timestamp;
 use crate::topics;
 use crate::words::PageLines;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeSet;
 
 /// The latest on-call page about a workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct ProblemPage {
     /// The workload that has the problem.
     pub workload: ServiceId,
@@ -37,7 +38,6 @@ pub struct ProblemPage {
     /// The highest severity of the incident so far.
     pub severity: Severity,
     /// The problem in one sentence.
-    #[serde(deserialize_with = "crate::redact::older::sentence")]
     pub summary: String,
     /// The recommended next step for the on-call engineer.
     pub next_step: String,
@@ -77,6 +77,9 @@ pub struct PageContext {
     pub is_offer: bool,
     /// True if the page about a suspended playbook speaks for the incident at `mesh.page_url`.
     pub has_suspension: bool,
+    /// False in the records of earlier releases, whose sentences are masked on reading.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_masked: bool,
     /// The summary of an agent's page, line by line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lines: Option<Box<PageLines>>,
@@ -105,6 +108,20 @@ pub const fn is_later_fault(at: Timestamp, earlier: Timestamp) -> bool {
 #[must_use]
 pub fn cause_of_harm(workload: &ServiceId) -> String {
     Digest::of(format!("harm {workload}").as_bytes()).0
+}
+
+impl Serialize for ProblemPage {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for ProblemPage {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut read = Self::deserialize(from)?;
+        crate::redact::older::mask_page(&mut read);
+        Ok(read)
+    }
 }
 
 impl ProblemPage {

@@ -4,10 +4,11 @@ use crate::cluster_problem::ApiFacts;
 use crate::requests::{ContainerRequest, RequestRecord};
 use crate::time::Timestamp;
 use crate::workload::ChangeObstacles;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The latest measurements of one service, used to size remedies.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Readings {
     /// Memory limit of its container.
     pub memory_limit_bytes: Option<f64>,
@@ -47,10 +48,10 @@ pub struct Readings {
     pub quiet_needed_ms: Option<i64>,
     /// What the cluster's API says is wrong with the workload: a summary, then details.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "crate::redact::older::sentences")]
     pub api_evidence: Vec<String>,
     /// The same as fields. Read it with [`Self::api_facts`], because older observers send none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::redact::older::api_facts")]
     pub api: Option<Box<ApiFacts>>,
     /// Set while the workload fails and the observer suspects a change.
     #[serde(flatten, with = "crate::cluster_problem::failure_keys")]
@@ -125,6 +126,20 @@ pub struct Readings {
     /// often.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics_interval_ms: Option<i64>,
+}
+
+impl Serialize for Readings {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Readings {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let mut read = Self::deserialize(from)?;
+        crate::redact::older::mask_readings(&mut read);
+        Ok(read)
+    }
 }
 
 impl Readings {

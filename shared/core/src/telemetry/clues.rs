@@ -4,6 +4,7 @@
 use crate::anomaly::NOTICEABLE_DELAY_MS;
 use crate::harm::{Degree, late_after_ms};
 use crate::ids::ServiceId;
+use crate::redact::Redacted;
 use crate::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -166,8 +167,8 @@ pub enum ErrorKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeenError {
     pub kind: ErrorKind,
-    /// The first of them. A program wrote it, and it is not redacted.
-    pub text: String,
+    /// The first of them, on one line.
+    pub text: Redacted,
     pub first_at: Timestamp,
     pub last_at: Timestamp,
 }

@@ -1,6 +1,7 @@
 //! What is new in the logs of a workload's running pods.
 
 use crate::ids::ServiceId;
+use crate::redact::Redacted;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -19,10 +20,9 @@ pub struct NewLogPatterns {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LogPattern {
-    /// One redacted line without time and level. For a stack trace, it has the exception and its
+    /// One line without time and level. For a stack trace, it has the exception and its
     /// root cause.
-    #[serde(deserialize_with = "crate::redact::older::pattern")]
-    pub text: String,
+    pub text: Redacted,
     /// True for errors and warnings.
     pub is_error: bool,
     pub count: u32,

@@ -2,6 +2,7 @@
 
 use crate::intake::keys::key_of;
 use picket_core::clues::{ErrorKind, SeenError};
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 
 const PATTERNS_MAX: usize = 16;
@@ -74,7 +75,7 @@ impl ErrorPatterns {
         }
         let error = SeenError {
             kind: classify(text),
-            text: text.to_owned(),
+            text: Redacted::new(&text.replace(char::is_control, " ")),
             first_at: at,
             last_at: at,
         };

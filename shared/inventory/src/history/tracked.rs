@@ -4,7 +4,7 @@ use crate::Kind;
 use crate::fields::array_at;
 use crate::reduce::credential::is_credential;
 use picket_core::change::FieldChange;
-use picket_core::redact::{mask_random_words, redact};
+use picket_core::redact::{has_generated_word, has_secret};
 use picket_core::revert::state_of;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -184,7 +184,7 @@ pub(super) fn screen_data(data: &Value, key: &HashKey) -> Value {
         Some(
             if text.starts_with(HASH_PREFIX) && text.len() == HASH_BYTES {
                 text.into()
-            } else if screened == text && mask_random_words(text) != text {
+            } else if screened == text && has_generated_word(text) {
                 key.hash(screened).into()
             } else {
                 screened.clone()
@@ -219,7 +219,7 @@ fn is_confidential(name: &str, value: &Value) -> bool {
     is_credential(name, value)
         || plain
             .is_some_and(|text| !text.starts_with(['(', '{']) && is_credential(name, &text.into()))
-        || redact(&line).contains("[redacted")
+        || has_secret(&line)
 }
 
 /// Builds an object without spare capacity, because the history holds many small ones.

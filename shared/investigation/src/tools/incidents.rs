@@ -126,6 +126,9 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     }
     let evidence = record.diagnosis.iter().flat_map(|one| &one.evidence);
     lines.extend(evidence.map(|one| format!("Evidence: {}", one.text)));
+    let details = record.details();
+    let output = details.api.iter().flat_map(|api| &api.output);
+    lines.extend(output.map(|line| format!("Last output: {line}")));
     let mask = NameMask::new(access, services_named_in(whole));
     let lines = lines.iter().map(|line| mask.apply(line));
     let mut output = ToolOutput::new("Incident", lines, NOTHING_RECORDED);

@@ -3,7 +3,7 @@
 use super::Call;
 use super::services::Services;
 use crate::{ToolError, ToolOutput};
-use picket_knowledge::redact::redact;
+use picket_knowledge::redact::RedactedProse;
 use picket_knowledge::terms::split_into_terms;
 use picket_store::{PageQuery, StoreClient as _};
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub(super) async fn search(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     // All teams share the runbooks. They are ranked without the names that the scope hides.
     let mask = Services::of_graph(call).await?.mask_all();
     let mut passages = Vec::from_iter(of_team.await?.iter().map(|found| {
-        let text = redact(&found.passage.text_to_index(&found.title));
+        let text = RedactedProse::new(&found.passage.text_to_index(&found.title));
         (format!("Runbook {}", found.document), mask.apply(&text))
     }));
     for document in call.sources.documents() {

@@ -69,7 +69,8 @@ impl<'a> Services<'a> {
                     .iter()
                     .take(SUGGESTIONS_MAX)
                     .map(ToString::to_string);
-                let names = picket_knowledge::redact::redact(&Vec::from_iter(names).join(", "));
+                let names =
+                    picket_core::redact::RedactedProse::new(&Vec::from_iter(names).join(", "));
                 let why =
                     format!("several services have this name; choose one, such as {names:.600}");
                 Err(ToolError::BadArguments(why))

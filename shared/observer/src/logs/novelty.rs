@@ -1,7 +1,7 @@
 //! Counts patterns before and during a harm, and decides which are new.
 
-use super::mask::{outline, pattern_of};
 use picket_core::log_patterns::LogPattern;
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_knowledge::logs::{Level, Message};
 use std::cmp::Reverse;
@@ -39,7 +39,7 @@ struct Tally {
 #[derive(Debug, Default)]
 pub struct Tallies {
     pub starts: [Timestamp; 3],
-    patterns: BTreeMap<String, Tally>,
+    patterns: BTreeMap<Redacted, Tally>,
     read_ms: [i64; 3],
     skipped_ms: [i64; 3],
     messages: u64,
@@ -92,7 +92,9 @@ impl Tallies {
                 self.has_dropped[usize::from(is_error)] = true;
                 continue;
             }
-            let pattern = masked.entry(outline).or_insert_with(|| pattern_of(text));
+            let pattern = masked
+                .entry(outline)
+                .or_insert_with(|| Redacted::pattern(text));
             let tally = self.patterns.entry(pattern.clone()).or_default();
             let period = self
                 .starts
@@ -191,4 +193,16 @@ impl Tallies {
         };
         (counts[HARM] >= REPEATS_MIN && surges(HARM)).then_some(since)
     }
+}
+
+/// A cheap stand-in for the pattern: messages with the same outline are masked only once.
+fn outline(message: &str) -> String {
+    let words = message.split(|c: char| !c.is_alphanumeric()).map(|word| {
+        let is_status = word.len() == 3 && word.starts_with(['4', '5']);
+        let is_value = word.starts_with(|c: char| c.is_ascii_digit())
+            || (word.len() > 3 && word.bytes().all(|byte| byte.is_ascii_hexdigit()))
+            || word.bytes().filter(u8::is_ascii_digit).count() > 2;
+        if is_value && !is_status { "0" } else { word }
+    });
+    words.collect()
 }

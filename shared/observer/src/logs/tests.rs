@@ -1,10 +1,10 @@
-use super::mask::pattern_of;
 use super::wanted::{Interest, Rank, Sufferer, wanted_workloads};
 use super::{AskedLogs, LogSchedule};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::log_patterns::{LogQuery, NewLogPatterns};
 use picket_core::ports::{LogRequest, PodLogSource, PortResult, RunningPod, Task};
+use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_core::wiring::Wiring;
 use picket_knowledge::logs::join_messages;
@@ -139,8 +139,8 @@ fn joins_and_masks_the_messages_of_many_programs() {
             .map(|line| at(0).to_rfc3339() + " " + line + "\n");
         let mut messages = join_messages(&String::from_iter(stamped));
         messages.retain(|one| !one.text.is_empty());
-        let found =
-            (messages.iter()).map(|one| format!("=> {:?} {}", one.level, pattern_of(&one.text)));
+        let found = (messages.iter())
+            .map(|one| format!("=> {:?} {}", one.level, Redacted::pattern(&one.text)));
         assert_eq!(Vec::from_iter(found), expected);
     }
 }
@@ -156,7 +156,9 @@ fn personal_data_in_errors_is_masked_in_patterns_and_in_the_output_of_a_crash() 
         let stamp = |line: &str| format!("{time} {}\n", line.replace("TIME", &time));
         let log: String = lines.map(|line| stamp(line.as_str().unwrap())).collect();
         let messages = join_messages(&log);
-        let patterns = messages.iter().map(|message| pattern_of(&message.text));
+        let patterns = messages
+            .iter()
+            .map(|message| String::from(Redacted::pattern(&message.text)));
         let output = picket_knowledge::logs::last_messages(&log);
         for shown in [patterns.collect(), format!("{output:?}")] {
             assert!(

@@ -89,6 +89,7 @@ pub(super) fn page_for_problem(
             causes: victims.chain(blamed.map(|one| one.cause_key())).collect(),
             worsened_at: is_graver.then_some(now).or(shown.worsened_at),
             cut_off_at,
+            is_masked: true,
             ..PageContext::default()
         },
     }
@@ -158,7 +159,7 @@ pub(super) fn incident_for_problem(
         details: Details {
             is_filled: problem.facts.is_some(),
             api: problem.facts.clone(),
-            ..Details::default()
+            ..Details::filled()
         },
     };
     let before = if was_there_before {

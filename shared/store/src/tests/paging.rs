@@ -157,7 +157,7 @@ fn evidence(after_ms: i64, line: &str) -> PodEvidence {
         at: incident.opened_at.plus_ms(after_ms),
         is_before_quarantine: true,
         record: PodRecord {
-            logs: vec![line.to_owned()],
+            logs: vec![line.into()],
             ..PodRecord::default()
         },
         connections: Vec::new(),

@@ -6,7 +6,7 @@ use crate::{ApiObjects, VersionedStore as _};
 use futures::StreamExt as _;
 use kube::core::WatchEvent;
 use picket_core::ports::PortError;
-use picket_core::redact::redact;
+use picket_core::redact::Redacted;
 use picket_core::retry::Backoff;
 use picket_inventory::{InventoryUpdate, Kind, KindAccess, NamespacedName, key_of};
 use serde_json::Value;
@@ -491,7 +491,9 @@ impl KindWatcher {
                 }
                 WatchEvent::Bookmark(bookmark) => *version = bookmark.metadata.resource_version,
                 WatchEvent::Error(status) if status.code == 410 => return Err(WatchEnd::Expired),
-                WatchEvent::Error(status) => return Ok(StreamEnd::Failed(redact(&status.message))),
+                WatchEvent::Error(status) => {
+                    return Ok(StreamEnd::Failed(Redacted::new(&status.message).into()));
+                }
             }
         }
     }

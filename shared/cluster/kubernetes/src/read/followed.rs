@@ -183,9 +183,7 @@ impl WatchingReader {
     ) -> Self {
         let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let (notify, changed) = watch::channel(());
-        let mirror = Arc::new(Mutex::new(ClusterMirror::with_namespace_count(
-            lists.allowed_namespaces().len(),
-        )));
+        let mirror = Arc::new(Mutex::new(ClusterMirror::of(&lists)));
         let follower =
             ClusterWatcher::new(lists.objects().clone(), lists.allowed_namespaces().to_vec())
                 .with_config_map_content(history.config_map_namespaces.clone());
@@ -234,9 +232,7 @@ impl WatchingReader {
     /// would arrive at arbitrary times.
     #[must_use]
     pub fn without_watches(lists: KubernetesReader) -> (Self, ChangeSink) {
-        let mirror = Arc::new(Mutex::new(ClusterMirror::with_namespace_count(
-            lists.allowed_namespaces().len(),
-        )));
+        let mirror = Arc::new(Mutex::new(ClusterMirror::of(&lists)));
         let (_, changed) = watch::channel(());
         let reduced = Arc::new(ReducedObjects::new(lists.allowed_namespaces()));
         let changes = ChangeSink(mirror.clone(), reduced.clone());
@@ -301,10 +297,6 @@ impl WatchingReader {
         now: Timestamp,
     ) -> ClusterProblem {
         let problem = &listed.problem;
-        let lines = last_lines
-            .for_workload(&problem.workload)
-            .iter()
-            .map(|line| format!("last output: {line}"));
         let affected = problem.affected.iter();
         ClusterProblem {
             affected: affected
@@ -315,7 +307,7 @@ impl WatchingReader {
             symptom: problem.reason.symptom(),
             impact: problem.impact,
             summary: problem.summary.clone(),
-            evidence: problem.evidence.iter().cloned().chain(lines).collect(),
+            evidence: problem.evidence.clone(),
             next_step: problem.next_step.clone(),
             since: problem.since,
             was_there_before: listed.was_there_before,
@@ -384,9 +376,11 @@ impl ClusterReader for WatchingReader {
         let found = lock_mirror(&self.mirror).problems(now)?;
         let mut problem_state = self.problem_state.lock().await;
         problem_state.listing.update(found, now);
-        problem_state
-            .refresh_last_log_lines(self.lists.objects())
-            .await;
+        if self.lists.quotes_output {
+            problem_state
+                .refresh_last_log_lines(self.lists.objects())
+                .await;
+        }
         Some(
             problem_state
                 .listing

@@ -4,6 +4,7 @@
 use crate::ApiObjects;
 use picket_core::redact::Redacted;
 use picket_inventory::{ContainerLog, ListedProblem, ProblemSubject};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The maximum number of logs to read per update.
@@ -52,6 +53,24 @@ impl LastLogLines {
     #[must_use]
     pub fn for_workload(&self, workload: &ProblemSubject) -> &[Redacted] {
         self.0.get(workload).map_or(&[], |(_, lines)| lines)
+    }
+}
+
+/// Removes from a pod's status what its containers wrote when they ended.
+pub(crate) fn remove_termination_messages(pod: &mut Value) {
+    let status = pod.get_mut("status").and_then(Value::as_object_mut);
+    let lists = status.into_iter().flat_map(|status| status.values_mut());
+    for container in lists.filter_map(Value::as_array_mut).flatten() {
+        for state in ["/state/terminated", "/lastState/terminated"] {
+            let Some(Value::Object(ended)) = container.pointer_mut(state) else {
+                continue;
+            };
+            // If the container never ran, the runtime wrote the message.
+            let reason = ended.get("reason").and_then(Value::as_str);
+            if !matches!(reason, Some("StartError" | "ContainerCannotRun")) {
+                ended.shift_remove("message");
+            }
+        }
     }
 }
 

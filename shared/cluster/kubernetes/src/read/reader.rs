@@ -40,6 +40,8 @@ pub struct ObjectReader<O> {
     /// Namespaces that the credentials may read; empty for all.
     allowed_namespaces: Vec<String>,
     prober: Option<Prober>,
+    /// False if nothing that a container wrote may be published.
+    pub(crate) quotes_output: bool,
 }
 
 /// A service with the state of its pods (`ServiceFacts`) and the settings of its workload
@@ -59,6 +61,7 @@ impl<O: VersionedStore> ObjectReader<O> {
             protected: Protected::default(),
             allowed_namespaces: Vec::new(),
             prober: None,
+            quotes_output: true,
         }
     }
 
@@ -85,6 +88,15 @@ impl<O: VersionedStore> ObjectReader<O> {
     pub fn with_prober(mut self, prober: Prober) -> Self {
         self.prober = Some(prober);
         self
+    }
+
+    /// With `false`, the reader leaves out the last lines and the termination messages of containers.
+    #[must_use]
+    pub fn quoting_output(self, quotes_output: bool) -> Self {
+        Self {
+            quotes_output,
+            ..self
+        }
     }
 
     /// Limits the reader to these namespaces; an empty list means all.

@@ -1,5 +1,7 @@
 //! Finds secrets by what stands before them: a key, a flag, a tag, or the user in an address.
 
+use super::Rules;
+use super::ordinary::{begins_with_common_word, continues_sentence};
 use regex::{Captures, Regex};
 use std::ops::Range;
 
@@ -21,7 +23,8 @@ crate::regexes! {
     HOST_AND_PORT = r"^[\w.-]+:\d{2,5}[/?,;')\]]";
     ASSIGNMENT = r"(?i)(?P<name>[\w.-]*(?:pass|pw|secret|token|key|credential|auth|session|cookie|pin|otp|salt)[\w.-]*)"
         r#"(?P<closer>\\*["']\]?|\])?(?P<sign>\s*(?:=>|:=|==?|:)\s*)(?:(?:bearer|basic|token|digest)\s+)?"#;
-    SPOKEN = r"(?i)\b(?P<name>password|passphrase|secret|token|api key|pin)\s+(?:is|was|to|for \S+ is)\s+";
+    SPOKEN = r"(?i)\b(?P<name>password|passphrase|secret|token|api key|pin)\s+(?:is|was|to|(?:for|of)(?: \S+){1,3}? (?:is|was))\s+";
+    BEFORE_WORD = r"(?i)\b(?P<label>(?:password|passphrase) )[a-z\d]";
     BEFORE_QUOTE = r#"(?i)\b(?P<label>(?:password|passphrase|identified (?:with \w+ )?by) )\\*["']\S"#;
     NAME_AND_VALUE = r#"(?i)\b(?:name|key)\\*["']?\s*[=:]\s*\\*["']?(?P<name>[\w.-]+)\\*["']?[,\s]+\\*["']?value\\*["']?\s*[=:]\s*"#;
     TAG = r"<(?:\w+:)?(?P<name>[\w.-]+)(?:\s[^<>]*)?>";
@@ -53,8 +56,9 @@ crate::regexes! {
 /// Returns where the secret of a match is, or `None` if there is none.
 type Locate = fn(&str, &Captures<'_>) -> Option<Range<usize>>;
 
-pub(super) fn mask(mut text: String) -> String {
-    let rules: [(&str, &Regex, Locate); 10] = [
+/// What each kind of secret is called, what stands before it, and where it is.
+fn labels() -> [(&'static str, &'static Regex, Locate); 11] {
+    [
         ("password", &URL, in_url),
         ("secret", &ASSIGNMENT, after_key),
         ("secret", &SPOKEN, in_sentence),
@@ -73,12 +77,31 @@ pub(super) fn mask(mut text: String) -> String {
         }),
         ("password", &SHORT_FLAG, argument),
         ("password", &ADDRESS, in_address),
-    ];
-    for (what, label, locate) in rules {
+        ("secret", &BEFORE_WORD, |text, found| {
+            let start = found.name("label")?.end();
+            value_at(text, start).filter(|_| !begins_with_common_word(&text[start..]))
+        }),
+    ]
+}
+
+pub(super) fn expressions() -> impl Iterator<Item = &'static str> {
+    labels().into_iter().map(|(_, label, _)| label.as_str())
+}
+
+pub(super) fn mask(mut text: String, rules: Rules) -> String {
+    for (what, label, locate) in labels() {
+        // Nearly no text matches, and a search for groups costs more.
+        if !label.is_match(&text) {
+            continue;
+        }
         let (mut masked, mut copied, mut searched) = (String::new(), 0, 0);
         while let Some(found) = label.captures_at(&text, searched) {
             searched = found.get_match().end();
-            if let Some(secret) = locate(&text, &found) {
+            let is_sentence = |secret: &Range<usize>| {
+                let label = &text[found.get_match().start()..secret.start];
+                rules == Rules::Prose && continues_sentence(label, &text[secret.start..])
+            };
+            if let Some(secret) = locate(&text, &found).filter(|secret| !is_sentence(secret)) {
                 masked.extend([&text[copied..secret.start], "[redacted: ", what, "]"]);
                 copied = secret.end;
                 searched = secret.end;
@@ -91,7 +114,7 @@ pub(super) fn mask(mut text: String) -> String {
     text
 }
 
-fn names_secret(name: &str) -> bool {
+pub(super) fn names_secret(name: &str) -> bool {
     SECRET_NAME.is_match(name) && !HARMLESS_NAME.is_match(name)
 }
 

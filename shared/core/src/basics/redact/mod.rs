@@ -5,25 +5,32 @@
 //! private networks, which pods and nodes have (RFC 1918, 6598, 4193). Public addresses may
 //! identify a person and are removed.
 //!
-//! [`redact`] suits any text. What a workload wrote becomes a [`Redacted`], which masks more.
+//! Architecture invariant: no public function returns a redacted `String`. What a workload wrote
+//! becomes a [`Redacted`], and any other text a [`RedactedProse`].
 
 mod checksums;
 mod labelled;
+mod log_pattern;
 mod objects;
 pub(crate) mod older;
+mod ordinary;
 mod patterns;
+mod prose;
 mod random;
 mod redacted;
 
 #[cfg(test)]
 mod tests;
 
-pub use objects::mask_objects;
-pub use random::mask_random_words;
+pub use prose::RedactedProse;
 pub use redacted::Redacted;
 
+use objects::mask_objects;
 use patterns::RedactionPattern;
+use random::mask_random_words;
+use regex::RegexSet;
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
 crate::regexes! {
     /// The sequences with which a program colours its output, moves the cursor or makes a link.
@@ -35,20 +42,51 @@ crate::regexes! {
     NO_FAILURE = r"(?i)\b(?:0|no|without) (?:error|fail)\w*|\b(?:error|fail)\w*: (?:0|none|null|<nil>|false)(?:$|[ ,])";
 }
 
-/// Returns the text with secrets and personal data replaced by `[redacted: WHAT]` and
-/// without invisible characters and colour codes. A second call changes nothing.
-#[must_use]
-pub fn redact(text: &str) -> String {
-    // Invisible characters come first, because a secret that contains them would match no pattern.
-    replace_secrets(strip_invisible(&strip_colours(text)).into_owned())
+/// Rules out all secrets in one pass. The gateway redacts every log record, and most have none.
+static ANY_SECRET: LazyLock<RegexSet> = LazyLock::new(|| {
+    RegexSet::new(labelled::expressions().chain(patterns::expressions())).expect("constants")
+});
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rules {
+    All,
+    /// Keeps the ordinary words after a label such as `password is`.
+    Prose,
+    /// Keeps public addresses and e-mail addresses, which Picket's own sentences need.
+    KeepNames,
 }
 
-/// Like [`redact`], but keeps the line breaks of a document. A secret can still span lines.
-#[must_use]
-pub fn redact_document(text: &str) -> String {
+/// Returns the text on one line, with secrets and personal data replaced by `[redacted: WHAT]`. A
+/// second call changes nothing.
+fn redact(text: &str) -> String {
+    redact_with(
+        strip_invisible(&strip_colours(text)).into_owned(),
+        Rules::All,
+    )
+}
+
+/// Like [`redact`], but keeps the line breaks. A secret can still span lines.
+fn redact_document(text: &str) -> String {
+    redact_with(visible_lines(text), Rules::All)
+}
+
+fn visible_lines(text: &str) -> String {
     let text = strip_colours(text);
-    let lines = text.lines().map(|line| strip_invisible(line) + "\n");
-    replace_secrets(lines.collect())
+    text.lines()
+        .map(|line| strip_invisible(line) + "\n")
+        .collect()
+}
+
+/// Returns true if a text has a secret or personal data of a known form.
+#[must_use]
+pub fn has_secret(text: &str) -> bool {
+    redact(text).contains("[redacted")
+}
+
+/// Returns true if a text has a word that looks generated, as many passwords do.
+#[must_use]
+pub fn has_generated_word(text: &str) -> bool {
+    mask_random_words(text) != text
 }
 
 #[must_use]
@@ -62,27 +100,19 @@ pub fn tells_of_failure(text: &str) -> bool {
     FAILURE.is_match(&NO_FAILURE.replace_all(text, ""))
 }
 
-fn replace_secrets(text: String) -> String {
-    replace_secrets_where(text, |_| true)
+/// `text` must have no invisible characters, because a secret with them would match no pattern.
+fn redact_with(text: String, rules: Rules) -> String {
+    // Beyond ASCII, the set needs a much slower engine.
+    if text.is_ascii() && !ANY_SECRET.is_match(&text) {
+        return text;
+    }
+    let text = labelled::mask(replace_all(text, &patterns::BLOCKS, rules), rules);
+    replace_all(text, &patterns::FORMATS, rules)
 }
 
-/// Like [`redact`], for a sentence of Picket's own. It keeps public addresses and e-mail addresses.
-fn redact_own(text: &str) -> String {
-    let text = strip_invisible(&strip_colours(text)).into_owned();
-    replace_secrets_where(text, |pattern| !pattern.is_of_names())
-}
-
-fn replace_secrets_where(text: String, applies: fn(&&RedactionPattern) -> bool) -> String {
-    let text = labelled::mask(replace_all(text, patterns::BLOCKS.iter()));
-    replace_all(text, patterns::FORMATS.iter().filter(applies))
-}
-
-fn replace_all<'a>(
-    mut text: String,
-    patterns: impl Iterator<Item = &'a RedactionPattern>,
-) -> String {
+fn replace_all(mut text: String, patterns: &[RedactionPattern], rules: Rules) -> String {
     for pattern in patterns {
-        if let Cow::Owned(changed) = pattern.apply(&text) {
+        if let Cow::Owned(changed) = pattern.apply(&text, rules) {
             text = changed;
         }
     }

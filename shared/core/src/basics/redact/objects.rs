@@ -17,6 +17,11 @@ crate::regexes! {
     BEFORE_OBJECT = r"(?:\b[A-Z][\w$]*|\bmap)$";
     BEFORE_SPACED_OBJECT = r"\b[A-Z][\w$]* $";
     BEFORE_ERROR = r"(?:Error|Exception) ?$";
+    /// Unlike `VARCHAR(255)` and `load(Cart.java:12)`, a class has both cases and begins with a capital.
+    BEFORE_INSTANCE = r"\b[A-Z][\w$]*[a-z][\w$]*$";
+    BEFORE_FAILURE = r"(?:Err|Error|Exception|Warning)$";
+    WRAPPED_OBJECT = r"(?s)^[A-Z][\w:.]* ?[({].*[)}]$";
+    PLACEHOLDER_OR_PLURAL = r"^(?:<[a-z]+>|s)$";
     FIRST_KEY = r#"^\s*(?:\\*["'][^"'\\]+\\*["']|[:@]?[A-Za-z_][\w.-]*|\[\w+\])\s?(=>|=|:)"#;
     KEY = r#"^(?:\\*["']([^"'\\]+)\\*["']|[:@]?([A-Za-z_][\w.-]*))\s?(=>|=|:)\s*"#;
     /// Go prints a struct without its keys.
@@ -24,8 +29,11 @@ crate::regexes! {
     /// Ruby's `#<Member id: 1>`, and Python's `<Member id=1>` and `<Member: Kim>`.
     CLASS = r"^[A-Z](?:[\w.]|::)*(?::0x[\da-f]+| at 0x[\da-f]+)?(?P<colon>:)? ";
 
-    CODE_KEY = r"(?i)^(?:port|(?:status|error|exit)?_?code|status|errno|sqlstate|syscall|level|severity|timeout|cpu|memory"
+    CODE_KEY = r"(?i)^(?:port|(?:status|error|exit)?_?code|status|errno|sqlstate|syscall|timeout|cpu|memory"
         r"|host|hostname|server|service|topic|queue|table|column|constraint)$";
+    LEVEL_KEY = r"(?i)^(?:level|severity|severity_?text|level_?name|lvl|log\.?level|@l)$";
+    /// In a log line, these hold the message too.
+    LINE_KEY = r"(?i)^(?:event|log|@mt?|(?:error|exception)\.(?:message|type))$";
     ADDRESS_KEY = r"(?i)^(?:addr|address|upstream|peer|target|endpoint|url)$";
     CAUSE_KEY = r"(?i)^(?:err|errors?|exception|cause|source|inner)$";
     MESSAGE_KEY = r"(?i)^(?:message|msg|errmsg|str|desc|description|details?|reason|kind|type)$";
@@ -37,8 +45,10 @@ crate::regexes! {
 
 /// Replaces the content of each printed object by `<redacted>`. Only the fields that say where a
 /// call went and how it failed remain.
-#[must_use]
-pub fn mask_objects(text: &str) -> String {
+pub(super) fn mask_objects(text: &str) -> String {
+    if !ECHOED.is_match(text) {
+        return mask_nested(text, 0);
+    }
     let masked = format!("${{label}}${{field}}${{variable}}${{diff}}{MASK}${{end}}");
     mask_nested(&ECHOED.replace_all(text, masked), 0)
 }
@@ -79,8 +89,16 @@ fn mask_content(before: &str, bracket: &str, rest: &str, depth: usize) -> Option
         ""
     };
     let Some(first) = FIRST_KEY.captures(&rest[class.len()..]) else {
-        let is_struct = bracket == "{" && VALUES_ALONE.is_match(rest);
-        return is_struct.then(|| (length(), MASK.to_owned()));
+        let is_data = match bracket {
+            "{" => VALUES_ALONE.is_match(rest),
+            "<" => false,
+            _ => {
+                BEFORE_INSTANCE.is_match(before)
+                    && !BEFORE_FAILURE.is_match(before)
+                    && are_values(&rest[..length()], bracket)
+            }
+        };
+        return is_data.then(|| (length(), MASK.to_owned()));
     };
     let assigns = first[1].starts_with('=');
     let is_object = matches!(bracket, "{" | "<")
@@ -100,6 +118,25 @@ fn mask_content(before: &str, bracket: &str, rest: &str, depth: usize) -> Option
         length,
         class.to_owned() + &mask_fields(content, kind, depth)?,
     ))
+}
+
+/// Returns true unless an object without keys holds only a figure, a host, an error or another
+/// object. Square brackets around a single word hold a type or an index.
+fn are_values(content: &str, bracket: &str) -> bool {
+    if outermost(content, false).any(|at| content.as_bytes()[at] == b',') {
+        return true;
+    }
+    let harmless = [
+        &FIGURE,
+        &HOST,
+        &PROBLEM,
+        &PLACEHOLDER_OR_PLURAL,
+        &WRAPPED_OBJECT,
+    ];
+    bracket == "("
+        && !content.is_empty()
+        && !tells_of_failure(content)
+        && !harmless.iter().any(|form| form.is_match(content))
 }
 
 #[derive(Clone, Copy)]
@@ -124,13 +161,14 @@ fn mask_fields(content: &str, kind: Kind, depth: usize) -> Option<String> {
     if kind.is_aside && fields.len() < 2 {
         return None;
     }
-    let is_log_line = fields.iter().any(|field| field.key == "level");
+    let is_log_line = fields.iter().any(|field| LEVEL_KEY.is_match(field.key));
     let shown = |field: &Field<'_>| {
         let plain = field.value.trim_matches(['"', '\'', '\\']);
         let is_told = kind.is_error || is_log_line;
-        let is_kept = (CODE_KEY.is_match(field.key)
+        let is_kept = ((CODE_KEY.is_match(field.key) || LEVEL_KEY.is_match(field.key))
             && (WORD.is_match(plain) || HOST.is_match(plain)))
             || (ADDRESS_KEY.is_match(field.key) && HOST.is_match(plain))
+            || (is_log_line && LINE_KEY.is_match(field.key))
             || (kind.is_aside && FIGURE.is_match(plain))
             || (CAUSE_KEY.is_match(field.key) && (field.key != "source" || plain.contains('{')))
             || (MESSAGE_KEY.is_match(field.key)

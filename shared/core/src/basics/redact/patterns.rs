@@ -1,6 +1,8 @@
 //! Patterns of the secrets and personal data that are recognised by their format.
 
+use super::Rules;
 use super::checksums::{is_card_number, is_iban, is_public_address};
+use super::ordinary::continues_sentence;
 use regex::{Captures, Regex};
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -15,23 +17,23 @@ pub(super) struct RedactionPattern {
 }
 
 impl RedactionPattern {
-    /// Picket's own sentences need these: the peer of a connection, and the author of a change.
-    pub(super) fn is_of_names(&self) -> bool {
-        matches!(self.what, "address" | "e-mail")
-    }
-
     /// Replaces all matches. Text in the group `keep` is kept, and so is a match with `unless`.
-    pub(super) fn apply<'a>(&self, text: &'a str) -> Cow<'a, str> {
+    pub(super) fn apply<'a>(&self, text: &'a str, rules: Rules) -> Cow<'a, str> {
+        let is_of_names = matches!(self.what, "address" | "e-mail");
+        // Nearly no text matches, and a search for groups costs more.
+        if (rules == Rules::KeepNames && is_of_names) || !self.regex.is_match(text) {
+            return Cow::Borrowed(text);
+        }
         self.regex.replace_all(text, |found: &Captures<'_>| {
-            if found.name("unless").is_none() && (self.holds)(&found[0]) {
-                format!(
-                    "{}[redacted: {}]",
-                    found.name("keep").map_or("", |k| k.as_str()),
-                    self.what,
-                )
-            } else {
-                found[0].to_owned()
+            let label = found.name("keep");
+            let is_sentence = rules == Rules::Prose
+                && label
+                    .is_some_and(|label| continues_sentence(label.as_str(), &text[label.end()..]));
+            if is_sentence || found.name("unless").is_some() || !(self.holds)(&found[0]) {
+                return found[0].to_owned();
             }
+            let label = label.map_or("", |label| label.as_str());
+            format!("{label}[redacted: {}]", self.what)
         })
     }
 }
@@ -149,6 +151,13 @@ pub(super) static FORMATS: LazyLock<Vec<RedactionPattern>> = LazyLock::new(|| {
         ),
     ])
 });
+
+pub(super) fn expressions() -> impl Iterator<Item = &'static str> {
+    BLOCKS
+        .iter()
+        .chain(&*FORMATS)
+        .map(|pattern| pattern.regex.as_str())
+}
 
 fn compile(table: &[PatternDefinition<'_>]) -> Vec<RedactionPattern> {
     // The expressions are constants, and a test compiles all of them.

@@ -25,8 +25,7 @@ crate::regexes! {
 }
 
 /// Masks generated values, except where they are part of a host, an image or an object's name.
-#[must_use]
-pub fn mask_random_words(text: &str) -> Cow<'_, str> {
+pub(super) fn mask_random_words(text: &str) -> Cow<'_, str> {
     WORD.replace_all(text, |found: &Captures<'_>| {
         let word = &found[0];
         let has_capitals = word.contains(|c: char| c.is_ascii_uppercase());

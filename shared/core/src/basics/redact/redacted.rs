@@ -1,5 +1,7 @@
 //! The type of every text that Picket reads from a workload.
 
+use super::labelled::names_secret;
+use super::log_pattern::pattern_of;
 use super::{mask_objects, mask_random_words, redact_document};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;
@@ -13,7 +15,7 @@ use std::ops::Deref;
 /// ```compile_fail
 /// let forged = picket_core::redact::Redacted(String::from("password=hunter2"));
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
 pub struct Redacted(String);
 
@@ -27,13 +29,35 @@ impl Redacted {
         Self(mask_random_words(&text).into_owned())
     }
 
+    /// Redacts a log line by line. A key spans lines, whereas an object that was cut off ends with
+    /// its line.
+    #[must_use]
+    pub fn each_line(log: &str) -> Vec<Self> {
+        redact_document(log).lines().map(Self::new).collect()
+    }
+
+    /// Redacts the value of an attribute, whose name may show that all of it is a secret.
+    #[must_use]
+    pub fn value_of(name: &str, value: &str) -> Self {
+        if names_secret(name) {
+            return Self("[redacted: secret]".to_owned());
+        }
+        Self::new(value)
+    }
+
+    /// Also masks all other values, so that messages that differ only in those become equal.
+    #[must_use]
+    pub fn pattern(message: &str) -> Self {
+        Self(pattern_of(message))
+    }
+
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// Older observers sent these texts as they had read them.
+/// A sender can write anything into JSON, so reading redacts too.
 impl<'de> Deserialize<'de> for Redacted {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         String::deserialize(from).map(|text| super::older::output(&text))

@@ -228,6 +228,7 @@ impl Reading<'_> {
             .map(|(_, text)| text.clone());
         let text = logged
             .or_else(|| self.details.api.as_ref()?.last_words())
+            .map(String::from)
             .or_else(|| self.state_and_message()?.1.map(str::to_owned))?;
         Some(quote_in_short(&text))
     }

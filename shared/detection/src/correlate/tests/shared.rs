@@ -121,7 +121,7 @@ fn failed_lookups_join_earlier_incidents_under_the_dns() {
     for team in [0, 1] {
         let error = SeenError {
             kind: ErrorKind::Lookup,
-            text: String::new(),
+            text: "".into(),
             first_at: at_second(40),
             last_at: at_second(40),
         };

@@ -6,7 +6,7 @@ use super::{
 };
 use axum::http::Request;
 use picket_core::ports::{PortError, PortResult};
-use picket_core::redact::{Redacted, redact_document};
+use picket_core::redact::Redacted;
 use picket_core::shorten::shorten_middle;
 use picket_inventory::{ContainerLog, last_messages, sanitised_first_line};
 
@@ -17,9 +17,8 @@ impl ApiObjects {
     /// Returns an error if the credentials do not allow it or the log no longer exists.
     pub async fn last_log_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
         let text = self.log_tail(log, &format!("tailLines={lines}")).await?;
-        // A key spans lines, whereas an object that was cut off must end with its line.
-        let text = redact_document(&text);
-        let lines = text.lines().map(sanitised_first_line);
+        let lines = Redacted::each_line(&text);
+        let lines = lines.iter().map(|line| sanitised_first_line(line));
         Ok(lines.filter(|line| !line.is_empty()).collect())
     }
 

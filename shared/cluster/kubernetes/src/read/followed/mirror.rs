@@ -4,6 +4,7 @@ use super::kinds_needed_for_service_facts;
 use crate::KubernetesReader;
 use crate::client::objects::Kind;
 use crate::read::guard::{self, CriticalServices};
+use crate::read::last_lines::remove_termination_messages;
 use crate::read::namespace::NamespaceObjects;
 use crate::read::reader::{ServiceState, text_at};
 use crate::read::usage::PodInfo;
@@ -41,6 +42,7 @@ pub(super) enum SyncState {
 pub(super) struct ClusterMirror {
     /// The number of watched namespaces; 0 means all.
     namespace_count: usize,
+    hides_output: bool,
     namespaces: BTreeMap<String, NamespaceObjects>,
     /// The objects that show what the cluster depends on, by kind, namespace and name.
     guard_objects: BTreeMap<Kind, BTreeMap<NamespacedName, Value>>,
@@ -60,9 +62,10 @@ pub(super) struct ClusterMirror {
 }
 
 impl ClusterMirror {
-    pub fn with_namespace_count(namespace_count: usize) -> Self {
+    pub fn of(reader: &KubernetesReader) -> Self {
         Self {
-            namespace_count,
+            namespace_count: reader.allowed_namespaces().len(),
+            hides_output: !reader.quotes_output,
             ..Self::default()
         }
     }
@@ -85,7 +88,10 @@ impl ClusterMirror {
         }
         match update {
             InventoryUpdate::Put { kind, objects } => {
-                for object in objects {
+                for mut object in objects {
+                    if self.hides_output && kind == Kind::Pod {
+                        remove_termination_messages(&mut object);
+                    }
                     self.view.inventory.put(kind, &object);
                     self.put(kind, object);
                 }

@@ -3,12 +3,14 @@
 use super::{ObjectReader, text_at};
 use crate::ApiObjects;
 use crate::client::objects::{Kind, VersionedStore};
+use crate::read::last_lines::remove_termination_messages;
 use futures::future::{join, join_all};
 use picket_core::ids::ServiceId;
 use picket_core::isolation::{admitting_policies, labels_of, selects};
 use picket_core::pod_inspection::{PodInspection, PodLocation, PodRecord, Probe};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::quarantine::LABEL;
+use picket_core::redact::Redacted;
 use picket_inventory::record::{Event, Record as _};
 use picket_inventory::{ContainerLog, sanitised_message};
 use serde_json::{Value, json};
@@ -40,6 +42,10 @@ impl<O: VersionedStore> ObjectReader<O> {
         }
         let mut record = None;
         if with_record {
+            let mut pod = pod.clone();
+            if !self.quotes_output {
+                remove_termination_messages(&mut pod);
+            }
             record = Some(to_record(&pod, list(Kind::Event).await));
         }
         let text = |pointer| text_at(&pod, pointer).unwrap_or_default().to_owned();
@@ -74,6 +80,10 @@ impl<O: VersionedStore> ObjectReader<O> {
 impl ObjectReader<ApiObjects> {
     /// Adds the last log lines of the pod's containers.
     pub(crate) async fn add_logs(&self, record: &mut PodRecord) {
+        if !self.quotes_output {
+            let why = "the logs were not read, because `read_logs` is false";
+            return record.missing.push(why.to_owned());
+        }
         let pod = &record.manifest;
         let text = |object, pointer| text_at(object, pointer).unwrap_or_default().to_owned();
         let logs = containers(pod).take(CONTAINERS_MAX);
@@ -91,7 +101,7 @@ impl ObjectReader<ApiObjects> {
         for (log, lines) in logs.iter().zip(join_all(reads).await) {
             match lines {
                 Ok(lines) => {
-                    let named = |line| format!("[{}] {line}", log.container);
+                    let named = |line| Redacted::new(&format!("[{}] {line}", log.container));
                     record.logs.extend(lines.iter().map(named));
                 }
                 Err(error) => record.missing.push(error.to_string()),
@@ -187,7 +197,7 @@ fn to_record(pod: &Value, events: PortResult<Vec<Value>>) -> PodRecord {
             let describe = |event: &Event| {
                 let message = sanitised_message(&event.message);
                 let at = jiff::Timestamp::from_millisecond(event.at.0).unwrap_or_default();
-                format!("{at} {}: {message}", event.reason)
+                Redacted::new(&format!("{at} {}: {message}", event.reason))
             };
             let skipped = own.len().saturating_sub(EVENTS_MAX);
             record.events = own.iter().skip(skipped).map(describe).collect();

@@ -1,13 +1,12 @@
 //! Turns a message into the pattern that may leave the cluster. Words, classes, hosts and codes
 //! stay, because runbooks are searched with them. Values go.
 
-use picket_core::redact::{mask_objects, mask_random_words, redact, tells_of_failure};
-use picket_knowledge::logs::head;
+use super::{mask_objects, mask_random_words, redact, tells_of_failure};
 use regex::Captures;
 
 const PART_BYTES_MAX: usize = 300;
 
-picket_core::regexes! {
+crate::regexes! {
     URL = r#"([A-Za-z][\w+.-]*://)(?:[^\s"]*@)?([\w.-]*(?::\d+)?)(?:[^\s"]*[^\s"'),:.\\])?"#;
     /// Credentials in an address without a scheme.
     CREDENTIALS = r#"[\w.-]+[:/][^\s"']+@"#;
@@ -51,19 +50,7 @@ picket_core::regexes! {
     HEX = r"^[\da-f]{4,}$";
 }
 
-/// A cheap stand-in for the pattern: messages with the same outline are masked only once.
-pub fn outline(message: &str) -> String {
-    let words = message.split(|c: char| !c.is_alphanumeric()).map(|word| {
-        let is_status = word.len() == 3 && word.starts_with(['4', '5']);
-        let is_value = word.starts_with(|c: char| c.is_ascii_digit())
-            || (word.len() > 3 && word.bytes().all(|byte| byte.is_ascii_hexdigit()))
-            || word.bytes().filter(u8::is_ascii_digit).count() > 2;
-        if is_value && !is_status { "0" } else { word }
-    });
-    words.collect()
-}
-
-pub fn pattern_of(message: &str) -> String {
+pub(super) fn pattern_of(message: &str) -> String {
     Vec::from_iter(message.lines().map(mask_part)).join("; ")
 }
 
@@ -105,7 +92,8 @@ fn mask_part(text: &str) -> String {
     }
     // A wrapped error ends with its cause.
     let end = text.floor_char_boundary(text.len() - PART_BYTES_MAX / 2);
-    format!("{}…{}", head(text, PART_BYTES_MAX / 2), &text[end..])
+    let head = &text[..text.floor_char_boundary(PART_BYTES_MAX / 2)];
+    format!("{head}…{}", &text[end..])
 }
 
 fn mask_quoted(text: &str) -> String {
