@@ -74,6 +74,8 @@ pub(super) fn sum_of_series(
         let selections = routes.selections(metric).into_iter();
         let sums = selections.map(|(mut matchers, of_routes)| {
             matchers.extend(only.clone());
+            let probes = metric.probes.iter();
+            matchers.extend(probes.map(|(label, text)| format!(r#"{label}!="{text}""#)));
             let more = [of_routes, &REPLICA_LABELS[..]].concat().join(", ");
             let matchers = matchers.join(", ");
             format!("sum by ({labels}, le, {more}) ($<{name}{suffix}{{{matchers}}}$>)")

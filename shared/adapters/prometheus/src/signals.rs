@@ -6,6 +6,7 @@ use super::measures::{MetricQuery, MetricQueryKind};
 use super::reader::MetricReader;
 use super::requests::request_tracks;
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::request_metrics::QUERIED_ATTRIBUTE;
 use picket_core::signal::{MetricPoint, MetricValue, Resource};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -43,7 +44,7 @@ impl PointConverter<'_> {
         tracks.collect()
     }
 
-    /// Produces the same points as the gateway does for remote write.
+    /// Produces the same points as the gateway does for remote write, with a mark.
     fn sample_template(
         &self,
         measure: &MetricQuery,
@@ -63,6 +64,9 @@ impl PointConverter<'_> {
         MetricPoint {
             resource: Resource {
                 service,
+                attributes: [(QUERIED_ATTRIBUTE.to_owned(), "true".to_owned())]
+                    .into_iter()
+                    .collect(),
                 ..Resource::default()
             },
             name: measure.source.clone(),

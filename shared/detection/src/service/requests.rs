@@ -7,6 +7,7 @@ use super::{OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::detector::limits::Limit;
 use crate::harm::Answer;
 use crate::intake::counter::{CounterIncrement, has_buckets, total_of, without_buckets};
+use crate::intake::exporters::TAKEOVERS_ATTRIBUTE;
 use crate::intake::keys::key_of;
 use crate::intake::measure::{self, CallMetricSource, CallSide, SpanCall, refusal, span_call};
 use crate::settings::DetectionSettings;
@@ -119,9 +120,10 @@ impl ServiceState {
             .value("service.instance.id")
             .unwrap_or_default();
         let scraped = point.attributes.value(SOURCE_ATTRIBUTE).unwrap_or_default();
+        let takeovers = point.attributes.value(TAKEOVERS_ATTRIBUTE);
         let (cadence, last, before) = pod
             .reported
-            .entry(key_of((&point.name, process, scraped)))
+            .entry(key_of((&point.name, process, scraped, takeovers)))
             .or_insert((Default::default(), at, None));
         cadence.record_report(at);
         if at > *last {

@@ -28,6 +28,8 @@ pub const INGRESS_SOURCE: &str = "ingress";
 pub const PROXY_ATTRIBUTES: [&str; 2] = ["ingress.namespace", "ingress.pod"];
 /// A counter of all answers of an ingress proxy with the status 404, with or without a route.
 pub const NOT_FOUND_METRIC: &str = "ingress.not_found";
+/// Marks the resource of a raw sample that was queried, and did not come by remote write.
+pub const QUERIED_ATTRIBUTE: &str = "prometheus.queried";
 /// Beyla and a Collector export the metrics of other pods, and name those in these labels.
 const MEASURED_POD_LABELS: [[&str; 2]; 2] = [
     ["k8s_namespace_name", "k8s_pod_name"],
@@ -78,6 +80,8 @@ pub struct RequestMetric {
     pub rank: usize,
     /// A label and the value that it must have.
     pub only: Option<(&'static str, &'static str)>,
+    /// Labels, each with a value that marks the requests of probes.
+    pub probes: &'static [(&'static str, &'static str)],
     /// A label and beginnings of values that it must not have.
     except: Option<(&'static str, &'static [&'static str])>,
     /// Labels with the namespace and the pod that measured the requests.
@@ -111,6 +115,7 @@ impl RequestMetric {
             is_ingress: false,
             rank: usize::MAX,
             only: None,
+            probes: &[],
             except: None,
             sender: ("namespace", "pod"),
             subjects: &[],
@@ -236,7 +241,9 @@ impl RequestMetric {
         let is_excepted = self.except.is_some_and(|(name, beginnings)| {
             label(name).is_some_and(|text| beginnings.iter().any(|one| text.starts_with(one)))
         });
+        let mut probes = self.probes.iter();
         if is_excepted
+            || probes.any(|(name, text)| label(name) == Some(*text))
             || self
                 .only
                 .is_some_and(|(name, text)| label(name) != Some(text))

@@ -107,7 +107,12 @@ fn of_proxies() -> [RequestMetric; 9] {
     };
     [
         istio("destination", Served),
-        linkerd("inbound", Served),
+        RequestMetric {
+            // The proxy's own port gets probes and scrapes, and the kubelet's probes of the
+            // application have a route of their own.
+            probes: &[("target_port", "4191"), ("route_name", "probe")],
+            ..linkerd("inbound", Served)
+        },
         envoy("envoy_http_downstream_rq_time", Milliseconds),
         envoy("envoy_http_downstream_rq_xx", Requests),
         istio(

@@ -4,7 +4,9 @@ use super::PrometheusSampleConverter;
 use super::tests::sample;
 use crate::{DetectionSettings, Detector};
 use picket_core::ids::ServiceId;
-use picket_core::request_metrics::{RequestTotals, SOURCE_ATTRIBUTE, SeriesPart, request_metrics};
+use picket_core::request_metrics::{
+    QUERIED_ATTRIBUTE, RequestTotals, SOURCE_ATTRIBUTE, SeriesPart, request_metrics,
+};
 use picket_core::signal::{Resource, Signal};
 use picket_core::time::Timestamp;
 
@@ -105,4 +107,18 @@ fn remote_write_beside_queries_counts_requests_once() {
             );
         }
     }
+}
+
+#[test]
+fn remote_write_beside_queries_counts_a_queue_once() {
+    let series = "rabbitmq_queue_messages_ready namespace=shop pod=mq-0 queue=orders";
+    let mut queried = sample(series, 35, 7.0);
+    if let Signal::Metric(point) = &mut queried {
+        let attributes = &mut point.resource.attributes;
+        attributes.insert(QUERIED_ATTRIBUTE.to_owned(), "true".to_owned());
+    }
+    let written = sample(&format!("{series} region=east"), 30, 7.0);
+    let mut converter = PrometheusSampleConverter::default();
+    let counts = [written, queried].map(|signal| converter.convert_signal(&signal).unwrap().len());
+    assert_eq!(counts, [1, 0]);
 }

@@ -21,8 +21,10 @@ mod store_tests;
 mod table;
 #[cfg(test)]
 mod tests;
+mod ways;
 
 pub use table::{queried_series_names, raw_queried_series_names, supported_series_names};
+pub(crate) use ways::TAKEOVERS_ATTRIBUTE;
 
 use crate::intake::keys::KeyMap;
 use containers::{ContainerMetricConverter, ContainerSeries};
@@ -30,7 +32,7 @@ use histograms::{RequestHistogramBuilder, RequestSeries};
 use objects::{ObjectMetricConverter, ObjectSeriesKind};
 use picket_core::config::{OwnQueueMetric, OwnRequestMetric};
 use picket_core::request_metrics::{
-    CountedRequests, RequestMetric, RequestSources, request_metrics,
+    CountedRequests, RequestMetric, RequestSources, SOURCE_ATTRIBUTE, request_metrics,
 };
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
@@ -38,6 +40,7 @@ use replicas::{ReplicaSelector, Scraper};
 use sample::Sample;
 use std::collections::hash_map::Entry;
 use table::{Conversion, conversion_of_series};
+use ways::{Way, WaySelector};
 
 /// Time in ms without samples after which state is removed.
 const STATE_EXPIRY_MS: i64 = 600_000;
@@ -101,6 +104,7 @@ pub struct PrometheusSampleConverter {
     sources: RequestSources,
     known: KeyMap<KnownSeries>,
     replicas: ReplicaSelector,
+    ways: WaySelector,
     containers: ContainerMetricConverter,
     histograms: RequestHistogramBuilder,
     objects: ObjectMetricConverter,
@@ -125,6 +129,7 @@ impl PrometheusSampleConverter {
             sources: RequestSources::default(),
             known: KeyMap::default(),
             replicas: ReplicaSelector::default(),
+            ways: WaySelector::default(),
             containers: ContainerMetricConverter::default(),
             histograms: RequestHistogramBuilder::default(),
             objects: ObjectMetricConverter::default(),
@@ -142,7 +147,7 @@ impl PrometheusSampleConverter {
     }
 
     /// Returns the metric points for which this signal was the last missing sample. Returns `None`
-    /// if the signal is not a Prometheus sample and needs no conversion.
+    /// if the signal does not come from Prometheus and needs no conversion.
     pub fn convert_signal(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
         let mut points = Vec::new();
         let is_sample = self.convert(signal, &mut |signal| {
@@ -154,12 +159,16 @@ impl PrometheusSampleConverter {
     }
 
     /// Like [`Self::convert_signal`], but lends the points to `each`. Returns false if the signal
-    /// is not a Prometheus sample.
+    /// does not come from Prometheus.
     pub(crate) fn convert(&mut self, signal: &Signal, each: &mut dyn FnMut(&Signal)) -> bool {
         let Signal::Metric(point) = signal else {
             return false;
         };
         let Some(sample) = Sample::from_point(point) else {
+            if point.attributes.value(SOURCE_ATTRIBUTE).is_some() {
+                self.ways.pass_requests(Way::Query, signal, each);
+                return true;
+            }
             return self.convert_collected(point, each);
         };
         self.remove_expired_state(sample.at);
@@ -187,23 +196,28 @@ impl PrometheusSampleConverter {
             self.ignored += 1;
             return true;
         }
-        let mut points = Vec::new();
         match &mut series.meaning {
             Some(SeriesMeaning::Requests(meanings)) => {
                 for series in &**meanings {
                     let metric = &self.requests[series.rank];
                     let sources = &mut self.sources;
-                    points.extend(self.histograms.convert(&sample, series, metric, sources));
+                    for point in self.histograms.convert(&sample, series, metric, sources) {
+                        self.ways
+                            .pass_requests(sample.way(), &Signal::Metric(point), each);
+                    }
                 }
             }
             Some(SeriesMeaning::Container(series)) => {
                 self.containers.convert(&sample, series, each)
             }
-            Some(SeriesMeaning::Object(kind)) => self.objects.convert(&sample, *kind, &mut points),
-            None => {}
-        }
-        for point in points {
-            each(&Signal::Metric(point));
+            Some(SeriesMeaning::Object(kind)) if self.ways.is_selected(&sample) => {
+                let mut points = Vec::new();
+                self.objects.convert(&sample, *kind, &mut points);
+                for point in points {
+                    each(&Signal::Metric(point));
+                }
+            }
+            Some(SeriesMeaning::Object(_)) | None => {}
         }
         true
     }
@@ -228,7 +242,8 @@ impl PrometheusSampleConverter {
                 .map(|(key, text)| (key.to_owned(), text.to_owned()))
                 .collect();
             if let Some(used) = self.sources.select(metric, converted) {
-                each(&Signal::Metric(used));
+                self.ways
+                    .pass_requests(Way::Collector, &Signal::Metric(used), each);
             }
         }
         true

@@ -1,7 +1,9 @@
 //! A Prometheus sample with its labels.
 
+use super::ways::Way;
 use crate::intake::keys::key_of;
 use picket_core::ids::ServiceId;
+use picket_core::request_metrics::QUERIED_ATTRIBUTE;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, SharedAttributes};
 use picket_core::time::Timestamp;
 
@@ -38,6 +40,20 @@ impl<'a> Sample<'a> {
     /// Returns a key that is the same only for samples with the same labels.
     pub fn key(&self) -> u64 {
         key_of((&self.point.resource.service.cluster, self.labels.packed()))
+    }
+
+    pub fn way(&self) -> Way {
+        if self
+            .point
+            .resource
+            .attributes
+            .value(QUERIED_ATTRIBUTE)
+            .is_some()
+        {
+            Way::Query
+        } else {
+            Way::RemoteWrite
+        }
     }
 
     /// Returns the value of a label, or `None` if it is missing or empty.
