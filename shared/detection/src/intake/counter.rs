@@ -234,7 +234,7 @@ impl Counter {
     /// Records a point and returns the increment. Returns `None` for the first point, after a long
     /// gap, and for out-of-order points, invalid values and gauges.
     ///
-    /// A later start time, a lower total or a lower cumulative bucket count indicates a reset. The
+    /// A later start time, a lower total or a far lower bucket count indicates a reset. The
     /// increment is then the count since the reset.
     ///
     /// `sibling` is the previous report time of other counters with the same metric and sender. A

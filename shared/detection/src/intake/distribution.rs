@@ -12,6 +12,11 @@ pub struct Distribution {
 impl Distribution {
     /// Maximum number of buckets. Further bounds are merged into a neighbouring bucket.
     const BUCKETS_MAX: usize = 512;
+    /// A bucket may lose one in this many of all past observations. A restart that this hides has
+    /// not lowered the total, so it costs at most the observations of one interval.
+    const OBSERVATIONS_PER_LAGGING_MIN: u64 = 10;
+    /// Each of a bucket's two bounds may lag by one observation.
+    const LAGGING_ALWAYS_TOLERATED: u64 = 2;
 
     /// Creates a distribution from a histogram. `counts` has one more entry than `bounds`, for the
     /// overflow bucket.
@@ -37,8 +42,11 @@ impl Distribution {
         (self.count == 0 && count > 0).then(|| sum / count as f64)
     }
 
-    /// Subtracts an earlier histogram, which may have other bounds. Returns `None` if any count
-    /// decreased.
+    /// Subtracts an earlier histogram, which may have other bounds. Returns `None` if the counts
+    /// have begun again.
+    ///
+    /// A scrape does not read all buckets at one instant, so a bucket may lag and then seem to lose
+    /// a few observations. Taking that for a restart would count all past observations as new.
     ///
     /// The result has only those bounds for which the earlier cumulative count is known.
     pub fn increase_since(
@@ -48,6 +56,9 @@ impl Distribution {
         counts_before: &[u64],
     ) -> Option<Self> {
         let mut added = Self::default();
+        let total = |counts: &[u64]| counts.iter().copied().fold(0, u64::saturating_add);
+        let total_added = total(counts).saturating_sub(total(counts_before));
+        let tolerated = total(counts_before) / Self::OBSERVATIONS_PER_LAGGING_MIN;
         let (mut now, mut parted) = (0_u64, 0_u64);
         let mut before = BucketCursor {
             bounds: bounds_before,
@@ -61,8 +72,19 @@ impl Distribution {
             let Some(then) = before.count_up_to(upper) else {
                 continue;
             };
-            let more = now.checked_sub(then)?;
-            added.add(upper, more.checked_sub(parted)?);
+            let lost = then.saturating_add(parted).saturating_sub(now);
+            let lost_max = if now >= then {
+                tolerated.max(Self::LAGGING_ALWAYS_TOLERATED)
+            } else if upper.is_finite() {
+                tolerated
+            } else {
+                0
+            };
+            if lost > lost_max {
+                return None;
+            }
+            let more = now.saturating_sub(then).min(total_added).max(parted);
+            added.add(upper, more - parted);
             parted = more;
         }
         Some(added)
