@@ -7,8 +7,17 @@ use serde_json::Value;
 
 const MIB: f64 = 1_048_576.0;
 
-/// Returns the largest heap size that the container sets, in bytes, or `"unknown"` if it sets one
-/// that the manifest does not show. `None` if it sets none.
+/// Words that show Java, Node.js or .NET in an image, a command, a probe or the name of a setting.
+#[rustfmt::skip]
+const RUNTIME_WORDS: [&str; 35] = [
+    "java", "jvm", "jdk", "jre", "jar", "openjdk", "temurin", "corretto", "heap", "spring", "actuator",
+    "quarkus", "micronaut", "tomcat", "catalina", "jetty", "wildfly", "keycloak", "kafka", "zookeeper",
+    "cassandra", "elasticsearch", "opensearch", "logstash", "solr", "flink", "jenkins",
+    "node", "nodejs", "npm", "yarn", "pnpm", "dotnet", "aspnet", "aspnetcore",
+];
+
+/// Returns the largest heap size that the container sets, in bytes, or `"unknown"` if it may set
+/// one that the manifest does not show. `None` if it sets none.
 pub(super) fn heap_size(container: &Value) -> Option<Value> {
     let limit = parse_json_field(&container["resources"]["limits"]["memory"]);
     let command = array_at(container, "/command").iter();
@@ -36,10 +45,43 @@ pub(super) fn heap_size(container: &Value) -> Option<Value> {
             _ => sizes.extend(sizes_in_options(value, limit)),
         }
     }
+    if sizes.is_empty() && !array_at(container, "/envFrom").is_empty() && has_runtime(container) {
+        sizes.push(None);
+    }
     let Some(known) = sizes.into_iter().collect::<Option<Vec<f64>>>() else {
         return Some("unknown".into());
     };
     Some((known.into_iter().reduce(f64::max)? as u64).into())
+}
+
+/// Returns true if the container shows a runtime whose heap a variable can set.
+fn has_runtime(container: &Value) -> bool {
+    let each = |list, field| {
+        let items = array_at(container, list).iter();
+        items.filter_map(move |item| str_at(item, field))
+    };
+    // Other names with this word are about the node of Kubernetes.
+    let variables = each("/env", "/name")
+        .filter(|name| !name.contains("NODE") || ["NODE_ENV", "NODE_OPTIONS"].contains(name));
+    let fields = [
+        "/image",
+        "/livenessProbe/httpGet/path",
+        "/readinessProbe/httpGet/path",
+    ];
+    let texts = fields
+        .into_iter()
+        .filter_map(|field| str_at(container, field))
+        .chain(each("/command", ""))
+        .chain(each("/args", "").filter(|argument| !argument.starts_with("--")))
+        .chain(each("/envFrom", "/configMapRef/name"))
+        .chain(each("/envFrom", "/secretRef/name"))
+        .chain(variables);
+    let mut words = texts.flat_map(|text| text.split(|c: char| !c.is_ascii_alphabetic()));
+    words.any(|word| {
+        RUNTIME_WORDS
+            .iter()
+            .any(|known| word.eq_ignore_ascii_case(known))
+    })
 }
 
 fn is_for_runtime_options(variable: &str) -> bool {
