@@ -183,30 +183,24 @@ fn prints_patches_and_lists_exceptions_and_system_components_apart() {
     ] {
         assert!(output.contains(expected), "{output}");
     }
-    let ([mut excepted, _], [mut system, _]) = (manifests(), manifests());
-    excepted["metadata"]["annotations"] = json!({"picket.dev/skip-checks": "C-0057",
-        "picket.dev/skip-reason": "a driver", "picket.dev/skip-expiry": "2999-01-01"});
-    system["kind"] = json!("DaemonSet");
-    system["metadata"]["namespace"] = json!("kube-system");
-    std::fs::write(
-        folder.path().join("a.json"),
-        json!([excepted, system]).to_string(),
-    )
-    .unwrap();
-    let (status, output, _) = scan(
-        folder.path(),
-        "a.json --standard baseline --fail-on low --all",
-    );
+    let original = json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding", "metadata": {"name": "a"},
+        "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"}, "subjects": [{"kind": "Group", "name": "system:masters"}]});
+    let objects = json!([gate::excepted_for(30), original]).to_string();
+    std::fs::write(folder.path().join("a.json"), objects).unwrap();
+    let (status, output, _) = scan(folder.path(), "a.json --fail-on high --all");
     for expected in [
-        "privileges:\nHIGH      kube-system/DaemonSet/web",
-        "until 2999-01-01T23:59:59Z: a driver",
-        "no findings, 2 listed apart\n",
+        "Exceptions:\nHIGH      lab/Deployment/web",
+        "Z: a driver",
+        "privileges:\nHIGH      ClusterRoleBinding/a",
+        ", 2 listed apart\n",
     ] {
         assert!(status == 0 && output.contains(expected), "{output}");
     }
-    let sarif = scan_json(folder.path(), "a.json --standard baseline --sarif");
+    let sarif = scan_json(folder.path(), "a.json --sarif");
+    let mut results = sarif["runs"][0]["results"].as_array().unwrap().iter();
+    let excepted = results.find(|result| result["ruleId"] == "privileged-container");
     assert_eq!(
-        sarif["runs"][0]["results"][1]["suppressions"],
+        excepted.unwrap()["suppressions"],
         json!([{"kind": "inSource", "justification": "a driver"}])
     );
 }

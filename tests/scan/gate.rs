@@ -31,7 +31,7 @@ fn namespace() -> Value {
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}})
 }
 
-fn excepted_for(days: i64) -> Value {
+pub(super) fn excepted_for(days: i64) -> Value {
     let expiry = picket_adapters::clock::wall_clock().plus_ms(days * 86_400_000);
     let [mut workload, _] = manifests();
     workload["metadata"]["annotations"] = json!({"picket.dev/skip-checks": "C-0057",

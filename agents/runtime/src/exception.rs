@@ -12,6 +12,9 @@ const ANNOTATIONS: [(&str, &str); 2] = [
     ("kubescape.io/skip-", "controls"),
 ];
 
+/// An exception must be renewed each year. This allows for a leap day and the rest of the last day.
+const DURATION_MAX_MS: i64 = 367 * 86_400_000;
+
 /// Gives the finding its exception. If one names it but is not in force, the evidence says why.
 pub(crate) fn apply_exception(found: &mut Found, check: &Check, inputs: &CheckInputs<'_>) {
     let subject = &found.subject;
@@ -38,6 +41,11 @@ pub(crate) fn apply_exception(found: &mut Found, check: &Check, inputs: &CheckIn
             _ if reason.is_empty() => format!("{prefix}reason is missing"),
             None => format!("{prefix}expiry must be a day such as 2027-03-31"),
             Some(expires) if expires <= inputs.now => format!("it expired on {expiry}"),
+            Some(expires) if expires.since_ms(inputs.now) > DURATION_MAX_MS => {
+                // The finding is open, but its owner has still objected to a change.
+                found.symptom = None;
+                format!("{prefix}expiry must be within a year from today")
+            }
             Some(expires) => {
                 let reason = reason.to_owned();
                 found.exception = Some(Exception { reason, expires });

@@ -101,6 +101,8 @@ impl fmt::Display for Threat<'_> {
 #[derive(Clone, Debug)]
 pub struct Scan<'a> {
     pub count: usize,
+    /// The highest severity that the scanner gives any of them.
+    pub rating: Option<FindingSeverity>,
     /// The most dangerous first. It is never empty.
     pub worst: Vec<Threat<'a>>,
 }
@@ -127,6 +129,10 @@ pub fn scans<'a>(inputs: &CheckInputs<'a>) -> ByImage<Scan<'a>> {
         all.sort_by_key(|threat| Reverse(threat.order()));
         (!all.is_empty()).then(|| Scan {
             count: all.len(),
+            rating: all
+                .iter()
+                .filter_map(|threat| threat.vulnerability.severity)
+                .max(),
             worst: all.iter().take(NAMED_MAX).copied().collect(),
         })
     };

@@ -28,6 +28,7 @@ macro_rules! links_and {
         workloads_and![
             Kind::Service,
             Kind::Ingress,
+            Kind::HttpRoute,
             Kind::NetworkPolicy,
             Kind::Namespace,
             Kind::ServiceAccount,
@@ -182,7 +183,7 @@ impl<'t, 'a> Path<'t, 'a> {
         let fix = format!(
             "Break one link: {}, or close {}",
             fixes.join(", "),
-            self.door.object.subject()
+            self.door.subject()
         );
         found.with_fix(fix).with_rank(self.rank()).with_chain(chain)
     }
@@ -243,7 +244,7 @@ fn find_paths(inputs: &CheckInputs<'_>, is_exploitable: bool) -> Vec<Found> {
         let mut workloads = path.targets().map(|target| target.endpoint.workload);
         let binding = path.last.gain.as_ref().and_then(|gain| gain.binding);
         let mut found = path.describe();
-        found.is_news = binding.iter().chain([&path.door.object]).any(is_young)
+        found.is_news = binding.iter().chain(&path.door.object).any(is_young)
             || workloads.any(|one| is_young(&one) || rolled_out.contains(&one.subject()));
         found
     };

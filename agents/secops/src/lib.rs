@@ -17,9 +17,11 @@ mod pod_security;
 mod reported;
 mod rights;
 mod system;
+mod traffic;
 
 pub use exploits::Exploits;
 pub use pod_security::Standard;
+pub use rights::unchecked_bindings;
 
 use picket_agent_runtime::{AgentProfile, Check};
 use picket_core::ids::AgentKind;

@@ -84,26 +84,31 @@ fn at_image(workload: &Object, container: ContainerSpec<'_>, mut found: Found) -
 fn vulnerable_images(inputs: &CheckInputs<'_>) -> Vec<Found> {
     let (scans, has_kev) = (images::scans(inputs), images::exploits(inputs).has_kev());
     let describe = |(workload, container): (&Object, ContainerSpec<'_>)| {
-        let Scan { count, worst } = scans.of(container)?;
+        let Scan {
+            count,
+            rating,
+            worst,
+        } = scans.of(container)?;
         // Most images have a vulnerability that is rated critical but not exploited.
-        let severity = match worst[0].order() {
-            (Use::Known, _) => Critical,
-            (Use::Likely { .. }, _) => High,
-            (_, Some(Critical)) => Medium,
-            (_, Some(High)) => Low,
-            _ => return None,
+        let by_use = match worst[0].order() {
+            (Use::Known, _) => Some(Critical),
+            (Use::Likely { .. }, _) => Some(High),
+            (_, Some(Critical)) => Some(Medium),
+            (_, Some(High)) => Some(Low),
+            _ => None,
         };
-        let summary = format!(
+        // Only the list shows that a vulnerability is not exploited.
+        let severity = by_use.max(rating.filter(|_| !has_kev))?;
+        let mut summary = format!(
             "{container} has a vulnerable image ({}; {count} in all)",
             worst[0]
         );
+        if !has_kev {
+            summary += "; without a KEV list, the scanner's severity counts";
+        }
         let mut found = Found::new(workload.subject(), severity, summary)
             .with_fix("Build the image again with the fixed packages, and roll it out");
         found.evidence.extend(worst.iter().map(describe_threat));
-        if !has_kev {
-            let line = "Picket has no KEV list, so it does not know which of them are exploited";
-            found.evidence.push(line.to_owned());
-        }
         Some(at_image(workload, container, found))
     };
     containers(inputs.objects).filter_map(describe).collect()
@@ -305,9 +310,9 @@ mod tests {
         assert_eq!(
             texts(&VULNERABLE_IMAGE, &objects),
             [
-                "low grype: CVE-2, high: jar, which has no fix yet",
-                "medium pinned: CVE-1, critical: zlib, fixed in 2",
-                "medium tagged: CVE-1, critical: zlib, fixed in 2",
+                "high grype: CVE-2, high: jar, which has no fix yet",
+                "critical pinned: CVE-1, critical: zlib, fixed in 2",
+                "critical tagged: CVE-1, critical: zlib, fixed in 2",
             ]
         );
         assert_eq!(

@@ -2,7 +2,7 @@
 
 use picket_core::finding::FindingSeverity;
 use picket_inventory::fields::{array_at, selects, str_at};
-use picket_inventory::{ClusterObjects, Kind, Object};
+use picket_inventory::{ClusterObjects, Kind, Object, ProblemSubject};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -371,6 +371,58 @@ fn rules_of<'a>(objects: &'a ClusterObjects, role: &'a Object) -> Vec<&'a Value>
     roles
         .into_iter()
         .flat_map(|role| array_at(&role.fields, "/rules"))
+        .collect()
+}
+
+/// The ClusterRoles of every cluster whose rights Picket knows.
+const KNOWN_ROLES: [&str; 10] = [
+    "cluster-admin",
+    "admin",
+    "edit",
+    "view",
+    "system:auth-delegator",
+    "system:basic-user",
+    "system:discovery",
+    "system:monitoring",
+    "system:public-info-viewer",
+    "system:service-account-issuer-discovery",
+];
+
+/// Returns the bindings whose rights these manifests do not show, each with the reason.
+#[must_use]
+pub fn unchecked_bindings(objects: &ClusterObjects) -> Vec<(ProblemSubject, String)> {
+    let is_present = |selector: &Value| {
+        let mut roles = objects.of_kind(Kind::ClusterRole);
+        roles.any(|role| selects(selector, &role.fields["metadata"]["labels"]))
+    };
+    let explain = |binding: &Object| {
+        let text = |field| str_at(&binding.fields["roleRef"], field).unwrap_or_default();
+        let (kind, name) = (text("/kind"), text("/name"));
+        let is_known = if kind == "Role" {
+            name == "extension-apiserver-authentication-reader"
+        } else {
+            KNOWN_ROLES.contains(&name)
+        };
+        let gap = match role_of(objects, binding) {
+            None if is_known => return None,
+            None => "is",
+            Some(role) => match array_at(&role.fields, "/aggregationRule/clusterRoleSelectors") {
+                selectors if selectors.is_empty() || selectors.iter().any(is_present) => {
+                    return None;
+                }
+                _ => "aggregates roles that are",
+            },
+        };
+        let why = format!(
+            "{} gives unknown rights, because {kind} {name} {gap} not in the input; add the \
+             missing manifest, or scan the cluster",
+            binding.subject()
+        );
+        Some((binding.subject(), why))
+    };
+    bindings(objects)
+        .filter(|binding| !array_at(&binding.fields, "/subjects").is_empty())
+        .filter_map(explain)
         .collect()
 }
 

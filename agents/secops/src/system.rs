@@ -1,7 +1,8 @@
-//! Tells the components of a cluster from the workloads of its users.
+//! Tells the components of a cluster from the workloads of its users. Manifests have no
+//! components, because their author could give any workload the same marks.
 
 use picket_inventory::fields::array_at;
-use picket_inventory::{Kind, Object};
+use picket_inventory::{ClusterObjects, Kind, Object};
 
 /// Where Kubernetes, its distributions and the network plugins run their components.
 const NAMESPACES: [&str; 6] = [
@@ -15,8 +16,8 @@ const NAMESPACES: [&str; 6] = [
 
 /// Returns true for a workload that keeps the cluster running, and so needs its privileges. The
 /// namespace is not enough, because people and intruders put other workloads there too.
-pub fn is_system(workload: &Object) -> bool {
-    if !NAMESPACES.contains(&workload.namespace.as_str()) {
+pub fn is_system(objects: &ClusterObjects, workload: &Object) -> bool {
+    if objects.of_manifests.is_some() || !NAMESPACES.contains(&workload.namespace.as_str()) {
         return false;
     }
     let mut owners = array_at(&workload.fields, "/metadata/ownerReferences").iter();
@@ -27,6 +28,7 @@ pub fn is_system(workload: &Object) -> bool {
         || owners.any(|owner| owner["kind"] == Kind::Node.as_str())
 }
 
-pub fn is_system_namespace(name: &str) -> bool {
-    NAMESPACES.contains(&name) || matches!(name, "kube-public" | "kube-node-lease")
+pub fn is_system_namespace(objects: &ClusterObjects, name: &str) -> bool {
+    objects.of_manifests.is_none()
+        && (NAMESPACES.contains(&name) || matches!(name, "kube-public" | "kube-node-lease"))
 }

@@ -194,7 +194,7 @@ impl Kind {
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 39] = [
+    pub const FOR_CHECKS: [Self; 40] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -209,6 +209,7 @@ impl Kind {
         Self::ApiService,
         Self::Service,
         Self::Ingress,
+        Self::HttpRoute,
         Self::PersistentVolume,
         Self::PersistentVolumeClaim,
         Self::HorizontalPodAutoscaler,

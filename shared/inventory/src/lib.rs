@@ -5,6 +5,7 @@
 //! read counts as unknown, never as absent.
 
 pub mod activity;
+pub mod add_ons;
 mod addresses;
 pub mod fields;
 pub mod gateway;

@@ -1,5 +1,6 @@
 //! The objects of a cluster as checks see them.
 
+use crate::add_ons::AddOnObjects;
 use crate::fields::pods_or_percent;
 use crate::{Kind, NamespacedName, ProblemSubject};
 use serde_json::Value;
@@ -46,6 +47,8 @@ pub struct ClusterObjects {
     coverage: BTreeMap<Kind, Result<(), String>>,
     /// False if only some namespaces were read, or if that is unknown.
     pub has_all_namespaces: bool,
+    /// Set if the objects were read from manifests, which anyone may have written.
+    pub of_manifests: Option<AddOnObjects>,
 }
 
 impl ClusterObjects {

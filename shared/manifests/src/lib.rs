@@ -19,8 +19,9 @@ pub use unread::Pointer;
 
 use origins::Origins;
 use picket_files::spaces::SuspectLines;
+use picket_inventory::add_ons::AddOnObjects;
 use picket_inventory::fields::str_at;
-use picket_inventory::{ClusterObjects, Kind, Object, reduce};
+use picket_inventory::{ClusterObjects, Kind, Object, ProblemSubject, reduce};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -150,8 +151,10 @@ impl Manifests {
     /// no namespace belongs to the first one, or to `default`.
     #[must_use]
     pub fn in_namespaces(namespaces: &[String]) -> Self {
+        let mut objects = ClusterObjects::of_manifests(&[]);
+        objects.of_manifests = Some(AddOnObjects::default());
         Self {
-            objects: ClusterObjects::of_manifests(&[]),
+            objects,
             namespaces: namespaces.to_vec(),
             ..Self::default()
         }
@@ -289,6 +292,16 @@ impl Manifests {
         {
             return Ok(());
         }
+        if kind.is_none_or(|kind| !Kind::FOR_CHECKS.contains(&kind))
+            && let Some(add_ons) = &mut self.objects.of_manifests
+        {
+            let subject = ProblemSubject {
+                namespace: namespace.clone().unwrap_or_default(),
+                kind: kind_name.clone(),
+                name: name.clone().unwrap_or_default(),
+            };
+            add_ons.add(group, subject, value);
+        }
         let Some(kind) = kind else {
             self.object_count += usize::from(name.is_some());
             return unread::why_kind_matters(group, &kind_name, value).map_or(Ok(()), Err);
@@ -317,8 +330,8 @@ impl Manifests {
             return Ok(());
         }
         Err(format!(
-            "{subject} is checked without {}; write a plain value there, give the variable a \
-             default, or scan the rendered manifest",
+            "{subject} is checked without the deployed value of {}; write a plain value there, or \
+             scan the rendered manifest",
             unknown.join(", ")
         ))
     }

@@ -211,7 +211,7 @@ fn reads_a_folder_once_and_only_the_wanted_namespaces() {
 }
 
 #[test]
-fn variable_counts_by_its_default_or_is_named() {
+fn variable_counts_by_its_default_and_is_named() {
     let with = |fields: &str| {
         read(PLAIN.replace(
             "{privileged: true, runAsUser: 0}",
@@ -229,7 +229,7 @@ fn variable_counts_by_its_default_or_is_named() {
         ),
     ] {
         assert_eq!(fields(&with(written)), fields(&with(meant)));
-        assert_eq!(with(written).skipped, []);
+        assert!(with(written).skipped[0].why.contains("${"));
     }
     for variable in ["${P}", "${P:=}", "$P", "$(P)", "'{{ p }}'", "{{ p }}"] {
         let read = with(&format!("privileged: {variable}"));

@@ -13,6 +13,16 @@ const FREE: [&str; 5] = [
     "nodeSelector",
 ];
 
+/// The texts, and the lists of texts, that decide who can reach a pod and what it may do.
+const DECISIVE_TEXTS: [&str; 6] = [
+    "apiGroups",
+    "cidr",
+    "resources",
+    "serviceAccountName",
+    "type",
+    "verbs",
+];
+
 /// What a field holds, besides a plain switch or number.
 #[derive(Copy, Clone, PartialEq)]
 enum Form {
@@ -63,7 +73,7 @@ fn form_of(key: &str) -> Option<Form> {
 }
 
 /// Gives each such field the value that its author means, and a variable its default. Returns the
-/// fields that remain unknown, as `` `PATH: TEXT` ``.
+/// fields whose deployed value is unknown, as `` `PATH: TEXT` ``. A default does not make it known.
 pub(crate) fn resolve(fields: &mut Value) -> Vec<String> {
     let mut unknown = Vec::new();
     resolve_below(fields, "", &mut unknown);
@@ -83,11 +93,32 @@ fn resolve_below(value: &mut Value, path: &str, unknown: &mut Vec<String>) {
                 .filter(|(key, _)| !FREE.contains(&key.as_str()))
             {
                 let path = format!("{path}.{key}");
+                let describe = |text: &str| format!("`{}: {text:.60}`", &path[1..]);
+                if DECISIVE_TEXTS.contains(&key.as_str()) {
+                    let texts = match &mut *field {
+                        Value::Array(items) => items.as_mut_slice(),
+                        single if form_of(key).is_none() => std::slice::from_mut(single),
+                        _ => &mut [],
+                    };
+                    for item in texts {
+                        if let Some(text) = item.as_str().filter(|text| text.contains("${")) {
+                            unknown.push(describe(text));
+                            *item = with_defaults(text)
+                                .unwrap_or_else(|| text.to_owned())
+                                .into();
+                        }
+                    }
+                }
                 match (form_of(key), &*field) {
-                    (Some(form), Value::String(text)) => match read(text, form) {
-                        Some(meant) => *field = meant,
-                        None => unknown.push(format!("`{}: {text:.60}`", &path[1..])),
-                    },
+                    (Some(form), Value::String(text)) => {
+                        let meant = read(text, form);
+                        if meant.is_none() || text.contains("${") {
+                            unknown.push(describe(text));
+                        }
+                        if let Some(meant) = meant {
+                            *field = meant;
+                        }
+                    }
                     // YAML reads a bare `{{ name }}` as a mapping, whose key the parser leaves empty.
                     (Some(_), Value::Object(template)) if template.contains_key("") => {
                         unknown.push(format!("`{}: {{{{ … }}}}`", &path[1..]));

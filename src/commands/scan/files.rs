@@ -9,7 +9,7 @@ use super::unused_values::{Charts, text_of};
 use anyhow::{Context as _, ensure};
 use picket_gitops::{FolderRenderer, Renderable};
 use picket_inventory::ClusterObjects;
-use picket_manifests::{Manifests, Place, Pointer, list_files};
+use picket_manifests::{Manifests, Place, Pointer, Skipped, list_files};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 
@@ -141,7 +141,14 @@ pub(super) fn check_cluster(
             .iter()
             .map(|one: &PlacedFinding| one.finding.id.clone())
             .collect();
-        for mut found in check(&cluster.objects).findings {
+        let results = check(&cluster.objects);
+        for (subject, why) in results.unchecked {
+            let place = cluster.places.get(&subject.to_string()).cloned();
+            report
+                .skipped
+                .extend(place.map(|place| Skipped::new(place, why)));
+        }
+        for mut found in results.findings {
             // Another role can give an unchanged workload a new finding.
             if is_new(&found.finding.subject) || !known.contains(&found.finding.id) {
                 found.place = cluster.places.get(&found.finding.subject).cloned();

@@ -19,7 +19,7 @@ pub(crate) use text::patch_command;
 use anyhow::{Context as _, anyhow, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::{AgentProfile, Supplied};
-use picket_agent_secops::{Exploits, Standard};
+use picket_agent_secops::{Exploits, Standard, unchecked_bindings};
 use picket_built_in_agents::built_in_profiles;
 use picket_core::finding::FindingSeverity;
 use picket_core::ids::AgentKind;
@@ -58,7 +58,7 @@ pub struct ScanOptions {
     #[arg(long, value_name = "NAME", value_parser = parse_agent)]
     agent: Option<AgentKind>,
     /// Run only the checks of one Pod Security Standard: baseline or restricted, optionally with a
-    /// version, as in `restricted@v1.34`.
+    /// version, as in `restricted@v1.34`. Exceptions do not apply.
     #[arg(long, value_name = "LEVEL[@VERSION]")]
     standard: Option<Standard>,
     #[command(flatten)]
@@ -67,12 +67,12 @@ pub struct ScanOptions {
     #[arg(long)]
     all: bool,
     /// Exit with status 1 if a finding has this severity or a higher one, if the result of a
-    /// check is unknown, or if a workload may not have been checked. Exceptions and system components do not count.
+    /// check is unknown, or if some input was not checked. Exceptions and a cluster's system components do not count.
     #[arg(long, value_name = "SEVERITY", ignore_case = true,
         value_parser = PossibleValuesParser::new(["low", "medium", "high", "critical"])
             .try_map(|name| serde_json::from_value::<FindingSeverity>(name.to_lowercase().into())))]
     fail_on: Option<FindingSeverity>,
-    /// Let the scan pass although some input that may hold a workload was not checked.
+    /// Let the scan pass although some input was not checked.
     #[arg(long)]
     allow_unchecked: bool,
     /// Address below which charts and remote bases may be fetched.
@@ -169,6 +169,14 @@ async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::R
             .with_context(|| format!("the cluster of context {context}"))?;
         (report.workloads, report.results) = (objects.workloads().count(), check(&objects));
     } else {
+        let has_secops = agents.iter().any(|agent| agent.kind == AgentKind::SecOps);
+        let check = |objects: &_| {
+            let mut results = check(objects);
+            if has_secops && options.standard.is_none() {
+                results.unchecked = unchecked_bindings(objects);
+            }
+            results
+        };
         files::scan(options, &mut report, &check).await?;
         explain_gaps(options, &report)?;
     }

@@ -1,9 +1,10 @@
 //! Runs the checks, and holds their results.
 
 use picket_agent_runtime::{AgentProfile, CheckInputs, Supplied};
+use picket_agent_secops::Standard;
 use picket_core::finding::Finding;
 use picket_core::time::Timestamp;
-use picket_inventory::ClusterObjects;
+use picket_inventory::{ClusterObjects, ProblemSubject};
 use picket_manifests::{Place, Skipped};
 use serde::Serialize;
 
@@ -13,6 +14,9 @@ pub struct CheckResults {
     /// In the order of [`Finding::order`].
     pub findings: Vec<PlacedFinding>,
     pub unknown: Vec<UnknownResult>,
+    /// The objects of manifests that the checks could not judge, each with the reason.
+    #[serde(skip)]
+    pub unchecked: Vec<(ProblemSubject, String)>,
 }
 
 #[derive(Debug, Serialize)]
@@ -65,6 +69,14 @@ impl CheckResults {
                 .iter_mut()
                 .for_each(|one| one.weigh(&weights));
         }
+        // A standard predicts Pod Security Admission, which reads no annotations.
+        if supplied.get::<Standard>().is_some() {
+            for finding in &mut findings {
+                if finding.exception.take().is_some() {
+                    finding.summary += "; --standard ignores its exception, as admission does";
+                }
+            }
+        }
         findings.sort_by_cached_key(|found| (found.order(), found.subject.clone()));
         let placed = |finding| PlacedFinding {
             finding,
@@ -72,7 +84,11 @@ impl CheckResults {
             source: None,
         };
         let findings = findings.into_iter().map(placed).collect();
-        Self { findings, unknown }
+        Self {
+            findings,
+            unknown,
+            unchecked: Vec::new(),
+        }
     }
 
     /// Returns the findings that need attention.

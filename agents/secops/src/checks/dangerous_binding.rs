@@ -62,9 +62,9 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
     };
     // The finding of a component is set apart, so it cannot stand for that of its binding.
     let objects = inputs.objects;
-    let holders = objects
-        .workloads()
-        .filter(|one| one.pod_spec().is_object() && has_token(objects, one) && !is_system(one));
+    let holders = objects.workloads().filter(|one| {
+        one.pod_spec().is_object() && has_token(objects, one) && !is_system(objects, one)
+    });
     let holders: BTreeMap<_, _> = holders.map(|one| (principal_of(one), one)).collect();
     let find = |binding: &Object| {
         let grants = grants_of(binding);

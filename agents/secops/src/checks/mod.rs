@@ -3,8 +3,6 @@
 #[cfg(test)]
 mod tests;
 
-pub(crate) use unrestricted_traffic::network_policies;
-
 use crate::system::is_system;
 use picket_agent_runtime::{CheckInputs, Found};
 use picket_inventory::{ContainerSpec, Object};
@@ -23,6 +21,7 @@ picket_agent_runtime::checks! {
     mod root_group;
     mod secret_in_environment;
     mod unpinned_image;
+    mod unread_network_policy;
     mod unrestricted_traffic;
     mod writable_root_filesystem;
 }
@@ -39,7 +38,7 @@ fn in_each_workload<I: IntoIterator<Item = Found>>(
         .filter(|workload| workload.pod_spec().is_object())
     {
         for mut found in find(workload) {
-            found.is_system |= is_system(workload);
+            found.is_system |= is_system(inputs.objects, workload);
             all.push(found);
         }
     }

@@ -56,7 +56,7 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
             let fix = "Set automountServiceAccountToken to true in the pods that call the API server, then to false here";
             let mut one =
                 Found::new(account.subject(), FindingSeverity::Low, summary).with_fix(fix);
-            one.is_system = is_system_namespace(&account.namespace);
+            one.is_system = is_system_namespace(objects, &account.namespace);
             let user = users.get(&(account.namespace.as_str(), account.name.as_str()));
             one.part_of = user.map(|user| user.subject().to_string());
             found.push(edits.add_to(one));

@@ -1,12 +1,12 @@
-//! In a namespace without any network policy, every new pod is open to the whole cluster.
+//! In a namespace where no network policy restricts anything, every new pod is open to the whole
+//! cluster.
 
-use super::unrestricted_traffic::{UNREAD_POLICIES, cilium_rules};
+use super::unread_network_policy::without_unread;
 use crate::system::is_system_namespace;
+use crate::traffic::restricts_namespace;
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
-use picket_inventory::fields::array_at;
 use picket_inventory::{Kind, Object};
-use serde_json::Value;
 
 pub const CHECK: Check = Check {
     name: "open-namespace",
@@ -17,29 +17,22 @@ pub const CHECK: Check = Check {
         Kind::CiliumNetworkPolicy,
         Kind::CiliumClusterwideNetworkPolicy,
     ],
-    run,
+    run: |inputs| without_unread(inputs.objects, open_namespaces(inputs)),
 };
 
-fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
+pub(super) fn open_namespaces(inputs: &CheckInputs<'_>) -> Vec<Found> {
     let objects = inputs.objects;
-    let everywhere = objects.of_kind(Kind::CiliumClusterwideNetworkPolicy);
-    if everywhere.flat_map(cilium_rules).any(selects_all) {
-        return Vec::new();
-    }
     let is_open = |namespace: &&Object| {
-        let has_none = |kind| objects.in_namespace(kind, &namespace.name).next().is_none();
-        has_none(Kind::NetworkPolicy)
-            && has_none(Kind::CiliumNetworkPolicy)
-            && !namespace.has_ended()
+        !namespace.has_ended() && !restricts_namespace(objects, &namespace.name)
     };
     let describe = |namespace: &Object| {
-        let summary = format!("The namespace has no NetworkPolicy; {UNREAD_POLICIES}");
+        let summary = "No NetworkPolicy restricts any traffic of the namespace".to_owned();
         let mut found = Found::new(namespace.subject(), FindingSeverity::Low, summary)
             .at_path("metadata.name")
             .with_fix(
                 "Add NetworkPolicies that allow what its pods need, then one that denies the rest",
             );
-        found.is_system = is_system_namespace(&namespace.name);
+        found.is_system = is_system_namespace(objects, &namespace.name);
         found
     };
     objects
@@ -47,12 +40,4 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
         .filter(is_open)
         .map(describe)
         .collect()
-}
-
-fn selects_all(rule: &Value) -> bool {
-    let selector = &rule["endpointSelector"];
-    selector["matchLabels"]
-        .as_object()
-        .is_none_or(serde_json::Map::is_empty)
-        && array_at(selector, "/matchExpressions").is_empty()
 }

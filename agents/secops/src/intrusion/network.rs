@@ -1,7 +1,9 @@
-//! Who can connect to a workload, according to Services, Ingresses and NetworkPolicies.
+//! Who can connect to a workload, according to Services, routes and NetworkPolicies.
 
+use crate::traffic::is_whole_internet;
+use picket_inventory::add_ons::services_behind;
 use picket_inventory::fields::{array_at, selects, str_at};
-use picket_inventory::{ClusterObjects, Kind, Object, Selectors};
+use picket_inventory::{ClusterObjects, Kind, NamespacedName, Object, ProblemSubject, Selectors};
 use serde_json::Value;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -9,24 +11,48 @@ use std::collections::BTreeMap;
 /// A way from outside the cluster to a workload.
 #[derive(Copy, Clone)]
 pub struct Door<'a> {
-    /// An Ingress or a Service.
-    pub object: &'a Object,
+    kind: &'a str,
+    namespace: &'a str,
+    name: &'a str,
+    /// An Ingress, an HTTPRoute or a Service; `None` for the route of an add-on.
+    pub object: Option<&'a Object>,
     /// False if it needs access to a private network.
     pub is_public: bool,
 }
 
-impl Door<'_> {
+impl<'a> Door<'a> {
+    fn new(object: &'a Object) -> Self {
+        Self {
+            kind: object.kind.as_str(),
+            namespace: &object.namespace,
+            name: &object.name,
+            object: Some(object),
+            is_public: is_public(object),
+        }
+    }
+
+    pub fn subject(&self) -> ProblemSubject {
+        ProblemSubject {
+            namespace: self.namespace.to_owned(),
+            kind: self.kind.to_owned(),
+            name: self.name.to_owned(),
+        }
+    }
+
     pub fn steps(&self) -> [String; 2] {
         let from = if self.is_public {
             "internet"
         } else {
             "private network"
         };
-        let kind = match self.object.fields["spec"]["type"].as_str() {
+        let kind = match self
+            .object
+            .and_then(|object| str_at(&object.fields, "/spec/type"))
+        {
             Some(kind @ ("LoadBalancer" | "NodePort")) => kind,
-            _ => self.object.kind.as_str(),
+            _ => self.kind,
         };
-        [from.to_owned(), format!("{kind} {}", self.object.name)]
+        [from.to_owned(), format!("{kind} {}", self.name)]
     }
 }
 
@@ -54,22 +80,12 @@ pub fn endpoints(objects: &ClusterObjects) -> Vec<Endpoint<'_>> {
             service,
         ))
     });
-    let (services, policies) = (
-        Selectors::of_labels(services),
-        crate::checks::network_policies(objects),
-    );
-    let mut ingresses = BTreeMap::<_, Vec<_>>::new();
-    for ingress in objects.of_kind(Kind::Ingress) {
-        let rules = array_at(&ingress.fields, "/spec/rules").iter();
-        let paths = rules.flat_map(|rule| array_at(rule, "/http/paths"));
-        let names = paths.filter_map(|path| str_at(path, "/backend/service/name"));
-        for name in names.chain(str_at(&ingress.fields, "/spec/defaultBackend/service/name")) {
-            ingresses
-                .entry((&ingress.namespace, name))
-                .or_default()
-                .push(ingress);
-        }
-    }
+    let policies = objects.of_kind(Kind::NetworkPolicy).map(|policy| {
+        let spec = &policy.fields["spec"];
+        (policy.namespace.as_str(), &spec["podSelector"], spec)
+    });
+    let (services, policies) = (Selectors::of_labels(services), Selectors::new(policies));
+    let routes = routes_by_service(objects);
     let mut all = Vec::new();
     for workload in objects
         .workloads()
@@ -95,22 +111,47 @@ pub fn endpoints(objects: &ClusterObjects) -> Vec<Endpoint<'_>> {
         };
         let mut doors = Vec::new();
         for service in &endpoint.services {
-            let routes = ingresses.get(&(&service.namespace, service.name.as_str()));
-            let own = is_published(service).then_some(service);
-            let open = routes.into_iter().flatten().chain(own);
-            doors.extend(
-                open.copied()
-                    .filter(|door| endpoint.admits_outside(door, service)),
-            );
+            let routes = routes.get(&(service.namespace.clone(), service.name.clone()));
+            let own = is_published(service).then(|| Door::new(service));
+            let open = routes.into_iter().flatten().copied().chain(own);
+            doors.extend(open.filter(|door| endpoint.admits_outside(door, service)));
         }
-        let doors = doors.into_iter().map(|object| Door {
-            object,
-            is_public: is_public(object),
-        });
-        endpoint.door = doors.min_by_key(|door| !door.is_public);
+        endpoint.door = doors.into_iter().min_by_key(|door| !door.is_public);
         all.push(endpoint);
     }
     all
+}
+
+fn routes_by_service(objects: &ClusterObjects) -> BTreeMap<NamespacedName, Vec<Door<'_>>> {
+    let mut doors = BTreeMap::<_, Vec<_>>::new();
+    let mut add = |service, door| doors.entry(service).or_default().push(door);
+    for ingress in objects.of_kind(Kind::Ingress) {
+        let rules = array_at(&ingress.fields, "/spec/rules").iter();
+        let paths = rules.flat_map(|rule| array_at(rule, "/http/paths"));
+        let names = paths.filter_map(|path| str_at(path, "/backend/service/name"));
+        for name in names.chain(str_at(&ingress.fields, "/spec/defaultBackend/service/name")) {
+            add(
+                (ingress.namespace.clone(), name.to_owned()),
+                Door::new(ingress),
+            );
+        }
+    }
+    for route in objects.of_kind(Kind::HttpRoute) {
+        for service in services_behind(route.kind.group(), &route.subject(), &route.fields) {
+            add(service, Door::new(route));
+        }
+    }
+    for (route, service) in objects.of_manifests.iter().flat_map(|all| &all.routes) {
+        let door = Door {
+            kind: &route.kind,
+            namespace: &route.namespace,
+            name: &route.name,
+            object: None,
+            is_public: true,
+        };
+        add(service.clone(), door);
+    }
+    doors
 }
 
 fn labels_of(workload: &Object) -> &Value {
@@ -167,10 +208,10 @@ impl Endpoint<'_> {
 
     /// Picket does not know the addresses of load balancers or the pods of an Ingress controller, so
     /// any range may be the former, and any other namespace may have the latter.
-    fn admits_outside(&self, door: &Object, service: &Object) -> bool {
+    fn admits_outside(&self, door: &Door<'_>, service: &Object) -> bool {
         let may_be_door = |peer: &Value| {
             peer["ipBlock"].is_object()
-                || (door.kind == Kind::Ingress && peer["namespaceSelector"].is_object())
+                || (door.kind != Kind::Service.as_str() && peer["namespaceSelector"].is_object())
         };
         let mut ports = self.ports_behind(service).into_iter();
         ports.any(|port| self.allows(IN, self, port, may_be_door))
@@ -227,8 +268,7 @@ impl Endpoint<'_> {
     /// Returns true if a peer in a policy of `owner` includes this workload.
     fn is_peer(&self, peer: &Value, owner: &Self) -> bool {
         if peer["ipBlock"].is_object() {
-            return is_every_address(&peer["ipBlock"]["cidr"])
-                && array_at(peer, "/ipBlock/except").is_empty();
+            return is_whole_internet(peer);
         }
         let is_in_namespace = match &peer["namespaceSelector"] {
             Value::Null => self.workload.namespace == owner.workload.namespace,

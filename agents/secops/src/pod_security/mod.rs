@@ -15,7 +15,7 @@ use crate::system::is_system;
 use part::Part;
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
-use picket_inventory::{ContainerRole, ContainerSpec, Kind, Object};
+use picket_inventory::{ClusterObjects, ContainerRole, ContainerSpec, Kind, Object};
 use std::collections::BTreeSet;
 
 struct Rule {
@@ -221,7 +221,7 @@ impl Rule {
             let containers = workload.containers().filter(|own| can_judge(workload, own));
             for container in [None].into_iter().chain(containers.map(Some)) {
                 let part = Part::new(standard, workload, workload, container);
-                found.extend(self.find(workload, part));
+                found.extend(self.find(objects, workload, part));
             }
         }
         // Webhooks and `kubectl debug` add containers that are in no template.
@@ -231,6 +231,7 @@ impl Rule {
                 let workload = objects.template_of(objects.workload_of(pod));
                 if workload.containers().all(|own| own.name != container.name)
                     && let Some(mut added) = self.find(
+                        objects,
                         workload,
                         Part::new(standard, workload, pod, Some(container)),
                     )
@@ -246,7 +247,12 @@ impl Rule {
         found
     }
 
-    fn find(&self, workload: &Object, mut part: Part<'_>) -> Option<Found> {
+    fn find(
+        &self,
+        objects: &ClusterObjects,
+        workload: &Object,
+        mut part: Part<'_>,
+    ) -> Option<Found> {
         (self.judge)(&mut part);
         if part.edits.is_empty() {
             return None;
@@ -266,7 +272,7 @@ impl Rule {
         };
         let mut found = Found::new(workload.subject(), self.severity, summary).with_fix(fix);
         found.container = part.container.map(|container| container.name.to_owned());
-        found.is_system = is_system(workload);
+        found.is_system = is_system(objects, workload);
         found.controls = part.controls;
         Some(part.edits.add_to(found))
     }

@@ -44,6 +44,7 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         Kind::Node => NODE,
         Kind::Namespace | Kind::ApiService => &[METADATA],
         Kind::Service => SERVICE,
+        Kind::HttpRoute => ROUTE,
         Kind::CiliumNetworkPolicy | Kind::CiliumClusterwideNetworkPolicy => &[
             METADATA,
             Part("spec", CILIUM_RULE),
@@ -351,11 +352,33 @@ const VOLUME: Fields = &[
 /// Which pods and directions a rule covers. Its details can contain HTTP headers.
 const CILIUM_RULE: Fields = &[
     Whole("endpointSelector"),
-    Part("ingress", &[]),
+    Whole("enableDefaultDeny"),
+    Part("ingress", CILIUM_TRAFFIC),
     Part("ingressDeny", &[]),
-    Part("egress", &[]),
+    Part("egress", CILIUM_TRAFFIC),
     Part("egressDeny", &[]),
 ];
+
+const CILIUM_TRAFFIC: Fields = &[
+    Whole("fromEntities"),
+    Whole("toEntities"),
+    Part("toPorts", &[]),
+    Part("icmps", &[]),
+];
+
+/// Where a route leads. Its matches and filters can contain HTTP headers.
+const ROUTE: Fields = &[
+    METADATA,
+    Part(
+        "spec",
+        &[
+            Part("parentRefs", REFERENCE),
+            Part("rules", &[Part("backendRefs", REFERENCE)]),
+        ],
+    ),
+];
+
+const REFERENCE: Fields = &[Whole("kind"), Whole("namespace"), Whole("name")];
 
 const NODE: Fields = &[
     METADATA,
