@@ -8,7 +8,7 @@ use crate::state::State;
 use crate::{
     agent_limits, approval_wait, budget, confinement, containment, cooldown, facts, first_cluster,
     guard, history_limits, mitigation, obstacles, phase, playbook, requested, restore_gate,
-    suggested,
+    shared_revert, suggested,
 };
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -270,6 +270,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         state.wording(),
     ));
     broken.extend(missing_offer_violation(state, entry));
+    broken.extend(shared_revert::violation(state, entry));
     // Leave the entry's own reserved pods out of the total, so that they are not counted twice.
     let reserved = if is_planted(Fault::BudgetOutsideCommand) {
         budget::stale_reservations(state, cluster, Some(entry.id()))

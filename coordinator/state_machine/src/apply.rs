@@ -310,6 +310,7 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
 /// level never decreases.
 pub(crate) fn raise_rule_level(state: &mut State, level: u16) -> Reply {
     registry::upgrade_manifests(state, RuleLevel(level));
+    facts::follow_new_level(state, RuleLevel(level));
     state.rule_level = state.rule_level.max(RuleLevel(level));
     Reply::Done
 }

@@ -5,7 +5,10 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{denials, facts, hold, mitigation, model_proposal, preview, second_offer, standing};
+use crate::{
+    denials, facts, hold, mitigation, model_proposal, preview, second_offer, shared_revert,
+    standing,
+};
 use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::limits::{BlastRadius, LimitRule, RolloutCost, Violation, callers_would_notice};
@@ -25,6 +28,7 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .into_iter()
         .chain(model_proposal::approval_reason(state, entry))
         .chain(held)
+        .chain(shared_revert::approval_reason(state, entry))
         .chain(reason_of_kind(state, entry))
         .chain(reason_of_unknown_callers(state, entry))
         .chain(second_offer::approval_reason(state, entry))

@@ -6,7 +6,7 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{approval_wait, budget, claim, guard, playbook, suggested, validation};
-use picket_core::facts::{ClusterFacts, ServiceFacts};
+use picket_core::facts::{ClusterFacts, SHARED_REVERTS_MAX, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
 use picket_core::playbook::PLAYBOOKS_MAX;
@@ -70,12 +70,32 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
                 .take(PLAYBOOKS_MAX)
                 .collect();
         }
+        let data = std::mem::take(&mut known.data);
+        let shared = std::mem::take(&mut known.shared_reverts).into_iter();
+        if level >= RuleLevel::APPROVAL_REASONS {
+            known.data = data.reduced();
+            known.shared_reverts = shared
+                .filter(claim::is_sha256)
+                .take(SHARED_REVERTS_MAX)
+                .collect();
+        }
         let offered = std::mem::take(&mut known.reverts).into_iter();
         if level >= RuleLevel::TWELFTH {
             known.reverts = offered.filter(claim::is_sha256).take(OFFERS_MAX).collect();
         }
     }
     guard::strip_facts_unknown_at_rule_level(level, facts)
+}
+
+/// Facts from below [`RuleLevel::APPROVAL_REASONS`] lack the workloads' data, and observers send only
+/// changes. So they count as stale, and no change fits them until all were sent again.
+pub(crate) fn follow_new_level(state: &mut State, level: RuleLevel) {
+    if state.rule_level() < RuleLevel::APPROVAL_REASONS && level >= RuleLevel::APPROVAL_REASONS {
+        for facts in state.clusters.values_mut().flat_map(|book| &mut book.facts) {
+            facts.seq = 0;
+            facts.echo = Timestamp::default();
+        }
+    }
 }
 
 /// Stores an observer's complete set of cluster facts, if it is newer than the stored one.

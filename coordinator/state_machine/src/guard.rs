@@ -1,15 +1,16 @@
-//! Protects critical workloads (invariant I13): some actions need an operator's approval in every
+//! Protects critical workloads and data (invariant I13): some actions need an operator's approval in every
 //! autonomy phase. The newest cluster facts determine which.
 
-use crate::containment;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
+use crate::{admission, containment, facts, shared_revert};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::{Guard, check_guard};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
+use picket_core::kept_data::check_data;
 use picket_core::ledger::EntryState;
 use picket_core::limits::Violation;
 
@@ -20,16 +21,16 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         return Vec::new();
     }
     let action = entry.view.work.action();
-    let facts = state
-        .clusters
-        .get(entry.cluster())
-        .and_then(|book| book.facts.as_ref());
     // A service that is missing from the cluster facts needs no approval here, because the limit
     // checks deny the action.
-    facts
-        .and_then(|facts| facts.services.get(&action.service))
-        .map(|known| state.worded(check_guard(action, known)))
-        .unwrap_or_default()
+    let Some(known) = facts::of_service(state, &action.service) else {
+        return Vec::new();
+    };
+    // The dashboard leads with the first reason, and lost data cannot be brought back.
+    let mut reasons = check_data(action, known);
+    reasons.retain(|_| !is_planted(Fault::ErasureIgnored));
+    reasons.extend(check_guard(action, known));
+    state.worded(reasons)
 }
 
 /// Returns true if the workload is protected, so that an operator must approve the action (I13).
@@ -43,7 +44,25 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
 /// violations, without duplicates, so that the approver sees them.
 pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
     let reasons = approval_reasons(state, entry).into_iter();
-    for reason in reasons.chain(containment::approval_reasons(state, entry)) {
+    let reasons = reasons
+        .chain(containment::approval_reasons(state, entry))
+        .chain(shared_revert::note_for_approver(state, entry));
+    attach(entry, reasons);
+}
+
+/// Adds what the reviewer of a pull request must read, because its merge is the approval. The
+/// actuator writes the request before the entry gets its other reasons.
+pub(crate) fn attach_warnings_for_reviewer(state: &State, entry: &mut Entry) {
+    let action = entry.view.work.action();
+    let known = facts::of_service(state, &action.service);
+    let mut warnings = known.map_or_else(Vec::new, |known| check_data(action, known));
+    let note = shared_revert::note_for_approver(state, entry);
+    warnings.extend(note.filter(|_| admission::needs_approval(state, entry)));
+    attach(entry, warnings);
+}
+
+fn attach(entry: &mut Entry, reasons: impl IntoIterator<Item = Violation>) {
+    for reason in reasons {
         if !entry.view.violations.iter().any(|v| v.repeats(&reason)) {
             entry.view.violations.push(reason);
         }

@@ -7,12 +7,30 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
+use picket_core::action::Action;
 use picket_core::coordination::BreakerView;
 use picket_core::freeze::check_freezes;
-use picket_core::ids::{ClusterName, EntryId, Principal};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::oscillation::reversal_reason;
+
+/// Returns the freeze of the policy or of a team that covers the action.
+pub(crate) fn freeze_violation(
+    state: &State,
+    agent: AgentKind,
+    action: &Action,
+) -> Option<Violation> {
+    let now = state.now();
+    let of_teams = state.policy_record.restrictions.iter();
+    let freezes = state
+        .settings
+        .freezes
+        .iter()
+        .filter(|one| state.knows_selectors() || one.names_exactly(&action.service))
+        .chain(of_teams.filter_map(|one| one.freeze_on(agent, action, now)));
+    check_freezes(freezes, agent, action, now)
+}
 
 /// Returns the history-based limits that the action violates. The caller exempts undos.
 pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
@@ -23,14 +41,7 @@ pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     );
     let looks =
         !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
-    let of_teams = state.policy_record.restrictions.iter();
-    let freezes = state
-        .settings
-        .freezes
-        .iter()
-        .filter(|one| state.knows_selectors() || one.names_exactly(&action.service))
-        .chain(of_teams.filter_map(|one| one.freeze_on(entry.agent(), action, now)));
-    let frozen = check_freezes(freezes, entry.agent(), action, now);
+    let frozen = freeze_violation(state, entry.agent(), action);
     let mut broken = state.worded(frozen.filter(|_| looks));
     let cluster = entry.cluster();
     let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else {

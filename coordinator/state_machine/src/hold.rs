@@ -7,7 +7,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::{bounds, facts};
 use picket_core::hold::{Hold, QUARANTINE_HOLD_MS};
-use picket_core::ids::{Principal, ServiceId};
+use picket_core::ids::{AgentKind, Principal, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 
@@ -71,11 +71,15 @@ pub(crate) fn lift(state: &mut State, service: &ServiceId) -> Reply {
 
 /// Returns why the action needs approval, if a hold is the reason. The caller exempts undos.
 pub(crate) fn approval_reason(state: &State, entry: &Entry) -> Option<Violation> {
-    let service = &entry.view.work.action().service;
-    let hold = state.holds.get(service)?;
     let is_forgotten =
         is_planted(Fault::HoldOnlyAtProposal) && entry.view.state == EntryState::Permitted;
-    (hold.agent != Some(entry.agent()) && !is_forgotten).then(|| {
+    violation(state, entry.agent(), &entry.view.work.action().service).filter(|_| !is_forgotten)
+}
+
+/// Returns the hold that keeps an agent from changing a workload alone.
+pub(crate) fn violation(state: &State, agent: AgentKind, service: &ServiceId) -> Option<Violation> {
+    let hold = state.holds.get(service)?;
+    (hold.agent != Some(agent)).then(|| {
         let why = state.wording().on_hold(service, &hold.by, &hold.why);
         Violation::new(LimitRule::Held, None, why)
     })

@@ -95,7 +95,8 @@ impl RuleLevel {
     /// they can do.
     pub const SUGGESTIONS: Self = Self(24);
     /// A proposal says why it needs approval, and keeps the severity of its incident. A safeguard
-    /// that is edited in the configuration applies if it is stricter.
+    /// that is edited in the configuration applies if it is stricter. An action that erases or
+    /// endangers data needs approval, and a revert answers to the safeguards of all who use its object.
     pub const APPROVAL_REASONS: Self = Self(25);
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self::APPROVAL_REASONS;

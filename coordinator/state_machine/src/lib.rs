@@ -67,6 +67,7 @@ mod sample;
 mod second_admin;
 mod second_offer;
 mod settings;
+mod shared_revert;
 mod sharing;
 pub mod snapshot;
 mod standing;

@@ -9,6 +9,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::track_record::TrackRecord;
 use crate::{authority, bounds, cluster_cap, confinement, policy, sample, standing, taken};
+use picket_core::action::Action;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{LimitRule, Violation, Wording};
@@ -41,7 +42,11 @@ pub(crate) fn phase_under_policy(state: &State, entry: &Entry) -> Phase {
 
 /// Returns true if a cap of the policy or of a team would keep even an Autonomous agent from acting alone.
 pub(crate) fn is_capped(state: &State, entry: &Entry) -> bool {
-    let (agent, action) = (entry.agent(), entry.view.work.action());
+    lowest_cap(state, entry.agent(), entry.view.work.action()) < Phase::Autonomous
+}
+
+/// Returns the highest phase that the caps of the policy and of teams leave for the action.
+pub(crate) fn lowest_cap(state: &State, agent: AgentKind, action: &Action) -> Phase {
     let of_policy = state
         .settings
         .caps
@@ -51,7 +56,7 @@ pub(crate) fn is_capped(state: &State, entry: &Entry) -> bool {
     of_teams
         .filter_map(|one| one.cap_on(agent, action))
         .chain(of_policy.map(|cap| cap.at_most))
-        .any(|cap| cap < Phase::Autonomous)
+        .fold(Phase::Autonomous, Phase::min)
 }
 
 /// Returns the agent's phase for this action, before the caps of the policy.

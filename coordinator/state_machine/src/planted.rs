@@ -110,11 +110,13 @@ pub enum Fault {
     StandingAfterItsEnd,
     /// A suggestion counts as its sender's approval, as a request does.
     SuggestionApproves,
+    /// An action that erases a workload's data (I13) needs no approval.
+    ErasureIgnored,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -155,6 +157,7 @@ impl Fault {
         Self::StandingForOtherTrigger,
         Self::StandingAfterItsEnd,
         Self::SuggestionApproves,
+        Self::ErasureIgnored,
     ];
 }
 

@@ -4,7 +4,7 @@
 use crate::entry::Entry;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{activity, admission, authority, facts, ledger, obstacles, propose};
+use crate::{activity, admission, authority, facts, guard, ledger, obstacles, propose};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
@@ -59,6 +59,7 @@ pub(crate) fn await_pull_request(state: &State, entry: &mut Entry) -> bool {
 
 fn hold(state: &State, entry: &mut Entry) {
     entry.view.preview.get_or_insert_default().is_pending = true;
+    guard::attach_warnings_for_reviewer(state, entry);
     let reason = Violation::new(
         LimitRule::StaleFacts,
         None,

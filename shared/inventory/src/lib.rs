@@ -51,4 +51,5 @@ pub use selectors::Selectors;
 pub use subject::ProblemSubject;
 pub use switched_off::SwitchedOff;
 pub use view::{InventoryUpdate, KindAccess, LiveInventory};
+pub use wiring::data_in_template;
 pub use workload::{Workload, WorkloadObjects};

@@ -81,11 +81,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         );
         let mut readings = BTreeMap::new();
         let mut services = BTreeMap::new();
+        let mut shared_reverts = self.failures.reverts_by_other_user();
         for (id, mut facts, mut sizes) in read {
             sizes.api_evidence = self.problems.evidence_of(&id);
             sizes.api = self.problems.facts_of(&id);
             sizes.failure = self.failures.of(&id).cloned().map(Box::new);
             facts.reverts = self.failures.reverts_of(&id);
+            facts.shared_reverts = shared_reverts.remove(&id).unwrap_or_default();
             if sizes.pods.is_some_and(is_rollout_complete) {
                 facts.rolled_out = rolling_out.get(&id).cloned();
             }
@@ -95,6 +97,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             services.insert(id.clone(), self.add_graph_and_telemetry(&id, facts));
             readings.insert(id, sizes);
         }
+        self.attest_data(&mut services, &readings);
         self.attest_triggers(&mut services, &readings, now);
         self.attest_harm(&mut services, &readings, now);
         self.foreign_changes.forget_deleted(seen_at);

@@ -57,6 +57,7 @@ struct Offer {
     at: Timestamp,
     /// Whose failures the revert should end.
     failing: BTreeSet<ServiceId>,
+    also_changes: Vec<ServiceId>,
 }
 
 impl SuspectedFailures {
@@ -86,6 +87,20 @@ impl SuspectedFailures {
         offers.sort_by_key(|(_, offer)| std::cmp::Reverse(offer.at));
         let newest = offers.into_iter().take(OFFERS_MAX);
         newest.map(|(digest, _)| digest.clone()).collect()
+    }
+
+    /// Returns the digests of the offers that change a workload other than their target.
+    pub fn reverts_by_other_user(&self) -> BTreeMap<ServiceId, BTreeSet<Digest>> {
+        let mut found: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (digest, offer) in self.offers.values().flatten() {
+            for user in &offer.also_changes {
+                found
+                    .entry(user.clone())
+                    .or_default()
+                    .insert(digest.clone());
+            }
+        }
+        found
     }
 
     /// Returns the target of a revert and those whose failures it should end.
@@ -181,6 +196,7 @@ impl SuspectedFailures {
                 }
                 let offer = offers.entry(revert.digest()).or_default();
                 offer.at = now;
+                offer.also_changes.clone_from(&suspect.also_changes);
                 offer.failing.insert(workload.clone());
             }
         }

@@ -15,6 +15,7 @@ mod foreign_changes;
 mod grading;
 mod graph;
 mod isolated;
+mod kept_data;
 mod logs;
 mod lost_metrics;
 mod names;

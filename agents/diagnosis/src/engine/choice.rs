@@ -2,10 +2,9 @@
 
 use super::Inquiry;
 use super::causes::Finding;
-use crate::mitigation::{self, Ground, Objection, describe_veto, erases_data, objections_to};
+use crate::mitigation::{self, Ground, Objection, announces_erasure, describe_veto, objections_to};
 use crate::size::default_remedy_for;
 use picket_core::action::Action;
-use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Abstention;
 use picket_core::playbook::PlaybookRef;
@@ -203,12 +202,8 @@ impl Inquiry<'_> {
         let mut all: Vec<_> = views
             .flat_map(|facts| objections_to(&remedy, facts))
             .collect();
-        // This holds without harm too, as for a forecast. Pods that crash have lost their data already.
-        let symptoms = self.incident.symptoms_of(target);
-        let has_crashed =
-            symptoms.contains(&Symptom::OomKilled) || symptoms.contains(&Symptom::CrashLoop);
-        let applies = !self.context.mitigations.permitted.is_empty();
-        if applies && erases_data(action, self.context) && !has_crashed {
+        // This holds without harm too, as for a forecast.
+        if announces_erasure(action, self.context) {
             all.push(Objection::Doubt("it erases data".to_owned()));
         }
         Ok(all)

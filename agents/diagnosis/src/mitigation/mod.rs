@@ -15,7 +15,7 @@ pub(crate) use candidates::{Candidate, Ground, candidates};
 pub(crate) use facts::Facts;
 pub(crate) use objections::{Objection, objections_to, patience_for_guess_ms};
 pub use offer::add_costs;
-pub(crate) use offer::{assess, describe_veto, erases_data};
+pub(crate) use offer::{announces_erasure, assess, describe_veto, erases_data};
 pub(crate) use request::{objections_as_advice, objections_to_request};
 pub use request::{review_request, size_request};
 pub use scene::direct_callees;

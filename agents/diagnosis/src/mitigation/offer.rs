@@ -6,6 +6,8 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::change::{FieldChange, PathStep};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::error_runbook::End;
+use picket_core::facts::ServiceFacts;
+use picket_core::kept_data::{damage, erasure};
 use picket_core::mitigation::Assessment;
 use picket_core::ports::{DiagnosisContext, Readings};
 
@@ -121,6 +123,25 @@ pub(crate) fn erases_data(action: &Action, context: &DiagnosisContext) -> bool {
         && wiring.is_some_and(|w| (w.is_stateful || has_exporter) && !w.has_lasting_volume)
 }
 
+/// Returns true if the proposal itself should say that it erases data. The coordinator asks for the
+/// approval in any case, unless the cluster's observer is too old to tell it. A repair also says so,
+/// in order to alert as an offer does. A saving can wait in silence.
+pub(crate) fn announces_erasure(action: &Action, context: &DiagnosisContext) -> bool {
+    let wiring = context
+        .readings
+        .get(&action.service)
+        .and_then(|known| known.wiring.as_deref());
+    if wiring.is_none_or(|wiring| wiring.data.is_none()) {
+        return erases_data(action, context);
+    }
+    !context.mitigations.permitted.is_empty()
+        && facts_of(action, context).is_some_and(|known| erasure(action, known).is_some())
+}
+
+fn facts_of<'a>(action: &Action, context: &'a DiagnosisContext) -> Option<&'a ServiceFacts> {
+    context.facts.as_ref()?.services.get(&action.service)
+}
+
 /// Adds the costs of the proposed action. An agent without mitigations gets only the warning about
 /// a data store.
 pub fn add_costs(diagnosis: &mut Diagnosis, context: &DiagnosisContext) {
@@ -135,9 +156,15 @@ pub fn add_costs(diagnosis: &mut Diagnosis, context: &DiagnosisContext) {
 pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<String> {
     let name = action.service.workload_name();
     let wiring = (context.readings.get(&action.service)).and_then(|known| known.wiring.as_deref());
+    let is_damaging =
+        facts_of(action, context).is_some_and(|known| damage(action, known).is_some());
     let cost = match (&action.remediation, wiring) {
         (Remediation::Scale { replicas, from }, _) if replicas > from && *from > 0 => {
             "The added replicas use resources until someone removes them".to_owned()
+        }
+        (Remediation::ExpandVolume { .. }, _) if is_damaging => {
+            "Upgrades and rollbacks of its Helm release fail until the values have the new size"
+                .to_owned()
         }
         _ if !action.replaces_pods() => return Vec::new(),
         _ if erases_data(action, context) => {
@@ -153,7 +180,7 @@ pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<Strin
     if let (Remediation::Rollback { to_revision }, Some(known)) =
         (&action.remediation, context.readings.get(&action.service))
     {
-        costs.extend(costs_of_rollback(*to_revision, known, context));
+        costs.extend(costs_of_rollback(*to_revision, known, is_damaging, context));
     }
     costs
 }
@@ -161,6 +188,7 @@ pub(super) fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<Strin
 fn costs_of_rollback(
     to_revision: i64,
     known: &Readings,
+    may_have_migrated: bool,
     context: &DiagnosisContext,
 ) -> Vec<String> {
     let history = &known.circumstances.history;
@@ -180,7 +208,7 @@ fn costs_of_rollback(
     let changes = history.rollback_changes(to_revision).unwrap_or_default();
     let mut costs = Vec::new();
     // A program that was never ready may still have begun its migration.
-    if has_data && changes.iter().any(is_image) {
+    if may_have_migrated || (has_data && changes.iter().any(is_image)) {
         costs.push("It undoes no data migration".to_owned());
     }
     let later = history

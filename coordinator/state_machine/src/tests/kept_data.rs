@@ -116,6 +116,17 @@ fn standing_approval_is_no_consent_to_erasure() {
 }
 
 #[test]
+fn actuator_knows_of_the_erasure_before_it_opens_a_pull_request() {
+    let mut w = World::new();
+    attest(&mut w, &worker(), &store());
+    attest(&mut w, &worker(), &json!({"needs_preview": true}));
+    let (id, _) = w.propose(resize_proposal(worker()));
+    w.advance_and_post_facts();
+    let entry = w.entry(&id);
+    assert!(entry.awaits_preview() && entry.safeguard().unwrap().reason.contains("erases"));
+}
+
+#[test]
 fn data_that_appears_before_the_claim_stops_it_but_no_undo() {
     let mut w = World::new();
     let id = w.expect_permitted(memory_limit_proposal(worker()));

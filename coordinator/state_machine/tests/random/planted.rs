@@ -30,9 +30,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 const SEEDS_MAX: u8 = 250;
 
 /// Faults that the random runs cannot find: they always approve the action that was shown, their
-/// facts always arrive promptly, most runs are shorter than the cooldown, and none has a playbook or
-/// a model. The simulations of the coordinator and of the whole system find these faults.
-const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 8] = [
+/// facts always arrive promptly, most runs are shorter than the cooldown, and none has a playbook, a
+/// model or data. The simulations of the coordinator and of the whole system find these faults.
+const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 9] = [
     Fault::ApprovalOfAnotherDigest,
     Fault::FactsAgedByArrival,
     Fault::CooldownFromClaim,
@@ -41,6 +41,7 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 8] = [
     Fault::StandingForOtherTrigger,
     Fault::StandingAfterItsEnd,
     Fault::SuggestionApproves,
+    Fault::ErasureIgnored,
 ];
 
 /// Faults that only the steps for roles, holds, reverts and requests find.

@@ -10,6 +10,8 @@ use std::fmt;
 pub enum FindingKind {
     /// One of the protocol's invariants, I1 to I13.
     Invariant(Invariant),
+    /// An action erased a workload's data without an approval.
+    Erasure,
     /// Two nodes applied different entries at one index, or reached different
     /// states from the same entries.
     Replicas,
@@ -29,6 +31,7 @@ impl fmt::Display for FindingKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Invariant(id) => f.write_str(id.as_str()),
+            Self::Erasure => f.write_str("erasure"),
             Self::Replicas => f.write_str("replicas"),
             Self::LostCommand => f.write_str("lost_command"),
             Self::Linearizability => f.write_str("linearizability"),

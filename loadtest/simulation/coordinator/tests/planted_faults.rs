@@ -3,7 +3,7 @@
 #![cfg(feature = "planted-faults")]
 
 use picket_coordinator::planted as node;
-use picket_coordinator_simulation::{Options, run_seed};
+use picket_coordinator_simulation::{FindingKind, Options, run_seed};
 use picket_state_machine as rule;
 use std::fmt;
 
@@ -16,10 +16,11 @@ const SEEDS_MAX: u64 = 150;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
-const STATE_MACHINE_FAULTS: [rule::Fault; 6] = [
+const STATE_MACHINE_FAULTS: [rule::Fault; 7] = [
     rule::Fault::ConsentWithoutStopEpoch,
     rule::Fault::FenceNotAwaited,
     rule::Fault::GuardIgnored,
+    rule::Fault::ErasureIgnored,
     rule::Fault::HoldOnlyAtProposal,
     rule::Fault::MitigationTrusted,
     rule::Fault::AgentPassesAsPerson,
@@ -107,6 +108,27 @@ if matches!(planted, PlantedFault::Rule(fault) if PLAYBOOK_FAULTS.contains(&faul
         }
         Some((seed, first.to_string().chars().take(160).collect()))
     })
+}
+
+#[test]
+fn erasure_without_approval_is_found_for_each_agent() {
+    let mut unseen = vec!["sre", "finops"];
+    for seed in 1..=SEEDS_MAX {
+        rule::plant(Some(rule::Fault::ErasureIgnored));
+        let findings = run_seed(seed, &Options::for_seed(seed), false).findings;
+        rule::plant(None);
+        for finding in findings
+            .iter()
+            .filter(|found| found.kind == FindingKind::Erasure)
+        {
+            println!("seed {seed}: {finding}");
+            unseen.retain(|agent| !finding.detail.contains(agent));
+        }
+        if unseen.is_empty() {
+            return;
+        }
+    }
+    panic!("no erasure by {unseen:?} was found within {SEEDS_MAX} seeds");
 }
 
 #[test]

@@ -132,6 +132,17 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
             [&prepared.before[pointer], new].map(|value| value.to_string().replace('`', ""));
         text += &format!("- `{pointer}`: `{old}` → `{new}`\n");
     }
+    for warning in entry
+        .violations
+        .iter()
+        .filter(|warning| !warning.rule.is_wait_reason())
+    {
+        // As code, a path from the cluster can neither mention a person nor link anywhere.
+        text += &format!(
+            "- Warning: `{}`\n",
+            warning.reason.replace(['`', '\n'], " ")
+        );
+    }
     format!("{text}\nMerge this request to apply the repair, or close it to reject it.{closing}\n")
 }
 

@@ -92,6 +92,9 @@ pub struct Suspect {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_hinted: bool,
     pub way_back: WayBack,
+    /// The other workloads that use the object of a revert.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also_changes: Vec<ServiceId>,
     /// The controller or CronJob that made this change again after it was taken back.
     pub repeated_by: Option<String>,
 }

@@ -4,6 +4,7 @@
 use crate::action::Digest;
 use crate::guard::Guard;
 use crate::ids::{ClusterName, EntryId, ServiceId};
+use crate::kept_data::KeptData;
 use crate::playbook::Attestation;
 use crate::time::Timestamp;
 use crate::workload::WorkloadKind;
@@ -16,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const PODS_MAX: u32 = 1_000_000;
 /// Maximum number of labels that are reported for a service. It keeps cluster snapshots small.
 pub const LABELS_MAX: usize = 8;
+/// A full [`ServiceFacts::shared_reverts`] stands for every revert in the namespace.
+pub const SHARED_REVERTS_MAX: usize = 32;
 /// The key in [`ServiceFacts::labels`] of the label that allows scaling a workload to zero without
 /// approval.
 pub const SCALE_TO_ZERO_LABEL: &str = "scale-to-zero";
@@ -211,6 +214,12 @@ pub struct ServiceFacts {
     /// While `is_harmed`: the memory limits of its containers, in bytes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub memory_limits: BTreeMap<String, u64>,
+    /// The data that an action could erase or damage (I13).
+    #[serde(default, skip_serializing_if = "KeptData::is_empty")]
+    pub data: KeptData,
+    /// The digests of the reverts that are on offer for other services, and change this one too.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub shared_reverts: BTreeSet<Digest>,
 }
 
 const fn is_zero(count: &u32) -> bool {

@@ -7,6 +7,7 @@ pub mod cluster_problem;
 pub mod facts;
 pub mod foreign;
 pub mod guard;
+pub mod kept_data;
 pub mod owner;
 pub mod owner_reference;
 pub mod pod_inspection;

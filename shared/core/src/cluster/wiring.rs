@@ -1,6 +1,7 @@
 //! What the cluster's objects say about a workload's dependencies and its data.
 
 use crate::ids::ServiceId;
+use crate::kept_data::KeptData;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -23,6 +24,15 @@ pub struct Wiring {
     pub is_stateful: bool,
     /// True if its pods write to a volume that outlasts them.
     pub has_lasting_volume: bool,
+    /// True if it is a store with a schema, which its clients may migrate, or a proxy of one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_database: bool,
+    /// True if it only passes requests on or exports metrics, so that it holds none of a store's data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_proxy: bool,
+    /// `None` if its observer is older than this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data: Option<KeptData>,
     /// The volumes that are deleted with a pod, such as an `emptyDir`.
     pub scratch_volumes: Vec<String>,
     /// Its claims whose volumes no provisioner has made.

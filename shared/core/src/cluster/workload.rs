@@ -9,6 +9,27 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// Names of sidecar containers that other systems add to a workload.
+pub const KNOWN_SIDECARS: [&str; 17] = [
+    "cloud-sql-proxy",
+    "cloudsql-proxy",
+    "consul-dataplane",
+    "daprd",
+    "datadog-agent",
+    "envoy",
+    "envoy-sidecar",
+    "filebeat",
+    "fluent-bit",
+    "fluentd",
+    "istio-proxy",
+    "kuma-sidecar",
+    "linkerd-proxy",
+    "oauth2-proxy",
+    "otc-container",
+    "promtail",
+    "vault-agent",
+];
+
 /// A node that has been cordoned for longer than this counts as out of use, not as draining.
 const DRAIN_MAX_MS: i64 = 30 * 60_000;
 

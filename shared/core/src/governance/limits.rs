@@ -16,6 +16,7 @@ mod message;
 
 mod access_sentences;
 mod budget;
+mod data_sentences;
 mod exemptions;
 mod fleet_sentences;
 mod playbook_sentences;

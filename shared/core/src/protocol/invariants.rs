@@ -91,8 +91,8 @@ impl Invariant {
                  mitigation that the manifest lists, a request or a playbook, and a person approved it"
             }
             Self::I13 => {
-                "without a person's approval no action leaves a workload without a ready pod, and \
-                 none changes a protected one"
+                "without a person's approval no action leaves a workload without a ready pod, \
+                 erases its data, or changes a protected one"
             }
         }
     }

@@ -68,6 +68,12 @@ impl Detector {
         .collect()
     }
 
+    /// Returns true if an exporter has described the workload as a database, cache or broker.
+    #[must_use]
+    pub fn has_store_exporter(&self, service: &ServiceId) -> bool {
+        matches!(self.services.get(service), Some(state) if state.has_store_exporter())
+    }
+
     #[must_use]
     pub fn clues(&self, service: &ServiceId, graph: &ServiceGraph, now: Timestamp) -> Clues {
         let state = self.services.get(service);

@@ -255,9 +255,13 @@ impl ServiceState {
         }
     }
 
+    pub fn has_store_exporter(&self) -> bool {
+        !self.store.members.is_empty()
+    }
+
     /// Returns `None` if no exporter has described the service.
     pub(super) fn store_state(&self, now: Timestamp) -> Option<StoreState> {
-        if self.store.members.is_empty() {
+        if !self.has_store_exporter() {
             return None;
         }
         // A copy, because more samples of the newest reports may follow.

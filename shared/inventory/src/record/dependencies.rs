@@ -92,6 +92,7 @@ pub struct Service {
     /// Without what only its slices show.
     pub addresses: ServiceAddresses,
     pub(crate) has_store_port: bool,
+    pub(crate) has_database_port: bool,
 }
 
 impl Record for Service {
@@ -107,6 +108,7 @@ impl Record for Service {
             selector,
             addresses: addresses::of_service(object),
             has_store_port: crate::wiring::has_store_port(&object["spec"]),
+            has_database_port: crate::wiring::has_database_port(&object["spec"]),
         }
     }
 }
@@ -158,6 +160,7 @@ pub struct VolumeClaim {
     pub storage_class: String,
     /// True if it is bound to a volume that no provisioner has made, and that none will expand.
     pub is_static: bool,
+    pub is_declared_by_chart: bool,
 }
 
 impl Record for VolumeClaim {
@@ -172,6 +175,7 @@ impl Record for VolumeClaim {
             is_static: has("/bind-completed")
                 && !has("/storage-provisioner")
                 && !has("/storage-resizer"),
+            is_declared_by_chart: crate::wiring::is_declared_by_chart(object),
         }
     }
 }

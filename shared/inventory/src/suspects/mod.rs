@@ -16,6 +16,7 @@ mod routing;
 mod scaling;
 mod target;
 mod template;
+mod users;
 mod way_back;
 
 use crate::history::differences;
@@ -264,15 +265,22 @@ impl Candidate<'_> {
             why = format!("it was deleted and created again, and {why}");
         }
         let is_workload = Kind::WORKLOADS.contains(&case.target.kind);
+        let workload = if is_workload || target.namespace != failing.namespace {
+            target.clone()
+        } else {
+            failing.clone()
+        };
+        let users = match &way_back {
+            WayBack::Revert(revert) => users::find(&case, past.now(), revert),
+            _ => Vec::new(),
+        };
+        let users = users.into_iter().map(|(id, _)| id);
         Suspect {
             way_back,
+            also_changes: users.filter(|id| *id != workload).collect(),
             repeated_by: repeat::actor(&case, past, step),
             change,
-            workload: if is_workload || target.namespace != failing.namespace {
-                target.clone()
-            } else {
-                failing.clone()
-            },
+            workload,
             why: if is_workload && case.target.is_callee {
                 format!("{} calls {}, and {why}", failing.name, target.name)
             } else {
@@ -361,7 +369,8 @@ fn bounded(mut suspect: Suspect) -> Suspect {
         total += bytes(&*field);
         total <= SUSPECT_BYTES_MAX / 2
     });
-    if bytes(&suspect.way_back) > SUSPECT_BYTES_MAX / 2 {
+    if bytes(&(&suspect.way_back, &suspect.also_changes)) > SUSPECT_BYTES_MAX / 2 {
+        suspect.also_changes.clear();
         let why = "the change is too large to show; apply the object from its source";
         suspect.way_back = WayBack::Unknown(why.to_owned());
     }

@@ -1,7 +1,7 @@
 //! Works out how a suspect change can be taken back.
 
 use super::past::Moment;
-use super::{Case, keys, repeat};
+use super::{Case, keys, repeat, users};
 use crate::Kind;
 use crate::fields::{array_at, str_at};
 use crate::history::HASH_PREFIX;
@@ -21,6 +21,10 @@ pub fn quote_for_shell(word: &str) -> String {
 
 fn is_redacted(value: &FieldValue) -> bool {
     matches!(value, FieldValue::Redacted(_))
+}
+
+fn is_managed(object: &Value) -> bool {
+    object["metadata"]["labels"]["picket.dev/managed"] != "false"
 }
 
 /// `change` has only the fields that matter.
@@ -83,10 +87,12 @@ pub(super) fn find<'a>(
         needs_restart,
     });
     // Picket's own write is the undo of a revert that did harm.
-    let may_revert = is_unchanged
-        && !repeat::is_by_picket(change)
-        && current["metadata"]["labels"]["picket.dev/managed"] != "false";
-    if let Some(revert) = revert.filter(|revert| may_revert && revert.check().is_ok()) {
+    let may_revert = is_unchanged && !repeat::is_by_picket(change) && is_managed(current);
+    if let Some(revert) = revert.filter(|revert| may_revert && revert.check().is_ok())
+        && users::find(case, now, &revert)
+            .iter()
+            .all(|(id, user)| is_managed(user) || *id == case.target.id)
+    {
         return WayBack::Revert(revert);
     }
     let mut commands = taint_commands(case, old, new);

@@ -1,10 +1,13 @@
 //! Joins what pod templates name with the cluster's Services, into the [`Wiring`] of each workload.
 
 mod hosts;
+mod kept_data;
 mod template;
 #[cfg(test)]
 mod tests;
 
+pub use kept_data::data_in_template;
+pub(crate) use kept_data::{has_database_port, is_declared_by_chart};
 pub(crate) use template::{ConfigHosts, TemplateWiring, has_store_port};
 
 use crate::record::{ConfigMap, ContainerState, Controller, Job, Record, Service};
@@ -57,7 +60,7 @@ impl Inventory {
         if !self.has_read(Kind::Service) {
             return;
         }
-        let mut containers: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut pods: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let mut static_claims: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for ((namespace, _), pod) in &self.pods {
             if pod.deletion_deadline.is_none() && !pod.is_finished() {
@@ -73,14 +76,19 @@ impl Inventory {
                             .insert(name.clone());
                     }
                 }
-                let own = containers
-                    .entry(self.workload_of(namespace, pod))
-                    .or_default();
-                own.extend(
-                    pod.containers
-                        .iter()
-                        .filter(|one| !one.is_init && !one.is_sidecar),
-                );
+                let own = pods.entry(self.workload_of(namespace, pod)).or_default();
+                own.push(pod);
+            }
+        }
+        let mut sets: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ((namespace, name), set) in &self.replica_sets {
+            if let Some(owner) = &set.owner {
+                let key = ProblemSubject {
+                    namespace: namespace.clone(),
+                    kind: owner.kind.clone(),
+                    name: owner.name.clone(),
+                };
+                sets.entry(key).or_default().push((name.as_str(), set));
             }
         }
         for (id, readings) in all {
@@ -89,7 +97,14 @@ impl Inventory {
                 continue;
             };
             let main = readings.container.as_ref();
-            let running_since = (containers.get(&workload).into_iter().flatten())
+            let pods = pods.remove(&workload).unwrap_or_default();
+            let mut data = links.wiring.data.clone().unwrap_or_default();
+            let sets = sets.remove(&workload).unwrap_or_default();
+            self.add_current_data(&mut data, &workload.namespace, &pods, &sets);
+            let running_since = pods
+                .iter()
+                .flat_map(|pod| &pod.containers)
+                .filter(|container| !container.is_init && !container.is_sidecar)
                 .filter(|one| main.is_none_or(|name| *name == one.name))
                 .filter_map(|one| match one.state {
                     ContainerState::Running { since } => since,
@@ -100,6 +115,7 @@ impl Inventory {
             readings.wiring = Some(Box::new(Wiring {
                 hinted_callees: callees.map(|one| one.to_service_id(&id.cluster)).collect(),
                 running_since,
+                data: Some(data),
                 static_claims: static_claims.remove(&workload).unwrap_or_default(),
                 ..links.wiring.clone()
             }));
@@ -235,7 +251,18 @@ impl<'a> Linker<'a> {
                         .or_default()
                         .push(workload.clone());
                 }
+                let has_store_port = own.iter().any(|(_, service)| service.has_store_port);
+                let is_database = template.data.is_database
+                    || own.iter().any(|(_, service)| service.has_database_port);
+                let mut data = template.data.kept.clone();
+                if !template.data.is_proxy {
+                    data.is_volatile_store |= has_store_port && !template.has_lasting_volume;
+                    data.may_migrate |= is_database;
+                }
                 let wiring = Wiring {
+                    is_database,
+                    is_proxy: template.data.is_proxy,
+                    data: Some(data),
                     hosts: own
                         .iter()
                         .take(NAMES_MAX)
@@ -245,7 +272,7 @@ impl<'a> Linker<'a> {
                     is_stateful: kind == Kind::StatefulSet
                         || template.runs_store
                         || template.has_lasting_volume
-                        || own.iter().any(|(_, service)| service.has_store_port),
+                        || has_store_port,
                     has_lasting_volume: template.has_lasting_volume,
                     scratch_volumes: template.scratch_volumes.clone(),
                     ..Wiring::default()
@@ -262,9 +289,18 @@ impl<'a> Linker<'a> {
     }
 
     fn add_callees(&mut self) {
+        let databases: BTreeSet<_> = self
+            .links
+            .iter()
+            .filter(|(_, links)| links.wiring.is_database)
+            .map(|(workload, _)| workload.clone())
+            .collect();
         for links in self.links.values_mut() {
             let behind = links.named.iter().filter_map(|one| self.behind.get(one));
             let callees: BTreeSet<_> = behind.flatten().collect();
+            if let Some(data) = &mut links.wiring.data {
+                data.may_migrate |= callees.iter().any(|callee| databases.contains(*callee));
+            }
             links.is_cut |= callees.len() > NAMES_MAX;
             links.callees = callees.into_iter().take(NAMES_MAX).cloned().collect();
         }

@@ -1,6 +1,7 @@
 //! What a pod template says about the Services that it names and the data that it keeps.
 
 use super::hosts::{Meaning, ServiceKey, expand, services_in};
+use super::kept_data::TemplateData;
 use crate::fields::{array_at, bool_at, str_at, string_at, u32_at};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -41,7 +42,7 @@ const STORE_PORTS: [u32; 27] = [
 const STORE_IMAGES: &str = "cassandra elasticsearch etcd influxdb kafka mariadb memcached minio \
     mongo mongodb mysql nats opensearch postgres postgresql rabbitmq redis valkey zookeeper";
 /// A `hostPath` is not among them, because the next pod may run on another node.
-const LASTING_VOLUMES: [&str; 6] = [
+pub(super) const LASTING_VOLUMES: [&str; 6] = [
     "persistentVolumeClaim",
     "nfs",
     "iscsi",
@@ -60,9 +61,14 @@ pub(crate) fn has_store_port(owner: &Value) -> bool {
         .any(|number| STORE_PORTS.contains(&number))
 }
 
-fn is_store(container: &Value) -> bool {
-    let image = str_at(container, "/image");
-    let image = image.and_then(|image| image.rsplit('/').next()?.split([':', '@']).next());
+/// Returns the name of a container's image, without registry, path and tag.
+pub(super) fn image_name(container: &Value) -> Option<&str> {
+    let name = str_at(container, "/image")?.rsplit('/').next()?;
+    name.split([':', '@']).next()
+}
+
+pub(super) fn is_store(container: &Value) -> bool {
+    let image = image_name(container);
     has_store_port(container) || STORE_IMAGES.split(' ').any(|one| Some(one) == image)
 }
 
@@ -74,6 +80,7 @@ pub(crate) struct TemplateWiring {
     pub(super) runs_store: bool,
     pub(super) has_lasting_volume: bool,
     pub(super) scratch_volumes: Vec<String>,
+    pub(super) data: TemplateData,
 }
 
 /// The keys of a ConfigMap that become variables.
@@ -112,6 +119,7 @@ impl TemplateWiring {
                 .filter(|one| one["emptyDir"].is_object() || one["ephemeral"].is_object())
                 .map(|one| string_at(one, "/name"))
                 .collect(),
+            data: TemplateData::read(object),
             ..Self::default()
         };
         for container in regular.iter().chain(init) {

@@ -4,6 +4,7 @@ use super::*;
 use crate::suspects::{FailingWorkload, find_suspects, find_suspects_with_hints};
 use picket_core::anomaly::Symptom;
 use picket_core::change::WayBack;
+use picket_core::kept_data::KeptData;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -69,11 +70,24 @@ fn hints_follow_the_services_and_keep_no_value() {
         hosts: ["db".to_owned()].into(),
         address_since: Some(Timestamp(1000)),
         is_stateful: true,
+        is_database: true,
+        data: Some(KeptData {
+            is_volatile_store: true,
+            may_migrate: true,
+            ..KeptData::default()
+        }),
         ..Wiring::default()
     };
     assert_eq!(wiring(&shop, "store"), store);
     shop.remove(Kind::Service, &("shop".into(), "db".into()));
-    assert_eq!(wiring(&shop, "api"), Wiring::default());
+    let client = Wiring {
+        data: Some(KeptData {
+            may_migrate: true,
+            ..KeptData::default()
+        }),
+        ..Wiring::default()
+    };
+    assert_eq!(wiring(&shop, "api"), client);
     shop.put(Kind::Service, &service("db", "store"));
     assert_eq!(wiring(&shop, "api").hinted_callees, [id("store")].into());
     assert!(!format!("{:?}{:?}", shop.deployments, shop.links).contains("hunter2"));

@@ -38,6 +38,7 @@ pub fn edited_service(workload: &str) -> Suspect {
         is_certain: true,
         is_hinted: false,
         repeated_by: None,
+        also_changes: Vec::new(),
     }
 }
 
@@ -109,7 +110,11 @@ async fn search(
 
 #[tokio::test]
 async fn offers_the_revert_of_a_callee_while_its_caller_fails() {
-    let (mut failures, suspect) = (SuspectedFailures::default(), || edited_service("api"));
+    let mut failures = SuspectedFailures::default();
+    let suspect = || Suspect {
+        also_changes: vec![id("db")],
+        ..edited_service("api")
+    };
     // The older symptom must not hide the change.
     let signs = [
         anomaly_of_front(Symptom::ErrorRateHigh, -60_000, None),
@@ -122,6 +127,8 @@ async fn offers_the_revert_of_a_callee_while_its_caller_fails() {
         assert_eq!(failure.since, signs[1].onset);
     }
     let digest = failures.reverts_of(&id("api")).pop_first().unwrap();
+    let shared = [(id("db"), [digest.clone()].into())].into();
+    assert_eq!(failures.reverts_by_other_user(), shared);
     let explained = failures.explained_by(&id("api"), &digest);
     assert_eq!(explained, [id("api"), id("front")].into());
     for (later_ms, offers) in [(605_000, 1), (605_000 + OFFER_LINGERS_MS, 0)] {

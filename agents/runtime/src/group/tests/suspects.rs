@@ -183,6 +183,7 @@ fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
         is_certain,
         is_hinted: false,
         repeated_by: None,
+        also_changes: Vec::new(),
     }
 }
 

@@ -51,6 +51,30 @@ fn seconds_until_evidence_has_expired() -> i64 {
 }
 
 #[tokio::test]
+async fn crashed_workload_keeps_its_files_until_a_person_has_read_the_reason() {
+    for (path, limit) in [("/tmp", "384Mi"), ("/srv/drafts", "256Mi")] {
+        let mut invoices =
+            InvoicesFixture::with_pod("Deployment", Phase::Autonomous, json!({}), |pod| {
+                pod["volumes"] = json!([{"name": "files", "emptyDir": {}}]);
+                pod["containers"][1]["volumeMounts"] =
+                    json!([{"name": "files", "mountPath": path}]);
+            })
+            .await;
+        invoices.run_out_of_memory(40).await;
+        assert_eq!(invoices.memory_limits(), ["64Mi", limit]);
+        if path != "/tmp" {
+            let entry = invoices.mesh.first_entry().await;
+            let chat = MessageContent::for_entry(MessageKind::Ask, &entry, invoices.mesh.now());
+            assert_contains(&format!("{:?}", chat.facts), path);
+            assert_contains(&entry_view::to_entry_view(&entry, None).asked_because, path);
+            invoices.mesh.approve_first_entry().await;
+            invoices.run_out_of_memory(10).await;
+            assert_eq!(invoices.memory_limits(), ["64Mi", "384Mi"]);
+        }
+    }
+}
+
+#[tokio::test]
 async fn late_approval_takes_effect_while_the_fault_lasts() {
     let mut invoices = start_with_pending_approval().await;
     invoices

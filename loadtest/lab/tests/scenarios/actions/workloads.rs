@@ -42,10 +42,20 @@ impl InvoicesFixture {
     }
 
     async fn with_annotations(kind: &str, phase: Phase, annotations: Value) -> Self {
+        Self::with_pod(kind, phase, annotations, |_| ()).await
+    }
+
+    pub async fn with_pod(
+        kind: &str,
+        phase: Phase,
+        annotations: Value,
+        edit: impl Fn(&mut Value),
+    ) -> Self {
         let containers = [("proxy", "64Mi"), ("server", "256Mi")].map(|(name, limit)| {
             json!({"name": name, "image": name, "resources": {"limits": {"memory": limit}}})
         });
-        let pod = json!({"containers": containers});
+        let mut pod = json!({"containers": containers});
+        edit(&mut pod);
         let spec = json!({
             "replicas": 3,
             "selector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]},

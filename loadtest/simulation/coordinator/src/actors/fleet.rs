@@ -10,6 +10,7 @@ use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
+use picket_core::kept_data::KeptData;
 use picket_core::mitigation::MITIGATION;
 use picket_core::proposal::Proposal;
 use picket_core::requested::REQUESTED;
@@ -23,6 +24,7 @@ use std::collections::BTreeMap;
 pub const CLUSTER_NAME: &str = "east";
 const NAMESPACES: [&str; 3] = ["shop", "pay", "web"];
 const SERVICES_PER_NAMESPACE: usize = 4;
+const PODS_PER_SERVICE: u32 = 4;
 
 #[must_use]
 pub fn cluster_name() -> ClusterName {
@@ -48,6 +50,33 @@ const RECREATE_STRATEGY_SERVICE: usize = 7;
 const SURGING_SERVICE: usize = 2;
 /// The number of the service for which only one security rule has fired.
 const BARELY_SUSPECT_SERVICE: usize = 9;
+/// The number of the service that is a store without a volume.
+const VOLATILE_STORE_SERVICE: usize = 10;
+/// The number of the service that keeps files in an `emptyDir`.
+const FILE_KEEPING_SERVICE: usize = 11;
+
+/// Returns true if the action ends pods that hold data. It does not use the coordinator's rule.
+#[must_use]
+pub fn erases_data(action: &Action) -> bool {
+    let ends_pods = match &action.remediation {
+        Remediation::RolloutRestart
+        | Remediation::Rollback { .. }
+        | Remediation::SetMemoryLimit { .. }
+        | Remediation::SetResources { .. }
+        | Remediation::SetRequests { .. }
+        | Remediation::Harden { .. } => true,
+        Remediation::Scale { replicas, .. } => *replicas < PODS_PER_SERVICE,
+        Remediation::SetReplicaBounds { min, .. } => *min < PODS_PER_SERVICE,
+        Remediation::RevertChange { revert } => revert.needs_restart,
+        Remediation::ExpandVolume { .. }
+        | Remediation::RenewCertificate { .. }
+        | Remediation::Quarantine
+        | Remediation::DenyTraffic { .. }
+        | Remediation::QuarantinePod { .. } => false,
+    };
+    let with_data = [VOLATILE_STORE_SERVICE, FILE_KEEPING_SERVICE].map(nth_service);
+    ends_pods && with_data.contains(&action.service)
+}
 
 /// Returns why the action always needs manual approval. Returns `None` if it does not, or if its
 /// service is not in this cluster.
@@ -111,9 +140,9 @@ pub fn build_cluster_facts(others: u32, tier_of_first: u8) -> ClusterFacts {
         let id = nth_service(n);
         let first = n == 0;
         let facts = ServiceFacts {
-            ready: 4,
-            total: 4,
-            desired: 4,
+            ready: PODS_PER_SERVICE,
+            total: PODS_PER_SERVICE,
+            desired: PODS_PER_SERVICE,
             disrupted_by_others: if first { others } else { 0 },
             tier: if first { tier_of_first } else { 2 },
             namespaces_touched: vec![id.namespace.clone()],
@@ -129,6 +158,14 @@ pub fn build_cluster_facts(others: u32, tier_of_first: u8) -> ClusterFacts {
             }),
             security_rules: if n == BARELY_SUSPECT_SERVICE { 1 } else { 2 },
             reverts: [revert_for(&id).digest()].into(),
+            data: KeptData {
+                is_volatile_store: n == VOLATILE_STORE_SERVICE,
+                volumes: (n == FILE_KEEPING_SERVICE)
+                    .then(|| "/srv/uploads".to_owned())
+                    .into_iter()
+                    .collect(),
+                ..KeptData::default()
+            },
             ..ServiceFacts::default()
         };
         (id, facts)

@@ -1,25 +1,25 @@
 //! Checks the writes that the cluster accepted: each belongs to exactly one claim and took effect
 //! at most once, fencing tokens never decreased, and every action that needs approval was approved.
 
-use crate::actors::fleet::{FakeCluster, approval_reason};
+use crate::actors::fleet::{FakeCluster, approval_reason, erases_data};
 use crate::finding::{Finding, FindingKind};
 use crate::history::History;
-use picket_core::action::Action;
 use picket_core::coordination::Command;
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::outcome::Report;
+use picket_core::proposal::Proposal;
 use picket_core::scope::FencingToken;
 use picket_state_machine::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks the writes that the cluster accepted: tokens never decrease (I3), each action takes
-/// effect at most once (I6), and required approvals were given (I13).
+/// effect at most once (I6), required approvals were given (I13), and no data was erased without one.
 pub fn check(history: &History, fleet: &FakeCluster) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut claimed: BTreeMap<EntryId, FencingToken> = BTreeMap::new();
     let mut absent: BTreeSet<EntryId> = BTreeSet::new();
-    let mut wanted: BTreeMap<EntryId, &Action> = BTreeMap::new();
+    let mut wanted: BTreeMap<EntryId, &Proposal> = BTreeMap::new();
     let mut approved: BTreeSet<EntryId> = BTreeSet::new();
     for applied in history.log.values() {
         let Some((attributed, _)) = &applied.attributed else {
@@ -30,7 +30,7 @@ pub fn check(history: &History, fleet: &FakeCluster) -> Vec<Finding> {
                 Command::Propose { proposal } | Command::ProposeRuled { proposal, .. },
                 Some(Reply::Decided { entry, .. }),
             ) => {
-                wanted.entry(entry.clone()).or_insert(&proposal.action);
+                wanted.entry(entry.clone()).or_insert(proposal);
             }
             (Command::Approve { entry, .. }, Some(Reply::Done)) => {
                 approved.insert(entry.clone());
@@ -65,12 +65,22 @@ pub fn check(history: &History, fleet: &FakeCluster) -> Vec<Finding> {
         // need no approval here.
         if let Some(why) = wanted
             .get(entry)
-            .and_then(|action| approval_reason(action))
+            .and_then(|proposal| approval_reason(&proposal.action))
             .filter(|_| !approved.contains(entry))
         {
             let detail =
                 format!("{entry} landed on {service} at {at_ms} ms without approval: {why}");
             found.push(Finding::new(FindingKind::Invariant(Invariant::I13), detail));
+        }
+        if let Some(proposal) = wanted.get(entry)
+            && erases_data(&proposal.action)
+            && !approved.contains(entry)
+        {
+            let detail = format!(
+                "{entry} of {} erased the data of {service} at {at_ms} ms without approval",
+                proposal.agent
+            );
+            found.push(Finding::new(FindingKind::Erasure, detail));
         }
         let highest = accepted.insert(service, token).unwrap_or_default();
         if token < highest {

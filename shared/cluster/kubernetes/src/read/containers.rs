@@ -4,31 +4,11 @@ use super::footprint::{is_sidecar, items_under};
 use picket_core::ports::{ContainerReading, ContainerRole};
 use picket_core::quantity;
 use picket_core::requests::{ContainerRequest, requests_of};
+use picket_core::workload::KNOWN_SIDECARS;
 use serde_json::Value;
 
 /// The annotation with the container that `kubectl logs` and `kubectl exec` use by default.
 const DEFAULT_CONTAINER_ANNOTATION: &str = "kubectl.kubernetes.io/default-container";
-
-/// Names of sidecar containers that other systems add to a workload.
-const KNOWN_SIDECARS: [&str; 17] = [
-    "cloud-sql-proxy",
-    "cloudsql-proxy",
-    "consul-dataplane",
-    "daprd",
-    "datadog-agent",
-    "envoy",
-    "envoy-sidecar",
-    "filebeat",
-    "fluent-bit",
-    "fluentd",
-    "istio-proxy",
-    "kuma-sidecar",
-    "linkerd-proxy",
-    "oauth2-proxy",
-    "otc-container",
-    "promtail",
-    "vault-agent",
-];
 
 /// Returns the container that the annotation names, else the one with the name of the workload,
 /// else the only container that is not a known sidecar. Never guesses the first one.

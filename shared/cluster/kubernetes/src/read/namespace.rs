@@ -19,6 +19,9 @@ pub(crate) struct NamespaceObjects {
     pods: BTreeMap<String, PodSummary>,
 }
 
+/// The field in which a stored workload has its [`picket_core::kept_data::KeptData`].
+pub(crate) const KEPT_DATA_FIELD: &str = "keptData";
+
 /// The fields of a pod that `ServiceFacts` are computed from.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PodSummary {
@@ -323,6 +326,11 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
         Kind::HorizontalPodAutoscaler => keep(&mut object, "", &["metadata", "spec"]),
         _ if workload::WORKLOAD_KINDS.contains(&kind) => {
             object["kind"] = json!(kind.as_str());
+            // This needs the variables and arguments, which may hold secrets and are not kept.
+            let data = picket_inventory::data_in_template(&object);
+            if !data.is_empty() {
+                object[KEPT_DATA_FIELD] = json!(data);
+            }
             keep(
                 &mut object,
                 "/spec/template/spec",

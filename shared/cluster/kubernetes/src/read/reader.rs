@@ -6,7 +6,7 @@ mod revision_history;
 mod suspect_pod;
 
 use super::guard::{self, CriticalServices};
-use super::namespace::{NamespaceObjects, PodSummary};
+use super::namespace::{KEPT_DATA_FIELD, NamespaceObjects, PodSummary};
 use super::{containers, delivered, revisions, rollout, stateful, strategy, workload, writers};
 use crate::client::api::FIELD_MANAGER;
 use crate::client::objects::{Kind, VersionedStore};
@@ -18,6 +18,7 @@ use picket_core::config::Protected;
 use picket_core::facts::{LABELS_MAX, SCALE_TO_ZERO_LABEL, ServiceFacts};
 use picket_core::foreign::LastWrites;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::kept_data::KeptData;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::owner::ManagingTool;
 use picket_core::pod_inspection::PodInspection;
@@ -189,6 +190,7 @@ impl<O: VersionedStore> ObjectReader<O> {
                 guard: guards.guard_for_workload(workload, &self.protected),
                 kept_ready: strategy::min_ready_during_rollout(workload),
                 revision: revisions::current_revision_number(workload, &sets),
+                data: KeptData::deserialize(&workload[KEPT_DATA_FIELD]).unwrap_or_default(),
                 ..service_facts(workload, pods, reserved)
             };
             let readings = Readings {

@@ -2,8 +2,8 @@
 //! can reword one without a new rule level.
 
 use super::{
-    Wording, access_sentences, fleet_sentences, playbook_sentences, sentences, steering_sentences,
-    suggestion_sentences, wording,
+    Wording, access_sentences, data_sentences, fleet_sentences, playbook_sentences, sentences,
+    steering_sentences, suggestion_sentences, wording,
 };
 use crate::ledger::EntryState;
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,7 @@ impl Message {
             .or_else(|| steering_sentences::text(wording, code, &args))
             .or_else(|| suggestion_sentences::text(wording, code, &args))
             .or_else(|| playbook_sentences::text(wording, code, &args))
+            .or_else(|| data_sentences::text(wording, code, &args))
             // A later release wrote the snapshot.
             .unwrap_or_else(|| format!("{code} ({})", texts.join(", ")))
     }

@@ -7,6 +7,7 @@ use crate::coordination::CoordinatorStatus;
 use crate::facts::ServiceFacts;
 use crate::guard::{Guard, check_guard};
 use crate::ids::{AgentKind, ServiceId};
+use crate::kept_data::check_data;
 use crate::phase::Phase;
 use crate::policy::PolicyView;
 
@@ -30,8 +31,8 @@ impl Playbook {
             service: service.clone(),
             remediation: match self.action {
                 PlaybookAction::Restart => Remediation::RolloutRestart,
-                // No obstacle depends on the revision.
-                PlaybookAction::Rollback => Remediation::Rollback { to_revision: 1 },
+                // The revision is not known yet, and none has this number.
+                PlaybookAction::Rollback => Remediation::Rollback { to_revision: -1 },
                 PlaybookAction::Scale { replicas } => Remediation::Scale {
                     replicas,
                     from: known.desired,
@@ -70,8 +71,9 @@ impl Playbook {
             found.extend(applies.then(|| why.to_owned()));
         }
         found.extend(
-            check_guard(&action, known)
+            check_data(&action, known)
                 .into_iter()
+                .chain(check_guard(&action, known))
                 .map(|one| one.reason),
         );
         found

@@ -38,6 +38,14 @@ async fn read(objects: &InMemoryObjects) -> (ServiceId, ServiceFacts, Readings) 
 }
 
 #[tokio::test]
+async fn data_is_known_without_watches() {
+    let (objects, mut cart) = (InMemoryObjects::default(), deployment());
+    cart["spec"]["template"]["spec"]["containers"][0]["command"] = json!(["redis-server"]);
+    objects.put(cart);
+    assert!(read(&objects).await.1.data.is_volatile_store);
+}
+
+#[tokio::test]
 async fn reads_pods_and_resources() {
     let objects = InMemoryObjects::default();
     let uid = objects.put(deployment())["metadata"]["uid"].clone();

@@ -246,7 +246,7 @@ impl<'a> Replay<'a> {
             .filter(|one| match one.rule {
                 L::Oscillation | L::Guarded | L::LastReadyPod | L::Held => true,
                 // The policy decides about a revert, below.
-                L::NeedsPerson => revert.is_none(),
+                L::NeedsPerson => revert.is_none() || one.invariant.is_some(),
                 _ => false,
             })
             .map(|one| one.reason.clone())
