@@ -37,13 +37,13 @@ def objects(exporter: Json) -> list[Json]:
     return [workloads.namespace(NAME), workloads.service(NAME, "api"), api]
 
 
-def past_use(pods: list[str], until: int) -> str:
-    """Returns cAdvisor's series for the days before the test, in the OpenMetrics format."""
+def past_use(used: dict[tuple[str, str], dict[str, tuple[float, int]]], until: int) -> str:
+    """Returns cAdvisor's series for the days before the test, in the OpenMetrics format. Keys name pods."""
     lines = []
     for metric in ("container_cpu_usage_seconds_total", "container_memory_working_set_bytes"):
-        for pod in pods:
-            for container, (cores, mib) in PAST_USE.items():
-                series = f'{metric}{{namespace="{NAME}",pod="{pod}",container="{container}"}}'
+        for (namespace, pod), containers in used.items():
+            for container, (cores, mib) in containers.items():
+                series = f'{metric}{{namespace="{namespace}",pod="{pod}",container="{container}"}}'
                 for age_s in range(0, PAST_S, 60):
                     value = cores * age_s if "cpu" in metric else mib << 20
                     lines.append(f"{series} {value} {until - PAST_S + age_s}")
@@ -95,7 +95,8 @@ class Rightsizing:
         self.kubernetes.apply(objects(self.mesh.exporter_variables))
         self.expect_pods(OVERSIZED)
         past = self.mesh.folder / "past.txt"
-        past.write_text(past_use([pod["metadata"]["name"] for pod in self.pods()], int(time.time()) - 300))
+        used = {(NAME, pod["metadata"]["name"]): PAST_USE for pod in self.pods()}
+        past.write_text(past_use(used, int(time.time()) - 300))
         backfill = ["promtool", "tsdb", "create-blocks-from", "--max-block-duration=24h", "openmetrics"]
         run([*backfill, past, self.mesh.folder / "prometheus"], timeout_s=300)
         self.mesh.start_prometheus()

@@ -18,6 +18,7 @@ import gateway.live
 import gitops
 import images
 import installation
+import kept_data
 import night
 import night_cluster
 import night_faults
@@ -150,7 +151,7 @@ class Run:
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME, *gitops.TESTS]
     names += [passwords.NAME] + [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
-    names += [spare_nodes.NAME, shelf.live.NAME, gateway.faults.NAME]
+    names += [kept_data.NAME, spare_nodes.NAME, shelf.live.NAME, gateway.faults.NAME]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
@@ -193,6 +194,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     if not options.names and "PICKET_EARLIER_RELEASE" not in os.environ:
         options.installations.remove("upgrade")
     options.rightsizing = rightsizing.NAME in (options.names or names)
+    options.kept_data = kept_data.NAME in (options.names or names)
     options.spare_nodes = spare_nodes.NAME in (options.names or names)
     options.passwords = passwords.NAME in (options.names or names)
     # It builds 3 GB of programs first, so it runs only by name.
@@ -233,6 +235,7 @@ def main() -> bool:
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
+        has_own_mesh = has_own_mesh or options.kept_data
         if not (scenarios or has_changes or has_own_mesh or options.spare_nodes or options.shelf or options.gateway):
             return has_passed
         flux_crds = gitops.install(options.gitops)
@@ -254,6 +257,8 @@ def main() -> bool:
         # The scenarios have incidents at all times, during which the FinOps agent waits.
         if options.rightsizing:
             has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
+        if options.kept_data:
+            has_passed = kept_data.run_test(node, copy, options.output) and has_passed
         if options.spare_nodes:
             has_passed = spare_nodes.run_test(node, copy, options.output) and has_passed
         if options.secops:

@@ -19,7 +19,10 @@ fn revert_names_the_other_users_of_its_object() {
     let (mut shop, mut canary) = (Shop::new(), deployment("canary"));
     canary["spec"]["template"]["metadata"]["labels"]["app"] = "api".into();
     shop.put(Kind::Deployment, "canary", canary);
-    shop.put(Kind::Deployment, "typo", deployment("typo"));
+    // With the right port, this would be a harmless switch from blue to green.
+    let mut typo = deployment("typo");
+    typo["spec"]["template"]["spec"]["containers"][0]["ports"] = json!([]);
+    shop.put(Kind::Deployment, "typo", typo);
     shop.wait(60);
     let mut wrong = service(json!(8080));
     wrong["spec"]["selector"]["app"] = "typo".into();
