@@ -4,22 +4,22 @@ use crate::pattern::matches;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Name patterns of workloads that the cluster depends on. `*` matches any text. Workloads with a
-/// critical priority class, and those that serve cluster DNS, a webhook or an APIService, are
-/// protected regardless of these lists.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Name patterns of workloads that the cluster depends on, besides the built-in ones. `*` matches
+/// any text. Workloads with a critical priority class, and those that serve cluster DNS, a webhook
+/// or an APIService, are protected regardless of these lists.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Protected {
-    /// System namespaces.
+    /// System namespaces, besides `kube-*`, `openshift*` and `gke-*`.
     pub namespaces: Vec<String>,
-    /// Ingress controllers, storage and network components: names of workloads, or values of their
-    /// labels `app`, `k8s-app`, `app.kubernetes.io/name` and `app.kubernetes.io/part-of`.
+    /// Further ingress controllers, storage and network components: names of workloads, or values of
+    /// their labels `app`, `k8s-app`, `app.kubernetes.io/name` and `app.kubernetes.io/part-of`.
     pub components: Vec<String>,
 }
 
-const DEFAULT_NAMESPACE_PATTERNS: [&str; 3] = ["kube-*", "openshift*", "gke-*"];
+const BUILT_IN_NAMESPACE_PATTERNS: [&str; 3] = ["kube-*", "openshift*", "gke-*"];
 
-const DEFAULT_COMPONENT_PATTERNS: [&str; 45] = [
+const BUILT_IN_COMPONENT_PATTERNS: [&str; 45] = [
     // Ingress controllers and gateways.
     "*ingress*",
     "apisix*",
@@ -71,23 +71,16 @@ const DEFAULT_COMPONENT_PATTERNS: [&str; 45] = [
     "spire*",
 ];
 
-impl Default for Protected {
-    fn default() -> Self {
-        let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        Self {
-            namespaces: owned(&DEFAULT_NAMESPACE_PATTERNS),
-            components: owned(&DEFAULT_COMPONENT_PATTERNS),
-        }
-    }
+fn matches_any(built_in: &[&str], own: &[String], name: &str) -> bool {
+    built_in.iter().any(|pattern| matches(pattern, name))
+        || own.iter().any(|pattern| matches(pattern, name))
 }
 
 impl Protected {
     /// Returns true for a system namespace.
     #[must_use]
     pub fn is_system(&self, namespace: &str) -> bool {
-        self.namespaces
-            .iter()
-            .any(|pattern| matches(pattern, namespace))
+        matches_any(&BUILT_IN_NAMESPACE_PATTERNS, &self.namespaces, namespace)
     }
 
     /// Returns true if one of a workload's names matches a protected component.
@@ -95,7 +88,7 @@ impl Protected {
     pub fn is_component<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> bool {
         names
             .into_iter()
-            .any(|name| self.components.iter().any(|pattern| matches(pattern, name)))
+            .any(|name| matches_any(&BUILT_IN_COMPONENT_PATTERNS, &self.components, name))
     }
 }
 
