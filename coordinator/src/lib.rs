@@ -16,6 +16,7 @@
 pub mod acceptance;
 pub mod api;
 pub mod backup;
+mod configured;
 pub mod disk;
 pub mod log;
 pub mod membership;

@@ -49,7 +49,7 @@ pub struct NodeConfig {
     /// Directory with the certificates and the permit-signing key.
     pub pki_dir: PathBuf,
     /// Settings of the state machine, the same on every node. They are stored on the first start;
-    /// later starts use the stored ones.
+    /// later starts use the stored ones, and apply the safeguards that have become stricter.
     pub settings: Settings,
     /// The clock with which this node timestamps commands while it is the leader.
     pub clock: Clock,
@@ -200,6 +200,14 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     let until = stop.clone();
     let raising = rule_level::raise_when_supported(node.clone(), generate_boot_id(config.id)?);
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(raising).await });
+    let until = stop.clone();
+    let safeguards = config.settings.safeguards();
+    let reporting = crate::configured::report_while_leading(
+        node.clone(),
+        safeguards,
+        generate_boot_id(config.id)?,
+    );
+    tasks.spawn(async move { _ = until.run_until_cancelled_owned(reporting).await });
     let until = stop.clone();
     let removal = membership::watch_for_removal(node.clone());
     tasks.spawn(async move { _ = until.run_until_cancelled_owned(removal).await });

@@ -47,7 +47,7 @@ fn replace_autonomy_limit(
 }
 
 /// Retries until the coordinator's policy limits all agents to the configured `current_phase`. Does
-/// nothing if that key is not set.
+/// nothing if that key is not set, or has not changed.
 pub(super) async fn apply_configured_phase(wiring: Wiring, person: CoordinatorClient) {
     let Some(wanted) = wiring.config.orchestration.phased_rollout.current_phase else {
         return;
@@ -66,8 +66,8 @@ pub(crate) fn describe_missing_limit(config: &Config, policy: &Policy) -> Option
     let allows_more = |agent: &AgentKind| policy.highest_phase(*agent) > wanted;
     AgentKind::ALL.iter().any(allows_more).then(|| {
         format!(
-            "current_phase is {wanted}, but the policy allows more, and with sign-in on only an \
-             admin can change it: add the cap `at_most: {wanted}` with `picket policy set`"
+            "current_phase is {wanted}, but the policy allows more: add the cap `at_most: \
+             {wanted}` with `picket policy set`, or change the key"
         )
     })
 }
@@ -95,6 +95,10 @@ async fn try_apply_autonomy_limit(
     let previous = std::fs::read(&file)
         .ok()
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    // A key that nobody has edited must not undo a later change of the policy.
+    if previous == Some(wanted) {
+        return Ok(());
+    }
     let current = person.policy().await?;
     let caps = replace_autonomy_limit(current.caps.clone(), previous, wanted);
     if caps != current.caps {

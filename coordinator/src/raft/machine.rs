@@ -14,6 +14,7 @@ use futures::{Stream, StreamExt as _};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use picket_core::coordination::Command;
+use picket_core::policy::Safeguards;
 use picket_core::scope::FencingToken;
 use picket_state_machine::{Reply, RuleLevel, Settings, State, snapshot};
 use sha2::{Digest as _, Sha256};
@@ -84,6 +85,7 @@ pub struct ReplicatedStateMachine<C: NodeEnvironment = TypeConfig> {
     progress: watch::Sender<Progress>,
     file: SnapshotFile<C::Disk>,
     settings_json: Arc<str>,
+    first_safeguards: Arc<Safeguards>,
 }
 
 /// Returns the settings that are stored with the group's data, and stores `settings` if there are
@@ -107,7 +109,7 @@ pub(super) async fn load_or_store_settings(
     };
     let stored = String::from_utf8(stored).map_err(|e| damaged(e.to_string()))?;
     if stored != wanted {
-        tracing::warn!(file = %path.display(), "the configured settings differ from those that the group was created with; the original settings stay in force");
+        tracing::warn!(file = %path.display(), "the configured settings differ from those that the group was created with; only safeguards that have become stricter apply (`picket policy history`)");
     }
     Ok(stored)
 }
@@ -127,9 +129,10 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
     pub async fn open_on(disk: C::Disk, dir: &Path, settings: Settings) -> Result<Self, LogError> {
         let file = SnapshotFile::in_dir(disk.clone(), dir);
         let settings_json = load_or_store_settings(&disk, dir, &settings).await?;
-        let settings = serde_json::from_str(&settings_json).map_err(|e| {
+        let settings: Settings = serde_json::from_str(&settings_json).map_err(|e| {
             file.damage_error(0, &format!("the stored settings cannot be parsed: {e}"))
         })?;
+        let first_safeguards = Arc::new(settings.safeguards());
         let applied = match file.read().await? {
             None => AppliedState {
                 last: None,
@@ -157,7 +160,12 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
             revision,
             file,
             settings_json: settings_json.into(),
+            first_safeguards,
         })
+    }
+
+    pub(crate) fn first_safeguards(&self) -> &Safeguards {
+        &self.first_safeguards
     }
 
     pub(crate) fn settings_json(&self) -> &str {

@@ -297,6 +297,9 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             why,
         } => hold::start(state, who, service, *duration_ms, why),
         Command::LiftHold { service } => hold::lift(state, service),
+        Command::Configure { first, current } => {
+            crate::configured::apply_edits(state, who, first, current)
+        }
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
             expiry::prune_old_records(state);

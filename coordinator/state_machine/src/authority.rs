@@ -153,7 +153,7 @@ pub(crate) fn authorize(
             Principal::Human(_) if note.by == who.to_string() => Ok(()),
             _ => refuse(Principal::Dashboard.into()),
         },
-        Command::Tick | Command::RaiseRules { .. } => match who {
+        Command::Tick | Command::RaiseRules { .. } | Command::Configure { .. } => match who {
             Principal::Node(_) => Ok(()),
             _ => refuse(wording.any_node()),
         },

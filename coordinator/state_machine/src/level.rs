@@ -109,6 +109,7 @@ impl RuleLevel {
             _ if suggested::is_model(sender) || suggested::is_named_by(command) => {
                 Self::SUGGESTIONS
             }
+            Command::Configure { .. } => Self::APPROVAL_REASONS,
             _ if names_playbook(command) => Self::PLAYBOOKS,
             _ if names_steering(command) => Self::STEERING,
             _ if names_selectors(command) => Self::SELECTORS,

@@ -19,6 +19,7 @@ mod check;
 mod claim;
 mod clock;
 mod cluster_cap;
+mod configured;
 mod confinement;
 mod containment;
 mod cooldown;

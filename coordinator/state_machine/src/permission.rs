@@ -133,6 +133,7 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
         | Command::ForeignEvidence { .. }
         | Command::UploadJournal { .. }
         | Command::Tick
+        | Command::Configure { .. }
         | Command::RaiseRules { .. } => return None,
     })
 }

@@ -10,6 +10,7 @@ mod autonomy_samples;
 mod bounds;
 mod capacity;
 mod claims;
+mod configured;
 mod confinement;
 mod containment;
 mod denials;

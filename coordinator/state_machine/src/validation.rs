@@ -113,6 +113,10 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.suggestions_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
+        Command::Configure { .. } if level < RuleLevel::APPROVAL_REASONS => {
+            let why = Wording::Current.withdraw_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
         Command::Suggest { suggestion, .. } => {
             check_characters(
                 "the reason",

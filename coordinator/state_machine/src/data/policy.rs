@@ -3,7 +3,7 @@
 
 use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::policy::{PolicyVersion, Restriction};
+use picket_core::policy::{PolicyVersion, Restriction, Safeguards};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -28,11 +28,17 @@ pub(crate) struct PolicyRecord {
     /// Counts the changes of `restrictions`. `None` before the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restrictions_version: Option<u64>,
+    /// The configuration that a leader has reported last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configured: Option<Safeguards>,
 }
 
 impl PolicyRecord {
     pub(crate) fn is_empty(&self) -> bool {
-        self.versions.is_empty() && self.resolved.is_empty() && self.restrictions_version.is_none()
+        self.versions.is_empty()
+            && self.resolved.is_empty()
+            && self.restrictions_version.is_none()
+            && self.configured.is_none()
     }
 
     pub(crate) fn count_change(&mut self) {

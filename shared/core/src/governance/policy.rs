@@ -9,6 +9,7 @@ mod preview;
 mod problems;
 mod promotion;
 mod restriction;
+mod safeguards;
 mod settings;
 mod versions;
 mod view;
@@ -24,6 +25,7 @@ pub use preview::{
 pub use problems::{POLICY_BYTES_MAX, PolicyProblem, TextPosition};
 pub use promotion::AgentPromotion;
 pub use restriction::{Restriction, RestrictionRule};
+pub use safeguards::Safeguards;
 pub use settings::{
     CPU_PERCENTILE, CPU_REQUEST_MIN_MILLICORES, DETECTION_SENSITIVITY, HARDENING_LEVEL,
     HEADROOM_FACTOR, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, MEMORY_REQUEST_MIN_MIB, SETTINGS_MAX,
@@ -122,6 +124,27 @@ impl Policy {
             || self.freezes.iter().any(|freeze| {
                 freeze.agent.is_some() || matches!(freeze.when, FreezeTime::WeeklyInZone { .. })
             })
+    }
+
+    /// Gives the mesh's value to each limit of an agent that the mesh's has overtaken. That changes
+    /// no decision, but the coordinator refuses a policy with such a limit.
+    pub fn tighten_agents_to_mesh(&mut self) {
+        let mesh = &self.limits;
+        for section in self.agents.values_mut() {
+            let of_places = section.places.iter_mut().map(|place| &mut place.limits);
+            for own in of_places.chain([&mut section.limits]) {
+                own.min_confidence = own
+                    .min_confidence
+                    .map(|share| share.max(mesh.min_confidence));
+                own.min_confidence_irreversible = own
+                    .min_confidence_irreversible
+                    .map(|share| share.max(mesh.min_confidence_irreversible));
+                own.cooldown_ms = own.cooldown_ms.map(|ms| ms.max(mesh.cooldown_ms));
+                own.max_actions_per_hour = own
+                    .max_actions_per_hour
+                    .map(|count| count.min(mesh.max_actions_per_hour));
+            }
+        }
     }
 
     /// Returns true if a cap, a freeze or an agent's limits name this remedy.

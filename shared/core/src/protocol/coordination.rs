@@ -25,7 +25,7 @@ use crate::outcome::{Adjudication, Outcome, Report};
 use crate::permit::Permit;
 use crate::phase::Phase;
 use crate::playbook::PlaybookStep;
-use crate::policy::{Policy, RestrictionRule};
+use crate::policy::{Policy, RestrictionRule, Safeguards};
 use crate::preview::PreviewUpdate;
 use crate::proposal::Proposal;
 use crate::requested::ActionRequest;
@@ -388,6 +388,12 @@ pub enum Command {
     DeclareAbilities {
         epoch: u64,
         abilities: BTreeSet<String>,
+    },
+    /// Leader: reports its configuration. An edit applies if it is stricter than the value in force.
+    Configure {
+        /// The values at the group's first start.
+        first: Box<Safeguards>,
+        current: Box<Safeguards>,
     },
 }
 

@@ -86,9 +86,6 @@ impl Policy {
     /// The state machine calls this, so changing it needs a new rule level.
     #[must_use]
     pub fn is_looser_than(&self, before: &Self, now: Timestamp) -> bool {
-        let keeps_cap = |old: &PhaseCap| {
-            old.at_most == Phase::Autonomous || self.caps.iter().any(|cap| includes_cap(cap, old))
-        };
         let keeps_freeze = |old: &Freeze| {
             old.has_ended(now) || self.freezes.iter().any(|one| one.includes(old, now))
         };
@@ -103,10 +100,16 @@ impl Policy {
             || (self.revert_without_approval && !before.revert_without_approval)
             || (self.allow_requests && !before.allow_requests)
             || (self.allow_suggestions && !before.allow_suggestions)
-            || !before.caps.iter().all(keeps_cap)
+            || !before.caps.iter().all(|cap| self.has_cap_within(cap))
             || !before.freezes.iter().all(keeps_freeze)
             || self.lowers_gate(before, &GateRule::default())
             || named.iter().any(|agent| self.is_looser_for(*agent, before))
+    }
+
+    /// Returns true if adding `cap` would forbid nothing more.
+    #[must_use]
+    pub fn has_cap_within(&self, cap: &PhaseCap) -> bool {
+        cap.at_most == Phase::Autonomous || self.caps.iter().any(|own| includes_cap(own, cap))
     }
 
     fn is_looser_for(&self, agent: AgentKind, before: &Self) -> bool {
