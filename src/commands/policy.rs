@@ -44,8 +44,8 @@ pub enum PolicyCommand {
     ///
     /// The policy applies immediately, including to actions that are permitted but not yet started.
     /// Start from the output of `picket policy show` and keep its `version`: the command fails if
-    /// the policy has changed since then. Keys that the file lacks get their defaults. The dashboard
-    /// then shows the policy as read-only.
+    /// the policy has changed since then. A safeguard that the file lacks keeps its value. The
+    /// dashboard then shows the policy as read-only.
     Set {
         /// Policy file in YAML or JSON.
         file: PathBuf,
@@ -59,8 +59,7 @@ pub enum PolicyCommand {
         /// freezes that have not ended stay, and an equal policy makes no new version.
         #[arg(long)]
         force: bool,
-        /// Do not ask before the default of a missing key loosens the policy. `--force` does not
-        /// imply this.
+        /// Has no effect, because the command asks nothing.
         #[arg(long)]
         yes: bool,
         /// Print the resulting policy as JSON.
@@ -367,7 +366,7 @@ pub async fn run(
             comment,
             editable,
             force,
-            yes,
+            yes: _,
             json,
         } => {
             let written = read_for_coordinator(coordinator, file).await?;
@@ -377,8 +376,7 @@ pub async fn run(
                 file.display()
             );
             let in_force = coordinator()?.policy().await?;
-            written.confirm_loosening(&in_force, wall_clock(), *yes)?;
-            let mut policy = written.policy;
+            let mut policy = written.completed(&in_force, wall_clock())?;
             let name = file
                 .file_name()
                 .unwrap_or(file.as_os_str())
@@ -409,8 +407,7 @@ pub async fn run(
         } => {
             let written = read_for_coordinator(coordinator, file).await?;
             let in_force = coordinator()?.policy().await?;
-            written.report_loosening(&in_force, wall_clock())?;
-            let mut draft = written.policy;
+            let mut draft = written.completed(&in_force, wall_clock())?;
             if written.is_helm_values {
                 // The chart applies it with `set --force`.
                 draft = rebase(draft, &in_force, wall_clock());

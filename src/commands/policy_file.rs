@@ -20,6 +20,7 @@ use picket_core::policy::{AgentSection, Policy};
 use picket_core::time::Timestamp;
 use picket_state_machine::Settings;
 use serde::Deserialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -64,7 +65,6 @@ struct Remarks {
     mistakes: Vec<Mistake>,
     /// What the user may not have meant.
     notes: Vec<String>,
-    omitted: Vec<String>,
 }
 
 impl Remarks {
@@ -86,8 +86,8 @@ pub struct PolicyFile {
     pub is_helm_values: bool,
     /// What the user may not have meant.
     notes: Vec<String>,
-    /// The general limits and lists that got their default, such as `limits.cooldown_ms`.
-    omitted: Vec<String>,
+    /// The policy's keys as the file has them.
+    written: Value,
 }
 
 /// Reads a policy, and prints notes on what the user may not have meant. Rejects unknown keys,
@@ -110,9 +110,15 @@ pub fn read(path: &Path) -> anyhow::Result<PolicyFile> {
 
 fn parse(text: &str, now: Timestamp) -> anyhow::Result<PolicyFile> {
     if let Some(parsed) = helm::find_policy(text)? {
+        #[derive(Deserialize)]
+        struct Values {
+            policy: Value,
+        }
+        let file = check(parsed, now)?;
         return Ok(PolicyFile {
             is_helm_values: true,
-            ..check(parsed, now)?
+            written: serde_saphyr::from_str::<Values>(text)?.policy,
+            ..file
         });
     }
     let mut parsed = yaml_file::parse::<WrittenPolicy>(text, |_| None);
@@ -123,16 +129,15 @@ fn parse(text: &str, now: Timestamp) -> anyhow::Result<PolicyFile> {
             why: "add the key `version`".to_owned(),
         });
     }
-    check(parsed, now)
+    let file = check(parsed, now)?;
+    Ok(PolicyFile {
+        written: serde_saphyr::from_str(text)?,
+        ..file
+    })
 }
 
 fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<PolicyFile> {
-    let lists = ["approval_severities", "caps"].map(str::to_owned);
     let mut remarks = Remarks {
-        omitted: lists
-            .into_iter()
-            .filter(|key| !parsed.lines.contains_key(key))
-            .collect(),
         lines: parsed.lines,
         mistakes: parsed.mistakes,
         notes: Vec::new(),
@@ -170,7 +175,7 @@ fn check(parsed: Parsed<WrittenPolicy>, now: Timestamp) -> anyhow::Result<Policy
         policy,
         is_helm_values: false,
         notes: remarks.notes,
-        omitted: remarks.omitted,
+        written: Value::Null,
     })
 }
 

@@ -274,14 +274,8 @@ fn manages_backs_up_and_restores_group() {
     );
     assert!(error_of(&config, &["policy", "set", file]).contains("does not follow"));
 
-    // Without a terminal, only `--yes` lets a missing key end the cap.
-    std::fs::write(file, "version: 1").unwrap();
-    let error = error_of(&config, &["policy", "set", "--force", file]);
-    assert!(
-        error.contains("defaults for `caps`") && error.contains("--yes"),
-        "{error}"
-    );
-    let set = json_output_of(&config, &["policy", "set", file, "--yes", "--json"]);
+    std::fs::write(file, "{ version: 1, caps: [] }").unwrap();
+    let set = json_output_of(&config, &["policy", "set", file, "--json"]);
     assert_eq!(set["caps"], serde_json::json!([]));
 
     // Resets an agent's track record, then tries to retire an unknown cluster.

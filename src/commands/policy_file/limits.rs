@@ -82,12 +82,7 @@ impl WrittenLimits {
         };
         macro_rules! with_defaults {
             ($($key:ident),*) => {
-                LimitRules {$(
-                    $key: written.$key.unwrap_or_else(|| {
-                        remarks.omitted.push(format!("limits.{}", stringify!($key)));
-                        new.$key
-                    }),
-                )*}
+                LimitRules { $($key: written.$key.unwrap_or(new.$key),)* }
             };
         }
         with_defaults!(

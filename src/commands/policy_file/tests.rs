@@ -391,32 +391,54 @@ fn file_needs_only_its_version_and_what_differs() {
 }
 
 #[test]
-fn finds_the_missing_keys_that_loosen_the_policy() {
+fn missing_key_gets_the_stricter_of_its_value_and_its_default() {
     let in_force = read_from_text(
         "version: 1
-limits: { cooldown: 1h, max_open_actions: 2, min_confidence: 0.5, warmup: 1h }
-approval_severities: [1, 2, 3]
-caps: [{ at_most: observe }]",
+limits: { cooldown: 1h, max_open_actions: 2, min_confidence: 0.5 }
+allow_requests: true
+caps: [{ at_most: observe }]
+rules: { sre: 'permit(principal, action, resource);' }
+agents:
+  sre: { limits: { cooldown: 2h, remedies: [] }, promotion: { episodes_min: 500 } }
+  finops: { settings: [{ name: headroom_factor, value: 4 }] }",
     )
     .unwrap();
-    let loosened = |text: &str| {
-        let found = parse(text, NOW)
-            .unwrap()
-            .loosened_by_defaults(&in_force, NOW)
-            .unwrap();
-        found
-            .into_iter()
-            .map(|difference| difference.key)
-            .collect::<Vec<_>>()
+    let apply = |text: &str| {
+        let file = parse(&format!("version: 1\n{text}"), NOW).unwrap();
+        file.keep_omitted(&in_force, NOW).unwrap()
     };
-    assert_eq!(
-        loosened("version: 1\nlimits: { max_open_actions: 8, cooldown: }"),
-        [
-            "approval_severities",
-            "caps",
-            "limits.cooldown_ms",
-            "limits.warmup_ms"
-        ]
-    );
-    assert_eq!(loosened(POLICY_YAML_PREFIX), ["limits.warmup_ms"]);
+    let changed = |text: &str| {
+        let differences = apply(text).0.differences_from(&in_force);
+        let mut keys = Vec::from_iter(differences.into_iter().map(|found| found.key));
+        keys.retain(|key| !["allow_requests", "limits.min_confidence"].contains(&key.as_str()));
+        keys.join(" ")
+    };
+    let (policy, notes) = apply("limits: { cooldown: }\nagents:");
+    assert!(!policy.is_looser_than(&in_force, NOW));
+    assert!(!policy.allow_requests && policy.limits.min_confidence > 0.5);
+    for note in [
+        "`limits.cooldown` is missing, so it keeps",
+        "`allow_requests` is missing, so it returns",
+    ] {
+        assert!(notes.concat().contains(note), "{notes:?}");
+    }
+    for (text, keys) in [
+        ("limits: {}", ""),
+        ("limits: { max_open_actions: 8 }", "limits.max_open_actions"),
+        ("caps: []\nrules: {}", "caps rules.sre"),
+        (
+            "agents: { sre: { limits: { cooldown: 90m } } }",
+            "agents.sre.limits.cooldown_ms",
+        ),
+        (
+            "agents: { finops: {} }",
+            "agents.finops.settings.headroom_factor",
+        ),
+        (
+            "limits: { cooldown: 3h }",
+            "limits.cooldown_ms agents.sre.limits.cooldown_ms",
+        ),
+    ] {
+        assert_eq!(changed(text), keys, "{text}");
+    }
 }
