@@ -2,16 +2,20 @@
 //! Service.
 
 use crate::setup::prometheus::PrometheusConnection;
+use futures::StreamExt as _;
 use picket_core::ports::PortResult;
 use picket_kubernetes::{ApiObjects, Kind, ServiceAddress, VersionedStore};
 use picket_prometheus::Prometheus;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Timeout for the whole search. After it, the components start without a Prometheus.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
-/// Maximum number of Services that the search queries.
-const CANDIDATES_MAX: usize = 5;
+/// Timeout for one Service, so that a silent one does not use up the time of the search.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
+/// Maximum number of Services that the search queries at the same time.
+const CONCURRENT_PROBES_MAX: usize = 64;
 /// Labels that the Prometheus Operator, the Helm charts and kube-prometheus set.
 const SERVICE_LABELS: [(&str, &str); 4] = [
     ("operated-prometheus", "true"),
@@ -76,7 +80,8 @@ pub async fn find(objects: ApiObjects, namespaces: &[String]) -> SearchResult {
 /// Returns the best Service that answers over a connection from `connect`.
 ///
 /// # Errors
-/// Says why if the search times out, or if it finds only servers that cannot be read.
+/// Says why if the search times out, if it finds only servers that cannot be read, or if servers
+/// in several namespaces qualify.
 pub async fn search(
     objects: &ApiObjects,
     namespaces: &[String],
@@ -111,26 +116,19 @@ async fn probe_candidates(
                 .unwrap_or_default(),
         );
     }
-    let mut without_state = None;
-    let mut refused = None;
+    let mut probes = Vec::new();
     for at in candidate_services(&services) {
-        let server = Prometheus::new(connect(&at).map_err(|error| error.to_string())?);
-        match server.query_instant(PROBE_QUERY, None).await {
-            Ok(series)
-                if series.iter().any(|one| {
-                    one.labels
-                        .get("__name__")
-                        .is_some_and(|name| name == "kube_node_info")
-                }) =>
-            {
-                return Ok(Some(at));
-            }
-            Ok(series) if !series.is_empty() => _ = without_state.get_or_insert(at),
-            Ok(_) => {}
-            Err(error) => _ = refused.get_or_insert((at, error)),
-        }
+        let connection = connect(&at).map_err(|error| error.to_string())?;
+        probes.push(probe(at, connection));
     }
-    match (without_state, refused) {
+    let probes = futures::stream::iter(probes).buffer_unordered(CONCURRENT_PROBES_MAX);
+    let mut answers: Vec<_> = probes.collect().await;
+    let ranking = candidate_services(&services);
+    answers.sort_by_key(|(at, _)| ranking.iter().position(|ranked| ranked == at));
+    let refused = answers
+        .iter()
+        .find_map(|(at, answer)| Some((at, answer.as_ref().err()?)));
+    match (choose(&answers)?, refused) {
         (None, _) if services.iter().any(is_openshift_querier) => Err(
             "OpenShift's monitoring needs TLS and a token with the role cluster-monitoring-view. Use the \
              address of thanos-querier, with prometheus_token_file and prometheus_ca_file (for `picket \
@@ -146,6 +144,63 @@ async fn probe_candidates(
         }
         (found, _) => Ok(found),
     }
+}
+
+/// What a server scrapes, from the least to the most.
+#[derive(Copy, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Coverage {
+    Nothing,
+    Targets,
+    ClusterState,
+}
+
+/// A Service, and what it scrapes or why it cannot be read.
+type Probed = (ServiceAddress, Result<Coverage, String>);
+
+async fn probe(at: ServiceAddress, connection: PrometheusConnection) -> Probed {
+    let server = Prometheus::new(connection);
+    let query = server.query_instant(PROBE_QUERY, None);
+    let coverage = match tokio::time::timeout(PROBE_TIMEOUT, query).await {
+        Ok(Ok(found)) => {
+            let names = found.iter().map(|series| series.labels.get("__name__"));
+            let levels = names.map(|name| match name {
+                Some(name) if name == "kube_node_info" => Coverage::ClusterState,
+                _ => Coverage::Targets,
+            });
+            Ok(levels.max().unwrap_or(Coverage::Nothing))
+        }
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err(format!("no answer within {} s", PROBE_TIMEOUT.as_secs())),
+    };
+    (at, coverage)
+}
+
+/// Returns the first of the servers that scrape the most. Any team can run one, so there is no
+/// choice between namespaces.
+fn choose(answers: &[Probed]) -> Result<Option<ServiceAddress>, String> {
+    let levels = answers
+        .iter()
+        .filter_map(|(_, answer)| answer.as_ref().ok());
+    let Some(best) = levels.max().filter(|best| **best > Coverage::Nothing) else {
+        return Ok(None);
+    };
+    let with_level = |(_, answer): &&Probed| answer.as_ref() == Ok(best);
+    // While the cluster's own server is down, a team's must not take its place.
+    let may_be_better = |(_, answer): &&Probed| answer.is_err() && *best < Coverage::ClusterState;
+    let rivals = answers
+        .iter()
+        .filter(with_level)
+        .chain(answers.iter().filter(may_be_better));
+    let rivals = Vec::from_iter(rivals.map(|(at, _)| at));
+    if BTreeSet::from_iter(rivals.iter().map(|at| at.namespace())).len() > 1 {
+        let names = Vec::from_iter(rivals.iter().map(ToString::to_string));
+        return Err(format!(
+            "Several namespaces have a Prometheus, so Picket uses none until you name yours in \
+             prometheus_url (with Helm: cluster.prometheusUrl): {}",
+            names.join(", ")
+        ));
+    }
+    Ok(rivals.first().map(|at| (*at).clone()))
 }
 
 fn is_openshift_querier(service: &Value) -> bool {
@@ -182,11 +237,7 @@ fn candidate_services(services: &[Value]) -> Vec<ServiceAddress> {
         .filter_map(|service| Some((rank_service(service)?, service_address(service)?)))
         .collect();
     ranked.sort_by_key(|(rank, at)| (*rank, at.to_string()));
-    ranked
-        .into_iter()
-        .map(|(_, at)| at)
-        .take(CANDIDATES_MAX)
-        .collect()
+    ranked.into_iter().map(|(_, at)| at).collect()
 }
 
 fn rank_service(service: &Value) -> Option<usize> {

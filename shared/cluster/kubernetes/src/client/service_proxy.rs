@@ -34,6 +34,11 @@ impl fmt::Display for ServiceAddress {
 }
 
 impl ServiceAddress {
+    #[must_use]
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
     /// Returns the URL at which pods of the same cluster reach a Service with a numbered port.
     #[must_use]
     pub fn url_in_cluster(&self) -> String {
