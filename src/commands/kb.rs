@@ -3,6 +3,7 @@
 mod add;
 mod download;
 mod files;
+mod source;
 
 use super::db::connect_and_query_store;
 use super::table;

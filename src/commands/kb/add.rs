@@ -2,6 +2,7 @@
 
 use super::download;
 use super::files::{self, RunbookFile};
+use super::source::check_replacement;
 use crate::commands::db::{connect_and_query_store, unexpected_response_error};
 use crate::setup::search_models::load_embedder;
 use crate::setup::wiring::Wiring;
@@ -11,6 +12,7 @@ use picket_core::ports::Embedder;
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::{QuantisedVector, RunbookParseError, TeamPassage, parse_team_runbook};
 use picket_store::{RunbookMetadata, StoreRequest, StoreResponse};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Maximum size of the request that stores one document. The bus accepts messages up to 1 MiB.
@@ -73,7 +75,7 @@ pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Resul
     let mut summary = store_runbooks(wiring, clone.files()?).await?;
     for RunbookMetadata { id, source, .. } in super::fetch_documents(wiring).await? {
         let is_present = summary.added.contains(&id) || summary.failed.contains(&id);
-        if source.starts_with(&clone.source_prefix()) && !is_present {
+        if clone.has_added(&id, &source) && !is_present {
             connect_and_query_store(wiring, &StoreRequest::RemoveDocument { id: id.clone() })
                 .await?;
             summary.removed.push(id);
@@ -92,10 +94,16 @@ async fn store_runbooks(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Res
         .inspect_err(|error| eprintln!("only keyword search will find these documents: {error:#}"))
         .ok();
     let embedder = embedder.as_deref().map(|model| model as &dyn Embedder);
+    let stored = super::fetch_documents(wiring).await?.into_iter();
+    let sources = BTreeMap::from_iter(stored.map(|document| (document.id, document.source)));
     let mut summary = ImportSummary::default();
     let bar = indicatif::ProgressBar::new(found.len() as u64);
     for file in bar.wrap_iter(found.into_iter()) {
-        let question = match tokio::task::block_in_place(|| build_store_request(&file, embedder)) {
+        let stored = sources.get(&file.id);
+        let question = stored
+            .map_or(Ok(()), |stored| check_replacement(&file, stored))
+            .and_then(|()| tokio::task::block_in_place(|| build_store_request(&file, embedder)));
+        let question = match question {
             Ok(question) => question,
             Err(error) => {
                 bar.suspend(|| eprintln!("{}: {error:#}", file.source));

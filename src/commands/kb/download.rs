@@ -48,5 +48,10 @@ pub async fn download_runbook(url: Url, folder: &Path) -> anyhow::Result<Runbook
     std::fs::write(&path, response.body)?;
     let host = url.host_str().unwrap_or_default();
     let id = DocumentId(format!("{host}{}", remote.with_file_name(name).display()));
-    Ok(RunbookFile { id, path, source })
+    Ok(RunbookFile {
+        id,
+        path,
+        as_named: source.clone(),
+        source,
+    })
 }

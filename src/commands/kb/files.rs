@@ -17,8 +17,11 @@ const CLONE_TIMEOUT: Duration = Duration::from_secs(300);
 pub struct RunbookFile {
     pub id: DocumentId,
     pub path: PathBuf,
-    /// The file's path, or the repository's address and the path in it.
+    /// The file's path, or the repository's address and the path in it. A `#` between the two marks
+    /// a file from a checkout, which `kb sync` does not remove.
     pub source: String,
+    /// The same without following a checkout to its origin, as earlier releases stored it.
+    pub as_named: String,
 }
 
 /// Returns a file, or all Markdown files in a folder, in the order of their names. A file's id is
@@ -46,14 +49,30 @@ pub fn find_runbook_files(path: &Path) -> anyhow::Result<Vec<RunbookFile>> {
     } else {
         files.push(path.clone());
     }
-    Ok(files
-        .into_iter()
-        .map(|path| RunbookFile {
+    let origin = origin_of(root);
+    let describe = |path: PathBuf| {
+        let as_named = path.display().to_string();
+        let below = path.strip_prefix(root).unwrap_or(&path).display();
+        let in_origin = origin.as_ref().map(|origin| format!("{origin}#{below}"));
+        RunbookFile {
             id: document_id(root, &path),
-            source: path.display().to_string(),
+            source: in_origin.unwrap_or_else(|| as_named.clone()),
+            as_named,
             path,
-        })
-        .collect())
+        }
+    };
+    Ok(files.into_iter().map(describe).collect())
+}
+
+/// Returns the address from which a checkout was cloned. Unlike its path, that is the same for
+/// every colleague and every run of a pipeline.
+fn origin_of(checkout: &Path) -> Option<String> {
+    let git_folder = Some(checkout.join(".git")).filter(|folder| folder.exists())?;
+    let mut git = std::process::Command::new("git");
+    git.arg("--git-dir").arg(git_folder);
+    let output = git.args(["config", "--get", "remote.origin.url"]).output();
+    let address = String::from_utf8(output.ok()?.stdout).ok()?;
+    Some(without_password(address.trim())).filter(|address| !address.is_empty())
 }
 
 fn document_id(root: &Path, path: &Path) -> DocumentId {
@@ -115,6 +134,8 @@ pub struct TempClone {
     name: String,
     /// The address of the repository, without a password.
     address: String,
+    /// The same as the user wrote it, which may be a relative path.
+    as_named: String,
 }
 
 impl TempClone {
@@ -122,7 +143,7 @@ impl TempClone {
         self.parent.join(&self.name)
     }
 
-    /// Returns the Markdown files. The `source` of each starts with [`TempClone::source_prefix`].
+    /// Returns the Markdown files.
     ///
     /// # Errors
     /// Same as [`find_runbook_files`].
@@ -138,15 +159,18 @@ impl TempClone {
         });
         for file in &mut found {
             let below = file.path.strip_prefix(&folder).unwrap_or(&file.path);
-            file.source = format!("{}{}", self.source_prefix(), below.display());
+            file.source = format!("{}/{}", self.address, below.display());
+            file.as_named = format!("{}/{}", self.as_named, below.display());
         }
         Ok(found)
     }
 
-    /// Returns the prefix of every file's `source`: the repository's address and a slash. Unlike
-    /// document ids, it distinguishes two repositories with the same name.
-    pub fn source_prefix(&self) -> String {
-        format!("{}/", self.address)
+    /// Returns true if a sync of this repository has added the document. The source distinguishes
+    /// two repositories with the same name.
+    pub fn has_added(&self, id: &DocumentId, source: &str) -> bool {
+        let is_below = |text: &str, top: &str| text.starts_with(&format!("{top}/"));
+        is_below(id.as_str(), &self.name)
+            && (is_below(source, &self.address) || is_below(source, &self.as_named))
     }
 }
 
@@ -185,10 +209,16 @@ pub async fn clone_repository(repository: &str) -> anyhow::Result<TempClone> {
     }
     let parent = std::env::temp_dir().join(format!("picket-kb-{:016x}", rand::random::<u64>()));
     std::fs::create_dir(&parent)?;
+    let as_named = without_password(repository);
+    let address = match Path::new(repository).canonicalize() {
+        Ok(path) => origin_of(&path).unwrap_or_else(|| path.display().to_string()),
+        Err(_) => as_named.clone(),
+    };
     let clone = TempClone {
         parent,
         name,
-        address: without_password(repository),
+        address,
+        as_named,
     };
     let mut git = tokio::process::Command::new("git");
     git.args(["clone", "--quiet"]);
