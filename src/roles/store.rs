@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use writers::Writers;
 
 /// The environment variable that usually contains the address of a PostgreSQL database.
-const DATABASE_VARIABLE: &str = "DATABASE_URL";
+pub(crate) const DATABASE_VARIABLE: &str = "DATABASE_URL";
 /// Real time between two reads of the ledger and the bus.
 const POLL_INTERVAL_MS: u64 = 1_000;
 /// The topics that the store copies.
@@ -73,16 +73,12 @@ pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
             server.map_err(anyhow::Error::msg).context("store.url")?,
         ))));
     }
-    // Records of simulated clusters must not be mixed with records of real clusters.
-    let is_simulated = wiring
-        .config
-        .mesh
-        .clusters
-        .iter()
-        .any(|cluster| cluster.simulated);
+    // The demo and `picket up` run in a shell, where the variable names an application's database.
+    let mut clusters = wiring.config.mesh.clusters.iter();
+    let is_local = clusters.any(|cluster| cluster.simulated || cluster.is_from_up);
     let Some(url) = std::env::var(DATABASE_VARIABLE)
         .ok()
-        .filter(|url| !url.is_empty() && !is_simulated)
+        .filter(|url| !url.is_empty() && !is_local)
     else {
         return file();
     };

@@ -1,6 +1,7 @@
 //! Runs `picket up` as a child process with an API server on a loopback address.
 
 use crate::run::{free_port, picket};
+use picket::setup::wiring::Wiring;
 use picket_core::config::Config;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
@@ -127,8 +128,8 @@ impl UpRun {
 
     /// Returns the mesh's configuration, or `None` if it is not written yet.
     pub fn config(&self) -> Option<Config> {
-        serde_saphyr::from_str(&std::fs::read_to_string(self.data_dir().join("picket.yaml")).ok()?)
-            .ok()
+        let wiring = Wiring::load(&self.data_dir().join("picket.yaml")).ok()?;
+        Some(wiring.config)
     }
 
     /// Returns the process id of a component.

@@ -3,21 +3,23 @@
 
 use super::UpOptions;
 use super::prometheus::{SearchResult, find};
+use super::settings::UserSettings;
 use crate::commands::local_mesh::{
-    PortAllocator, Supervisor, generate_token, set_default_mesh, wait_for_leader, write_secret,
+    Supervisor, generate_token, set_default_mesh, wait_for_leader, write_secret,
 };
-use crate::setup::config_file;
+use crate::roles::store::DATABASE_VARIABLE;
 use crate::setup::prometheus::remote_write_config;
 use crate::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use anyhow::{Context as _, bail};
 use picket_adapters::clock::RunClock;
 use picket_coordinator::pki;
-use picket_core::config::{Cluster, Config};
+use picket_core::config::Cluster;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::signal::sanitize_subject_token;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
 use picket_nats::server;
-use std::fs::{File, TryLockError};
+use std::fs::{File, Permissions, TryLockError};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -59,6 +61,7 @@ pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
         .join("picket/up")
         .join(cluster_name(context));
     std::fs::create_dir_all(&folder)
+        .and_then(|()| std::fs::set_permissions(&folder, Permissions::from_mode(0o700)))
         .with_context(|| format!("{}: cannot be created", folder.display()))?;
     Ok(folder)
 }
@@ -67,51 +70,6 @@ pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
 /// part is the cluster's name.
 fn cluster_name(context: &str) -> String {
     sanitize_subject_token(context.rsplit('/').next().unwrap_or(context))
-}
-
-/// Returns the configuration for the first start. It avoids the default OTLP ports, because a
-/// Collector on this machine may need them.
-fn initial_config() -> Config {
-    let mut config = Config::default();
-    config.mesh.otlp_grpc_listen = "127.0.0.1:14317".to_owned();
-    config.mesh.otlp_http_listen = "127.0.0.1:14318".to_owned();
-    config.mesh.clusters = vec![Cluster {
-        read_logs: Some(true),
-        ..Cluster::default()
-    }];
-    config
-}
-
-/// Returns the configuration of the last start, with ports that are currently free.
-fn config_with_free_ports(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Result<Config> {
-    let file = folder.join("picket.yaml");
-    let mut config = if file.exists() {
-        config_file::load(&file)?
-    } else {
-        initial_config()
-    };
-    // Older releases wrote this value into every file, although the user had not chosen it.
-    if config.observability.otel_endpoint == "127.0.0.1:4317" {
-        config.observability.otel_endpoint.clear();
-    }
-    let mesh = &mut config.mesh;
-    let mut ports = PortAllocator::default();
-    let bus = mesh.nats_url.rsplit('/').next().unwrap_or_default();
-    mesh.nats_url = format!("nats://{}", ports.allocate_preferred_address(bus)?);
-    let coordinator = mesh.coordinators.get(&1).cloned().unwrap_or_default();
-    mesh.coordinators = [(1, ports.allocate_preferred_address(&coordinator)?)].into();
-    mesh.otlp_grpc_listen = ports.allocate_preferred_address(&mesh.otlp_grpc_listen)?;
-    mesh.otlp_http_listen = ports.allocate_preferred_address(&mesh.otlp_http_listen)?;
-    mesh.dashboard_listen = ports.allocate_preferred_address(listen)?;
-    mesh.pki_dir = folder.join("pki").display().to_string();
-    mesh.data_dir = folder.join("data").display().to_string();
-    mesh.clusters = vec![Cluster {
-        read_logs: mesh.clusters.first().and_then(|last| last.read_logs),
-        ..cluster
-    }];
-    std::fs::write(&file, serde_saphyr::to_string(&config)?)
-        .with_context(|| format!("{}: cannot be written", file.display()))?;
-    Ok(config)
 }
 
 /// Creates the certificates and the token for telemetry at the first start. Returns the path of the
@@ -256,7 +214,13 @@ impl LocalMesh {
         }
         let lock = lock_folder(&folder)?;
         let ingest_token_file = ensure_credentials(&folder, &name)?.display().to_string();
-        let prometheus = choose_prometheus(context, options).await;
+        let settings = UserSettings::open(&folder, &name)?;
+        let mut options = options.clone();
+        options.prometheus = options.prometheus.or_else(|| settings.prometheus_url());
+        if options.namespace.is_empty() {
+            options.namespace = settings.namespaces().unwrap_or_default();
+        }
+        let mut prometheus = choose_prometheus(context, &options).await;
         let kubeconfig = options
             .kubeconfig
             .as_deref()
@@ -274,9 +238,17 @@ impl LocalMesh {
             ..Cluster::default()
         };
         let wiring = Wiring {
-            config: config_with_free_ports(&folder, cluster, &options.listen.to_string())?,
+            config: settings.place(cluster, &options.listen.to_string())?,
             clock: RunClock::real(),
         };
+        if wiring.config.store.url.is_empty() && std::env::var_os(DATABASE_VARIABLE).is_some() {
+            let note = format!(
+                "{}\n{DATABASE_VARIABLE} is ignored. To keep Picket's records there, set store.url in {}",
+                prometheus.message,
+                folder.join("picket.yaml").display()
+            );
+            note.trim_start().clone_into(&mut prometheus.message);
+        }
         let mut supervisor =
             Supervisor::new(&folder, (CLOCK_VARIABLE, wiring.clock.to_env_string()))?;
         let port = wiring
@@ -381,54 +353,6 @@ mod tests {
         ] {
             assert_eq!(cluster_name(context), name);
         }
-    }
-
-    #[test]
-    fn restart_keeps_settings_and_avoids_used_ports() {
-        let folder = tempfile::tempdir().unwrap();
-        let cluster = || Cluster {
-            name: "shop".into(),
-            context: "shop".into(),
-            ..Cluster::default()
-        };
-        let mut first = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
-        assert!(first.mesh.clusters[0].reads_logs());
-        // The file of an earlier release lacks the key.
-        first.mesh.clusters[0].read_logs = None;
-        first.mesh.page_url = "https://pager.example/hook".into();
-        std::fs::write(
-            folder.path().join("picket.yaml"),
-            serde_saphyr::to_string(&first).unwrap(),
-        )
-        .unwrap();
-        let taken = std::net::TcpListener::bind(&first.mesh.coordinators[&1]).unwrap();
-        let second = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
-        assert_eq!(
-            (&second.mesh.page_url, &second.mesh.nats_url),
-            (&first.mesh.page_url, &first.mesh.nats_url)
-        );
-        assert!(!second.mesh.clusters[0].reads_logs());
-        assert_ne!(
-            second.mesh.coordinators[&1],
-            taken.local_addr().unwrap().to_string()
-        );
-    }
-
-    #[test]
-    fn restart_leaves_the_users_file_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("picket.yaml");
-        let text = "# Mine.\nmesh:\n  page_url: \"https://pager.example/${PATH}\"\n  clusters:\n    \
-                    - { name: shop, prometheus_matchers: 'cluster=\"east\"' }\n";
-        std::fs::write(&file, text).unwrap();
-        let cluster = Cluster {
-            name: "shop".into(),
-            ..Cluster::default()
-        };
-        let config = config_with_free_ports(folder.path(), cluster, "127.0.0.1:0").unwrap();
-        assert_eq!(std::fs::read_to_string(&file).unwrap(), text);
-        let matchers = &config.mesh.clusters[0].prometheus_matchers;
-        assert_eq!(matchers, "cluster=\"east\"");
     }
 
     /// `tests/recipes.rs` checks that the Collector accepts the configurations in the manual.

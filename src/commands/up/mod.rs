@@ -6,6 +6,7 @@ mod cluster;
 mod mesh;
 pub(crate) mod prometheus;
 mod report;
+mod settings;
 #[cfg(test)]
 mod tests;
 

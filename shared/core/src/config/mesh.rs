@@ -188,6 +188,9 @@ pub struct Cluster {
     /// requirements (docs/guides/sandbox.md).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub sandbox: bool,
+    /// True for the cluster of `picket up`. No file can set it.
+    #[serde(skip)]
+    pub is_from_up: bool,
 }
 
 impl Cluster {

@@ -338,7 +338,7 @@ section! {
     /// these keys.
     StoreSettings {
         /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable
-        /// `DATABASE_URL`, or else to a SQLite file in `mesh.data_dir`.
+        /// `DATABASE_URL`, which `picket up` ignores, or else to a SQLite file in `mesh.data_dir`.
         url: String = String::new(),
         /// File with the password for `url`.
         password_file: String = String::new(),
