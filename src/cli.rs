@@ -370,7 +370,9 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::User(command) => account::run_user(&wiring()?, &command).await?,
         Command::Token(command) => account::run_token(&wiring()?, &command).await?,
         Command::Mcp => mcp::run(&wiring()?).await?,
-        Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
+        Command::Doctor(asked) => {
+            return doctor::run(&wiring()?, &options.config_file(), &asked).await;
+        }
         Command::Top(options) => top::run(&wiring()?, &options).await?,
         Command::Savings(options) if options.needs_mesh() => {
             savings::run(&wiring()?, options.json).await?
@@ -385,6 +387,9 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
         Command::Ask(options) => ask::run(&wiring()?, &options).await?,
         Command::Finding(command) => finding::run(&wiring()?, &command).await?,
+        Command::Act(command @ act::ActCommand::Stop { .. }) => {
+            act::run(&options.load_wiring_to_stop()?, &command).await?
+        }
         Command::Act(command) => act::run(&wiring()?, &command).await?,
         Command::Request(command) => request::run(&wiring()?, command).await?,
         Command::Hold(command) => hold::run_hold(&wiring()?, command).await?,

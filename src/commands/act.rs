@@ -171,9 +171,13 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                 },
             )
             .await?;
+            let mesh = wiring.describe_mesh();
             return if *json {
+                let mut answer = serde_json::to_value(answer)?;
+                answer["mesh"] = mesh.into();
                 super::print_json(&answer)
             } else {
+                println!("STOP is set for {mesh}");
                 print_stop_progress(wiring, *keep_undos).await
             };
         }

@@ -59,14 +59,24 @@ fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
         .iter()
         .flat_map(side_files::find_problems)
         .collect();
+    // A pipeline that validates the file has no secrets, so these are no mistakes.
+    let unset = parsed.value.iter();
+    let unset =
+        Vec::from_iter(unset.flat_map(|config| config_file::find_unset_variables(file, config)));
     let valid = parsed.mistakes.is_empty() && problems.is_empty() && beside.is_empty();
     if json {
         let rows: Vec<_> = (parsed.mistakes.iter().chain(&problems))
             .map(|p| serde_json::json!({ "line": p.line, "key": p.key, "why": p.why }))
             .collect();
-        super::print_json(
-            &serde_json::json!({ "valid": valid, "problems": rows, "side_files": beside }),
-        )?;
+        let unset = unset.iter().map(|(file, variable)| {
+            serde_json::json!({ "file": file, "key": variable.key, "variable": variable.name })
+        });
+        super::print_json(&serde_json::json!({
+            "valid": valid,
+            "problems": rows,
+            "side_files": beside,
+            "unset_variables": Vec::from_iter(unset),
+        }))?;
     } else {
         for mistake in &parsed.mistakes {
             eprintln!("{}: {mistake}", file.display());
@@ -78,8 +88,13 @@ fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
         for problem in &beside {
             eprintln!("{problem}");
         }
-        if valid {
+        for (file, variable) in &unset {
+            eprintln!("{file}: warning: {variable}");
+        }
+        if valid && unset.is_empty() {
             println!("{}: valid", file.display());
+        } else if valid {
+            println!("{}: valid, but variables are not set", file.display());
         }
     }
     Ok(if valid {

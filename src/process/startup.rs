@@ -15,6 +15,7 @@ use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Once;
 
 /// The options of every command.
 #[derive(Clone, Debug, clap::Args)]
@@ -66,26 +67,51 @@ impl GlobalOptions {
     /// # Errors
     /// Returns an error if there is a login and the command does not work with one.
     pub fn load_wiring_or_login(&self, works_with_login: bool) -> anyhow::Result<Wiring> {
-        let is_first_call = Login::active().is_none();
         let login = match self.config {
             Some(_) => None,
             None => Login::activate()?,
         };
         let Some(login) = login else {
-            return self.load_wiring();
+            let wiring = self.load_wiring()?;
+            if !self.names_config() {
+                name_target(&wiring);
+            }
+            return Ok(wiring);
         };
         if !works_with_login {
             return Err(login.needs_certificate());
         }
-        // Someone who has tried the demo must not mistake the one mesh for the other.
-        if is_first_call && local_mesh::current_config_file().exists() {
-            eprintln!("using {}", login.url);
-        }
-        Ok(Wiring {
+        let wiring = Wiring {
             config: Config::default(),
             clock: RunClock::real(),
-        })
+        };
+        if local_mesh::current_config_file().exists() {
+            name_target(&wiring);
+        }
+        Ok(wiring)
     }
+
+    /// Like [`Self::load_wiring_or_login`], for STOP. It refuses the last `picket up`, because the
+    /// user means a mesh that acts.
+    ///
+    /// # Errors
+    /// Returns an error if the user has named no mesh, and the last one was not the demo.
+    pub fn load_wiring_to_stop(&self) -> anyhow::Result<Wiring> {
+        let wiring = self.load_wiring_or_login(true)?;
+        anyhow::ensure!(
+            self.names_config() || Login::active().is_some() || wiring.is_demo(),
+            "nothing was stopped: you are not signed in, and `picket up` changes nothing anyway. \
+             To stop your installation, run `picket login URL` and repeat the command, pass \
+             --config FILE, or press STOP in its dashboard"
+        );
+        Ok(wiring)
+    }
+}
+
+/// Someone who has tried the demo or `picket up` must not mistake the one mesh for the other.
+fn name_target(wiring: &Wiring) {
+    static NAMED: Once = Once::new();
+    NAMED.call_once(|| eprintln!("using {}", wiring.describe_mesh()));
 }
 
 /// Runs a command, and prints its error. `log_level` is the filter of the logs that applies without

@@ -1,5 +1,6 @@
 //! Reads the configuration file. It is YAML, and `${NAME}` is replaced by environment variables.
 
+use crate::setup::variables::{self, UnsetVariable};
 use crate::setup::yaml_file::{self, Mistake, Parsed};
 use anyhow::{Context as _, bail};
 use picket_core::config::Config;
@@ -29,7 +30,7 @@ pub fn load(path: &Path) -> anyhow::Result<Config> {
 /// Returns an error if the file cannot be read.
 pub fn parse(path: &Path) -> anyhow::Result<Parsed<Config>> {
     Ok(yaml_file::parse(
-        &read_with_variables(path)?,
+        &read_with_variables(path, is_channel_key)?.0,
         hint_for_misplaced_key,
     ))
 }
@@ -72,39 +73,54 @@ fn line_of_key(parsed: &Parsed<Config>, key: &str) -> Option<usize> {
 /// # Errors
 /// Returns an error if the file cannot be read or has mistakes.
 pub fn parse_referenced_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    yaml_file::parse(&read_with_variables(path)?, |_| None)
+    yaml_file::parse(&read_with_variables(path, |_| false)?.0, |_| None)
         .into_value()
         .with_context(|| path.display().to_string())
 }
 
-fn read_with_variables(path: &Path) -> anyhow::Result<String> {
-    let text = picket_files::read_text(path)
-        .with_context(|| format!("{}: cannot be read", path.display()))?;
-    Ok(substitute_variables(&text, |name| std::env::var(name).ok()))
+/// Same as [`parse_referenced_file`], for the channels file. Also returns its unset variables.
+///
+/// # Errors
+/// Returns an error if the file cannot be read or has mistakes.
+pub fn parse_channels_file<T: serde::de::DeserializeOwned>(
+    path: &Path,
+) -> anyhow::Result<(T, Vec<UnsetVariable>)> {
+    let (text, unset) = read_with_variables(path, |key| !key.starts_with("routes."))?;
+    let value = yaml_file::parse(&text, |_| None).into_value();
+    Ok((value.with_context(|| path.display().to_string())?, unset))
 }
 
-/// Replaces `${NAME}` by the variable's value. An unset variable becomes empty text, which switches
-/// the feature off.
-fn substitute_variables(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once("${")
-        && let Some((name, tail)) = after.split_once('}')
-    {
-        out.push_str(before);
-        // A quote or line break in the value could change the structure of the document. Therefore
-        // it is escaped as inside double quotes.
-        let value = variable(name).unwrap_or_default();
-        out.push_str(
-            &value
-                .replace('\\', "\\\\")
-                .replace('"', "\\\"")
-                .replace('\n', "\\n"),
-        );
-        rest = tail;
+/// Returns the unset variables of a configuration and of its channels file, each with its file.
+/// Leaves out a file that cannot be read.
+#[must_use]
+pub fn find_unset_variables(path: &Path, config: &Config) -> Vec<(String, UnsetVariable)> {
+    let channels = Path::new(&config.orchestration.chatops.channels_file);
+    let of_config = read_with_variables(path, is_channel_key).map(|(_, unset)| unset);
+    let of_channels =
+        parse_channels_file::<serde::de::IgnoredAny>(channels).map(|(_, unset)| unset);
+    let mut found = Vec::new();
+    for (file, unset) in [(path, of_config), (channels, of_channels)] {
+        let unset = unset.into_iter().flatten();
+        found.extend(unset.map(|variable| (file.display().to_string(), variable)));
     }
-    out.push_str(rest);
-    out
+    found
+}
+
+fn is_channel_key(key: &str) -> bool {
+    matches!(
+        key,
+        "mesh.page_url" | "mesh.heartbeat_url" | "orchestration.chatops.slack_webhook"
+    )
+}
+
+fn read_with_variables(
+    path: &Path,
+    is_channel: fn(&str) -> bool,
+) -> anyhow::Result<(String, Vec<UnsetVariable>)> {
+    let text = picket_files::read_text(path)
+        .with_context(|| format!("{}: cannot be read", path.display()))?;
+    let variable = |name: &str| std::env::var(name).ok();
+    Ok(variables::expand(&text, variable, is_channel))
 }
 
 fn hint_for_misplaced_key(key: &str) -> Option<String> {
@@ -159,13 +175,5 @@ mod tests {
             parsed.value.unwrap().detection.baseline_window.ms(),
             20 * 60_000
         );
-    }
-
-    #[test]
-    fn substitutes_and_escapes_variables() {
-        let text = substitute_variables("a: \"${X}\"\nb: \"${Y}\"", |name| {
-            (name == "X").then(|| "1\"\nc: 2".to_owned())
-        });
-        assert_eq!(text, "a: \"1\\\"\\nc: 2\"\nb: \"\"");
     }
 }

@@ -3,6 +3,7 @@
 //! which no other role's machine should have.
 
 use crate::setup::config_file;
+use crate::setup::variables::UnsetVariable;
 use anyhow::bail;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_clouds::CloudSettings;
@@ -96,10 +97,10 @@ pub fn read_cloud_settings(
 pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     let chatops = &config.orchestration.chatops;
     let file = chatops.channels_file.as_str();
-    let mut settings: ChatOpsSettings = if file.is_empty() {
-        ChatOpsSettings::default()
+    let (mut settings, unset) = if file.is_empty() {
+        (ChatOpsSettings::default(), Vec::new())
     } else {
-        config_file::parse_referenced_file(Path::new(file))?
+        config_file::parse_channels_file(Path::new(file))?
     };
     if !chatops.slack_webhook.is_empty() {
         if !settings.slack.webhook.is_empty() {
@@ -110,6 +111,7 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
         }
         settings.slack.webhook = Secret::new(chatops.slack_webhook.as_str());
     }
+    turn_off_dependants(&mut settings, &unset);
     let known = |cluster: &str| {
         config
             .mesh
@@ -139,6 +141,57 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
         );
     }
     Ok(settings)
+}
+
+/// Turns off what cannot work without the value of an unset variable. Otherwise the settings would
+/// contradict each other, and no channel would start.
+fn turn_off_dependants(settings: &mut ChatOpsSettings, unset: &[UnsetVariable]) {
+    let lacks = |part: &str| unset.iter().any(|variable| variable.key.contains(part));
+    let ChatOpsSettings {
+        slack,
+        teams,
+        receivers,
+        answers,
+        ..
+    } = settings;
+    let has_channel = receivers.iter().any(|team| !team.slack.channel.is_empty());
+    if lacks("slack.channel") && slack.channel.is_empty() && !has_channel {
+        slack.bot_token_file.clear();
+    }
+    if lacks("slack.") && slack.bot_token_file.is_empty() {
+        receivers
+            .iter_mut()
+            .for_each(|team| team.slack.channel.clear());
+        answers.thread_in.clear();
+    }
+    let has_messages = !slack.webhook.is_empty()
+        || !slack.bot_token_file.is_empty()
+        || receivers.iter().any(|team| !team.slack.webhook.is_empty());
+    // The variable for Slack's webhook may be in the configuration, and so not in `unset`.
+    if !slack.listen.is_empty() && (!has_messages || lacks("slack.signing_secret_file")) {
+        tracing::warn!("slack.listen is off, because Slack's webhook, token or secret is missing");
+        slack.listen.clear();
+    }
+    if lacks("dashboard_url") {
+        *teams = Default::default();
+        receivers
+            .iter_mut()
+            .for_each(|team| team.teams = Default::default());
+    }
+    if lacks("answers.grafana.") {
+        answers.grafana.url.clear();
+    }
+    if lacks("answers.silences.") {
+        answers
+            .silences
+            .retain(|silence| !silence.url.is_empty() && !silence.cluster.is_empty());
+    }
+    if lacks("pagerduty.url") {
+        let of_teams = receivers.iter_mut().map(|team| &mut team.pagerduty);
+        let all = of_teams.chain([&mut settings.pagerduty]);
+        all.filter(|pagerduty| pagerduty.url.is_empty())
+            .for_each(|pagerduty| *pagerduty = Default::default());
+    }
 }
 
 /// Returns the problems in all of these files, for `picket config validate`. A file that does not

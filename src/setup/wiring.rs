@@ -35,12 +35,40 @@ impl Wiring {
     /// Returns an error if either is invalid.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
         let mut config = crate::setup::config_file::load(path)?;
+        if let Some(placement) = crate::setup::placement::Placement::read(path)? {
+            placement.apply(&mut config);
+        }
         let clusters = config.mesh.clusters.iter_mut();
         clusters.for_each(crate::setup::in_cluster::fill_defaults);
         Ok(Self {
             config,
             clock: RunClock::from_env(CLOCK_VARIABLE)?,
         })
+    }
+
+    /// Returns true if all clusters are simulated.
+    #[must_use]
+    pub fn is_demo(&self) -> bool {
+        let clusters = &self.config.mesh.clusters;
+        !clusters.is_empty() && clusters.iter().all(|cluster| cluster.simulated)
+    }
+
+    /// Names the mesh that a command reaches.
+    #[must_use]
+    pub fn describe_mesh(&self) -> String {
+        let mesh = &self.config.mesh;
+        if let Some(login) = Login::active() {
+            login.url.clone()
+        } else if self.is_demo() {
+            "the demo, which has no real cluster".to_owned()
+        } else if let Some(cluster) = mesh.clusters.iter().find(|cluster| cluster.is_from_up) {
+            format!("`picket up` for {}, which only observes", cluster.name)
+        } else if self.config.hub.is_joined() {
+            format!("the mesh at {}", self.config.hub.join)
+        } else {
+            let nodes = Vec::from_iter(mesh.coordinators.values().cloned());
+            format!("the mesh at {}", nodes.join(", "))
+        }
     }
 
     /// Returns the clock as a function, for code without I/O.

@@ -26,6 +26,7 @@ pub(super) async fn of_context(
     notes: &mut Vec<String>,
 ) -> anyhow::Result<(ClusterState, Cluster)> {
     let name = access.context_name()?;
+    eprintln!("reading the cluster of context {name}");
     let server = ApiObjects::new(access.client().await?, crate::commands::up::CALL_TIMEOUT_MS);
     let objects = crate::commands::scan::cluster::read(&server, KINDS, &[])
         .await
@@ -33,7 +34,13 @@ pub(super) async fn of_context(
     let url = match prometheus {
         Some("off") => None,
         Some(url) => Some(url.to_owned()),
-        None => crate::commands::up::prometheus::find(server, &[]).await.url,
+        None => {
+            let found = crate::commands::up::prometheus::find(server, &[]).await;
+            if found.url.is_none() && !found.message.is_empty() {
+                notes.push(format!("{name}: {}", found.message));
+            }
+            found.url
+        }
     };
     let file = access.file.as_ref().map(|file| file.display().to_string());
     let cluster = Cluster {

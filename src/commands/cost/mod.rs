@@ -28,8 +28,8 @@ pub struct CostOptions {
     by: Option<By>,
     #[command(flatten)]
     files: PriceFiles,
-    /// Comma-separated kubeconfig contexts. Defaults to the clusters of the mesh, or without a mesh
-    /// to the current context.
+    /// Comma-separated kubeconfig contexts. Defaults to the current context, or with --config to the
+    /// clusters of that mesh.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     context: Vec<String>,
     /// Path to the kubeconfig file. Defaults to $KUBECONFIG or ~/.kube/config.
@@ -74,8 +74,11 @@ pub async fn run(options: &CostOptions, global: &GlobalOptions) -> anyhow::Resul
 async fn report(options: &CostOptions, global: &GlobalOptions) -> anyhow::Result<()> {
     let names_cluster =
         !options.context.is_empty() || options.kubeconfig.is_some() || options.prometheus.is_some();
-    let has_mesh = global.names_config() || (!names_cluster && global.config_file().exists());
-    let wiring = has_mesh.then(|| global.load_wiring()).transpose()?;
+    // The last demo or `picket up` may be about other clusters than the user's.
+    let wiring = global
+        .names_config()
+        .then(|| global.load_wiring())
+        .transpose()?;
     let files = match &wiring {
         Some(wiring) if options.files.is_empty() => PriceFiles::from(&wiring.config.cost),
         _ => options.files.clone(),

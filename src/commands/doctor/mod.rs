@@ -12,9 +12,11 @@ mod report;
 mod requests;
 mod roles;
 
+use crate::setup::config_file::find_unset_variables;
 use crate::setup::wiring::Wiring;
 use report::CheckResult;
 use std::future::Future;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -35,8 +37,22 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 ///
 /// # Errors
 /// Returns an error if the output cannot be written.
-pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<ExitCode> {
+pub async fn run(
+    wiring: &Wiring,
+    file: &Path,
+    options: &DoctorOptions,
+) -> anyhow::Result<ExitCode> {
     let mut checks = check_all(wiring).await;
+    for (file, variable) in find_unset_variables(file, &wiring.config) {
+        checks.push(CheckResult::warning(
+            "variables",
+            format!("{file}: {variable}"),
+            format!(
+                "set {} for the components that use the key, or remove the key",
+                variable.name
+            ),
+        ));
+    }
     // These calls cost money or minutes, so the support bundle leaves them out.
     if !cluster_roles::is_apart_from_hub(wiring) {
         checks.extend(models::check_models(&wiring.config).await);
