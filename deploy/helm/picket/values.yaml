@@ -48,7 +48,7 @@ heartbeatUrl: ""
 config: {}
 # Further files, by name. Every pod of Picket has them in /etc/picket/config.
 files: {}
-# The keys of the policy that differ from the defaults (docs/guides/policy.md). The dashboard then shows it read-only.
+# Keys of the policy (docs/guides/policy.md); an omitted safeguard keeps its value. The dashboard then shows it read-only.
 policy: {}
 # All role bindings (docs/guides/roles.md), such as {subject: "group:sre", role: approver, scope: {clusters: [main]}}.
 # If there are any, each upgrade revokes the others.
