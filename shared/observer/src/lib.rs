@@ -20,6 +20,7 @@ mod logs;
 mod lost_metrics;
 mod names;
 mod objects;
+mod outages;
 mod outbox;
 mod paging;
 mod problems;

@@ -47,7 +47,7 @@ fn linked_by_hints<'a>(
 }
 
 impl<B, C, R> Observer<B, C, R> {
-    fn hinted_callees(&self, of: &ServiceId) -> Option<&BTreeSet<ServiceId>> {
+    pub(super) fn hinted_callees(&self, of: &ServiceId) -> Option<&BTreeSet<ServiceId>> {
         Some(&self.published.readings(of)?.wiring.as_ref()?.hinted_callees)
     }
 

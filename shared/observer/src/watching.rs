@@ -2,7 +2,7 @@
 
 use super::foreign_changes::PROPOSALS_MAX;
 use super::{Observer, latency_and_error_ratio};
-use crate::grading::{ApiHealth, HealthSample, ServiceHealth, WatchedAction};
+use crate::grading::{ApiHealth, HealthSample, Outages, ServiceHealth, WatchedAction};
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::{Command, LedgerEntry};
@@ -76,7 +76,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Returns the service's pods as last read, with the time of that read. The readers of clouds
     /// only count instances.
-    fn pods_of(&self, service: &ServiceId) -> Option<(Timestamp, WorkloadPods)> {
+    pub(super) fn pods_of(&self, service: &ServiceId) -> Option<(Timestamp, WorkloadPods)> {
         let counted = || {
             let facts = self.known.as_ref()?.services.get(service)?;
             Some(WorkloadPods {
@@ -162,6 +162,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .map(|of| (of.clone(), health(of)))
                 .collect();
             let measured = self.detector.readings(service, at);
+            let outages = self.outages_around(service, watch);
             watch.after.push(HealthSample {
                 target: health(service),
                 callers,
@@ -175,6 +176,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 is_amid_shared_fault: (self.problems)
                     .is_amid_shared_fault(service, &self.detector.nodes_of(service)),
                 api: self.api_health(watch.revert_for.as_ref(), false),
+                outages,
             });
         }
         self.watches = watches;
@@ -314,6 +316,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 usual_start_ms: self.detector.usual_start_ms(service),
                 is_amid_shared_fault: false,
                 api: self.api_health(revert_for.as_ref(), true),
+                outages: Outages::default(),
             };
             let kind = match revert {
                 Some(revert) if revert.needs_restart => RemediationKind::RolloutRestart,

@@ -6,6 +6,7 @@
 
 pub(crate) mod breach;
 mod isolation;
+mod outage;
 mod revert;
 mod rollout;
 mod sample;
@@ -14,9 +15,11 @@ mod sufferers;
 #[cfg(test)]
 mod tests;
 mod trigger;
+mod undoing;
 
 pub use breach::{BreachWatch, FlowNames};
 pub use isolation::IsolationCheck;
+pub use outage::{Outages, serves_steadily};
 pub use revert::ApiHealth;
 pub use sample::{HealthSample, ServiceHealth};
 pub use sufferers::Sufferers;
@@ -31,7 +34,7 @@ use picket_core::revert::Revert;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use rollout::Rollout;
-use sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict};
+use sample::{HARMFUL_ERROR_RATIO_INCREASE, Harm, SampleVerdict};
 use sequential::CusumTest;
 use std::collections::BTreeSet;
 
@@ -107,6 +110,10 @@ impl WatchedAction {
         let measured = match self.grade_by_health(now, window_ms) {
             good @ Some(Outcome::Recovered { .. }) => self.doubt_recovery().or(good),
             other => other,
+        };
+        let measured = match measured {
+            Some(Outcome::Recovered { .. }) => measured,
+            _ => self.grade_amid_outage(now, window_ms).unwrap_or(measured),
         };
         let grade = match &self.trigger {
             Some(watched) => self.grade_by_trigger(watched, measured, now, window_ms),
@@ -211,9 +218,8 @@ impl WatchedAction {
                 .iter()
                 .all(|sample| self.has_lost_ready_pods(rollout, sample));
         if lacks_pods && !self.undo {
-            return Some(Outcome::Regressed {
-                why: "new pods are not ready, although the old pods were ready".to_owned(),
-            });
+            let why = "new pods are not ready, although the old pods were ready";
+            return Some(self.harmful(why.to_owned()));
         }
         Some(self.final_grade(&verdicts, last, window_ms))
     }
@@ -223,13 +229,18 @@ impl WatchedAction {
     /// the fault that they fixed, and the harm may come from a new fault.
     #[must_use]
     pub fn detect_late_harm(&self, window_ms: i64) -> Option<Outcome> {
-        if self.is_preventive() {
-            let (_, verdicts) = self.samples_with_new_reports(self.rollout());
-            self.grade_crashes()
-                .or_else(|| self.detect_harm(&verdicts, window_ms))
-        } else {
-            None
+        if !self.is_preventive() {
+            return None;
         }
+        // Only a regression can replace a grade. Other harm reaches a person as an incident.
+        self.grade_harm(window_ms)
+            .filter(|grade| matches!(grade, Outcome::Regressed { .. }))
+    }
+
+    fn grade_harm(&self, window_ms: i64) -> Option<Outcome> {
+        let (_, verdicts) = self.samples_with_new_reports(self.rollout());
+        self.grade_crashes()
+            .or_else(|| self.detect_harm(&verdicts, window_ms))
     }
 
     /// Returns the samples that contain a new telemetry report, each with its verdict. Services
@@ -270,16 +281,6 @@ impl WatchedAction {
         settled.map(read).filter(is_new).unzip()
     }
 
-    /// Picket never reverts an undo, so a harmful undo is graded `Inconclusive` for an operator to
-    /// check.
-    const fn harmful(&self, why: String) -> Outcome {
-        if self.undo {
-            Outcome::Inconclusive { why }
-        } else {
-            Outcome::Regressed { why }
-        }
-    }
-
     fn detect_harm(&self, verdicts: &[SampleVerdict], window_ms: i64) -> Option<Outcome> {
         let harm = CusumTest::with_false_alarm_rate(
             ((window_ms / SAMPLE_INTERVAL_MS_MIN) as f64).max(HARM_TEST_SAMPLES_MIN),
@@ -289,7 +290,7 @@ impl WatchedAction {
         );
         // The newest sample must show harm, because harm that has ended needs no undo.
         let Some(SampleVerdict {
-            harm: Some(why),
+            harm: Some(newest),
             common: false,
             ..
         }) = verdicts.last()
@@ -303,7 +304,10 @@ impl WatchedAction {
                 Some(w.harm.is_some())
             }
         }));
-        holds.then(|| self.harmful(why.clone()))
+        holds.then(|| match newest.clone() {
+            Harm::Worse(why) => self.harmful(why),
+            Harm::Uncompared(why) => self.harmful_without_comparison(why),
+        })
     }
 
     fn final_grade(

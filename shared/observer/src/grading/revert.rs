@@ -4,7 +4,7 @@
 //! looks healthy or is silent. The failure shows at its callers and in the cluster's API.
 
 use super::rollout::Rollout;
-use super::sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict, are_pods_well};
+use super::sample::{HARMFUL_ERROR_RATIO_INCREASE, Harm, SampleVerdict, are_pods_well};
 use super::{HealthSample, IMPROVEMENT_RATIO, ServiceHealth, WatchedAction};
 use picket_core::anomaly::Symptom;
 use picket_core::cluster_problem::Impact;
@@ -73,10 +73,13 @@ impl WatchedAction {
         let is_mounted = (self.revert.as_ref())
             .is_some_and(|one| one.object.kind == "ConfigMap" && !one.needs_restart);
         let has_arrived = !is_mounted || waited_ms >= MOUNT_UPDATE_MS + FAULT_SHOWS_FOR_MS;
-        let harm =
-            (can_tell && has_arrived && !has_helped).then(|| find_harm(rollout, before, now));
+        // A target that was down, or that no request reached, counted none of those that were lost.
+        let was_measured =
+            before.api != ApiHealth::Problem(Impact::Down) && self.was_target_measured(before);
+        let harm = (can_tell && has_arrived && !has_helped)
+            .then(|| find_harm(rollout, before, now, was_measured));
         let (harm, report) = match harm.flatten() {
-            Some((why, report)) => (Some(why), report),
+            Some((why, report)) => (Some(Harm::Worse(why)), report),
             None => (None, report),
         };
         SampleVerdict {
@@ -127,6 +130,7 @@ fn find_harm(
     rollout: Rollout,
     before: &HealthSample,
     now: &HealthSample,
+    was_target_measured: bool,
 ) -> Option<(String, Option<(Timestamp, i64)>)> {
     let is_problem_worse = match (before.api, now.api) {
         (ApiHealth::Well, ApiHealth::Problem(now)) => now != Impact::AtRisk,
@@ -154,11 +158,10 @@ fn find_harm(
     let at_caller = callers.find_map(|(id, now)| {
         more_errors(
             format!("at its caller {id}: "),
-            before.callers.get(id)?,
+            before.callers.get(id).filter(|then| then.is_witness())?,
             now,
         )
     });
-    // A target that was down counted none of the requests that were lost.
-    let was_down = before.api == ApiHealth::Problem(Impact::Down);
-    at_caller.or(more_errors(String::new(), &before.target, &now.target).filter(|_| !was_down))
+    at_caller
+        .or(more_errors(String::new(), &before.target, &now.target).filter(|_| was_target_measured))
 }

@@ -12,14 +12,14 @@ use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 
 /// One crash may be a race with a dependency at start-up.
-const CRASHES_MIN: u32 = 2;
+pub(super) const CRASHES_MIN: u32 = 2;
 /// A rollout that has taken ready pods away may go without progress for this multiple of the
 /// workload's start-up time, and at least for the time that pulling an image can take.
 const STARTUP_FACTOR: i64 = 3;
 const PATIENCE_MS_MIN: i64 = 180_000;
 
 /// Pods must run at least this long to count as repaired without telemetry.
-const QUIET_MS_MIN: i64 = 60_000;
+pub(super) const QUIET_MS_MIN: i64 = 60_000;
 
 /// How far the pods of an action have come.
 #[derive(Copy, Clone, Debug, PartialEq)]

@@ -1,7 +1,7 @@
 //! Samples of service health, and the verdict that one sample gives on an action.
 
 use super::rollout::Rollout;
-use super::{ApiHealth, WatchedAction};
+use super::{ApiHealth, Outages, WatchedAction};
 use picket_core::anomaly::Symptom;
 use picket_core::harm::{BUDGET_BURNING, Degree, WORK_UNDONE, late_after_ms};
 use picket_core::ids::ServiceId;
@@ -60,6 +60,8 @@ pub struct HealthSample {
     pub is_amid_shared_fault: bool,
     /// Known only for a revert.
     pub api: ApiHealth,
+    /// Known only after the action.
+    pub outages: Outages,
 }
 
 /// Latency counts as harm if it exceeds this multiple of its value before the action.
@@ -182,10 +184,8 @@ impl ServiceHealth {
 
     /// Describes how the service is worse than before, or returns `None` if it is not.
     fn describe_deterioration(&self, before: &Self) -> Option<String> {
-        if let (Some(now), Some(before)) = (
-            self.error_ratio,
-            before.error_ratio.or(self.error_ratio_usual),
-        ) && now > before + HARMFUL_ERROR_RATIO_INCREASE
+        if let (Some(now), Some(before)) = (self.error_ratio, before.error_ratio)
+            && now > before + HARMFUL_ERROR_RATIO_INCREASE
         {
             return Some(format!(
                 "{:.1} % of requests fail, {:.1} % did before the action",
@@ -196,7 +196,7 @@ impl ServiceHealth {
         // A request that fails often ends sooner than one that is served.
         let failed_more = (self.error_ratio.zip(before.error_ratio))
             .is_some_and(|(now, before)| before > now + HARMFUL_ERROR_RATIO_INCREASE);
-        if let (Some(now), Some(before)) = (self.p95_s, before.p95_s.or(self.p95_usual_s))
+        if let (Some(now), Some(before)) = (self.p95_s, before.p95_s)
             && !failed_more
             && now > before * HARMFUL_LATENCY_FACTOR + NEGLIGIBLE_LATENCY_CHANGE_S
         {
@@ -210,12 +210,19 @@ impl ServiceHealth {
     }
 }
 
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Harm {
+    /// How the target or a caller is worse than before the action.
+    Worse(String),
+    /// How the target's requests fare, if nothing shows how they fared before.
+    Uncompared(String),
+}
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct SampleVerdict {
     /// Whether the target is healthy.
     pub healthy: bool,
-    /// How the target or a caller is worse than before the action.
-    pub harm: Option<String>,
+    pub harm: Option<Harm>,
     /// Whether the whole cluster is worse too, so that the action may not be the cause.
     pub common: bool,
     /// The time and interval (in ms) of the telemetry report that the verdict is based on; `None`
@@ -246,7 +253,7 @@ impl WatchedAction {
             && are_pods_well(rollout, now);
         let happened = self.describe_new_symptom(rollout, now);
         let harm = happened
-            .map(|why| (why, None))
+            .map(|why| (Harm::Worse(why), None))
             .or_else(|| self.find_request_harm(before, now));
         let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| {
             (Some(why), report)
@@ -291,7 +298,7 @@ impl WatchedAction {
         &self,
         before: &HealthSample,
         now: &HealthSample,
-    ) -> Option<(String, Option<(Timestamp, i64)>)> {
+    ) -> Option<(Harm, Option<(Timestamp, i64)>)> {
         // A pod that crashes measures none of the requests that it loses, so its figures look
         // better than it was.
         let is_comparable = !self.were_pods_broken() || now.target.is_out();
@@ -299,8 +306,23 @@ impl WatchedAction {
             return None;
         }
         let own = now.target.describe_deterioration(&before.target);
-        own.map(|why| (why, now.target.reported))
-            .or_else(|| find_harmed_caller(before, now))
+        let at_caller = find_harmed_caller(before, now);
+        let is_steady = before
+            .pods
+            .is_none_or(|(at, pods)| super::serves_steadily(&pods, at));
+        if is_steady && self.was_target_measured(before) {
+            let harm = own.map(|why| (why, now.target.reported)).or(at_caller);
+            return harm.map(|(why, report)| (Harm::Worse(why), report));
+        }
+        if let Some((why, report)) = at_caller {
+            return Some((Harm::Worse(why), report));
+        }
+        let is_newly_out = now.target.is_out() && !before.target.is_out();
+        (own.is_some() || is_newly_out).then(|| {
+            let figures = super::format_metrics(Some(&now.target));
+            let why = format!("requests fail or are slow{figures}");
+            (Harm::Uncompared(why), now.target.reported)
+        })
     }
 
     /// Returns whether each pod has as many requests as before a scale-up. Fewer pods would then do
@@ -335,16 +357,15 @@ pub(super) fn are_pods_well(rollout: Rollout, now: &HealthSample) -> bool {
 }
 
 /// Finds a caller that was healthy before the action and is worse now, and returns the reason with
-/// the caller's report. A caller that was unhealthy before proves nothing about the action.
+/// the caller's report. A caller that was unhealthy or silent before proves nothing about the action.
 fn find_harmed_caller(
     before: &HealthSample,
     now: &HealthSample,
 ) -> Option<(String, Option<(Timestamp, i64)>)> {
     now.callers.iter().find_map(|(service, health)| {
-        let then = before
-            .callers
-            .get(service)
-            .filter(|then| then.has_normal_latency() && then.has_normal_errors())?;
+        let then = before.callers.get(service).filter(|then| {
+            then.is_witness() && then.has_normal_latency() && then.has_normal_errors()
+        })?;
         health
             .describe_deterioration(then)
             .map(|why| (format!("at its caller {service}: {why}"), health.reported))

@@ -15,7 +15,7 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// A repair shows within this time after its rollout. A later recovery has another reason.
-const RECOVERY_MS_MAX: i64 = 120_000;
+pub(super) const RECOVERY_MS_MAX: i64 = 120_000;
 
 /// A new pod may first have to pull its image.
 const SLOW_START_MARGIN_MS: i64 = 60_000;
@@ -76,6 +76,11 @@ impl WatchedAction {
             && self
                 .suffering(now)
                 .all(|(_, then, now)| now.has_recovered_from(then))
+    }
+
+    pub(super) fn does_anyone_suffer(&self, now: &HealthSample) -> bool {
+        self.suffering(now)
+            .any(|(_, then, now)| now.is_reporting() && now.still_suffers(then))
     }
 
     /// A sample is healthy only if all sufferers are, and it counts only if all have reported again.

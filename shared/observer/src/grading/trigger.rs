@@ -47,7 +47,7 @@ impl WatchedAction {
             _ => {
                 !is_alert
                     || matches!(rollout, Rollout::InProgress { .. })
-                    || self.grade_crashes().is_some()
+                    || self.grade_harm(window_ms).is_some()
             }
         };
         if is_settled_by_health {

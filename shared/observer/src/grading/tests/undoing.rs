@@ -129,3 +129,71 @@ fn caller_that_served_nothing_before_is_no_reason_to_undo() {
         }
     }
 }
+
+/// Grades the rollback of a crashing workload. Another one is down until `down_s`, and the workload
+/// fails its requests until `fails_s`.
+fn grade_amid(outages: &Outages, down_s: i64, fails_s: i64) -> &'static str {
+    let before = sample(report(0, -300, 0.0), crashing(0, -20));
+    let grade = first_grade(rollback(Symptom::CrashLoop, before), |at_s| {
+        let mut sample = failing(at_s);
+        if at_s >= fails_s {
+            sample.target = report(at_s, at_s, 0.0);
+        }
+        if at_s < down_s {
+            sample.outages = outages.clone();
+        }
+        sample
+    });
+    grade.as_str()
+}
+
+#[test]
+fn workload_that_runs_again_is_repaired_although_a_dependency_is_down() {
+    let dependency = Outages {
+        dependency: Some(service("search")),
+        nearby: None,
+    };
+    let caller = Outages {
+        dependency: None,
+        nearby: Some(service("front")),
+    };
+    assert_eq!(grade_amid(&dependency, 900, 900), "recovered");
+    assert_eq!(grade_amid(&dependency, 30, 100), "recovered");
+    // The failures outlast the outage, or do not come from it.
+    assert_eq!(grade_amid(&dependency, 30, 900), "inconclusive");
+    assert_eq!(grade_amid(&caller, 900, 900), "inconclusive");
+}
+
+#[test]
+fn workload_without_requests_is_repaired_if_it_keeps_running_while_its_caller_is_down() {
+    for (runs_s, expected) in [(900, "recovered"), (40, "no_effect")] {
+        let before = sample(report(0, -10, 0.0), crashing(0, -5));
+        let grade = first_grade(rollback(Symptom::CrashLoop, before), |at_s| {
+            let pods = if at_s < runs_s {
+                pods(1)
+            } else {
+                crashing(0, at_s)
+            };
+            let mut sample = sample(report(at_s, -10, 0.0), pods);
+            sample.outages.nearby = Some(service("front"));
+            sample
+        });
+        assert_eq!(grade.as_str(), expected);
+    }
+}
+
+#[test]
+fn repair_is_not_undone_for_the_outage_of_a_dependency() {
+    for (symptom, expected) in [
+        (Symptom::ErrorRateHigh, "inconclusive"),
+        (Symptom::OverRequested, "regressed"),
+    ] {
+        let before = sample(report(0, 0, 0.2), pods(1));
+        let grade = first_grade(rollback(symptom, before), |at_s| {
+            let mut sample = failing(at_s);
+            sample.outages.dependency = Some(service("search"));
+            sample
+        });
+        assert_eq!(grade.as_str(), expected);
+    }
+}
