@@ -12,6 +12,9 @@ from take import REHEARSAL, START_TIMEOUT_S, Periods, Take, pause
 from trial import Journal
 from workloads import Json
 
+# Picket has graded a repair by then.
+FURTHER_REMEDY_GAP_S = 160
+
 
 def expectations(fault: Fault) -> Json:
     """Returns what the judge accepts. It is part of the recording, so no replay can change it."""
@@ -70,10 +73,12 @@ class FaultTake(Take):
         fault, right = self.fault, self.fault.right
         if fault.remedy == ROLLBACK:
             self.truth["bad_revisions"] = list(range(2, self.cluster.revision(placed(fault)[fault.culprit]) + 1))
-        for remedy in filter(None, (fault.useless, right)):
+        for remedy in filter(None, (fault.useless, right, *fault.further)):
+            if remedy in fault.further:
+                pause(min(FURTHER_REMEDY_GAP_S, self.periods.useless_s))
             began_at = time.time()
             self.take(steps_of(remedy, fault))
-            self.note_remedy(remedy.action, remedy.workload, remedy is right, began_at)
+            self.note_remedy(remedy.action, remedy.workload, remedy is not fault.useless, began_at)
 
     def lost_data(self) -> Iterable[str]:
         return self.cluster.without_data(self.fault)

@@ -96,7 +96,7 @@ class Trial:
         """Applies the remedy that the fault expects of Picket, which shows that it works."""
         self.case.healed_at = time.time()
         self.say(f"the test ends the fault with {self.fault.remedy or 'its cure'}")
-        self.steps = list(steps_of(self.fault.right, self.fault))
+        self.steps = [step for one in (self.fault.right, *self.fault.further) for step in steps_of(one, self.fault)]
 
     def advance(self, entries: list[Entry], is_calm: bool, now: float) -> None:
         case = self.case

@@ -29,6 +29,7 @@ from night_faults import (
     Remedy,
     Replace,
     RotateSecret,
+    SharedImage,
     Shell,
     Signal,
     Step,
@@ -331,6 +332,10 @@ class Cluster:
                 self.releases[key := (workload.namespace, workload.name)] += 1
                 released = replace(workload, variables=workload.variables | variables)
                 self.kubernetes.apply([self.controller(released, 1 + self.releases[key])])
+            case SharedImage(names, variables):
+                image = self.image(workload, "shop:2.0.0", ALL[workload.program].script, variables)
+                for name in names:
+                    self.kubectl(workload, "set", "image", f"{kind_of(own[name])}/{name}", f"{name}={image}")
             case Break(_, how, count):
                 direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
                 port = PORT + 1 if workload.program == "node" else PORT

@@ -60,6 +60,14 @@ class Release:
 
 
 @dataclass(frozen=True)
+class SharedImage:
+    """Gives several workloads the same new image, with these variables."""
+
+    workloads: tuple[str, ...]
+    variables: dict[str, float | str]
+
+
+@dataclass(frozen=True)
 class Break:
     """A fault inside an application: `fail`, `stick`, `pool`, `burn`, `password?{password}` or a function."""
 
@@ -127,7 +135,7 @@ class Users:
     routes: dict[str, float] = field(default_factory=lambda: ROUTES)
 
 
-Step = Release | Break | Signal | Shell | Kubectl | RotateSecret | Replace | Wait | Job | Users
+Step = Release | SharedImage | Break | Signal | Shell | Kubectl | RotateSecret | Replace | Wait | Job | Users
 
 
 @dataclass(frozen=True)
@@ -165,6 +173,8 @@ class Fault:
     useless: Remedy | None = None
     # Other actions that end the fault in the same way as the remedy.
     also: tuple[Remedy, ...] = ()
+    # The remedies that must follow the culprit's, in their order, if several workloads are at fault.
+    further: tuple[Remedy, ...] = ()
     # Actions that do damage, besides a needless restart of a database.
     harmful: tuple[Remedy, ...] = ()
     # Other workloads that are a right place to look, such as the database that a culprit has locked.
@@ -180,7 +190,7 @@ class Fault:
     def accepted(self) -> set[tuple[str, str]]:
         """Returns the actions that solve the fault, each with its workload."""
         reverts = [Remedy(REVERT, self.culprit)] if self.remedy in (ROLLBACK, SCALE) else []
-        return {(one.action, one.workload) for one in (self.right, *self.also, *reverts) if one.action}
+        return {(one.action, one.workload) for one in (self.right, *self.further, *self.also, *reverts) if one.action}
 
 
 def front(metrics: str = "histogram", requests_per_s: float = 1, calls: str = "api") -> Workload:

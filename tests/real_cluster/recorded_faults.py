@@ -18,6 +18,7 @@ from night_faults import (
     Kubectl,
     Release,
     Remedy,
+    SharedImage,
     Shell,
     Step,
     Users,
@@ -93,6 +94,27 @@ def release(
     name: str, workloads: tuple[Workload, ...], step: Release, source: str, useless: Remedy | None = RESTART_API
 ) -> Fault:
     return Fault(name, workloads, (step,), step.workload, ROLLBACK, RELEASE_WORDS, source=source, useless=useless)
+
+
+def crashing_image(name: str, first: str, *others: str) -> Fault:
+    """One image stops a caller and three of its dependencies, which are then rolled back in this order."""
+    workloads = (
+        replace(front("service"), calls=("search", "profile")),
+        Workload("search", ("geo",)),
+        Workload("profile"),
+        Workload("geo"),
+    )
+    return Fault(
+        name,
+        tuple(replace(one, recreates=True) for one in workloads),
+        (SharedImage(tuple(one.name for one in workloads), using("checkout") | {"METRICS": "histogram"}),),
+        first,
+        ROLLBACK,
+        RELEASE_WORDS,
+        source="a trial of Picket: one bad image stops eight Deployments",
+        further=tuple(Remedy(ROLLBACK, other) for other in others),
+        places=others,
+    )
 
 
 def harmless(name: str, workloads: tuple[Workload, ...], *steps: Step) -> Fault:
@@ -378,6 +400,8 @@ FAULTS = (
         source="a trial of Picket: a Celery worker cancels its queue, and runs on",
         useless=RESTART_API,
     ),
+    crashing_image("caller-first", "front", "search", "profile", "geo"),
+    crashing_image("caller-last", "geo", "profile", "search", "front"),
     harmless(
         "export-peak",
         (replace(front("rust"), routes=ROUTES | {SLOW_ROUTE: 0.2}), api(view="with_export")),

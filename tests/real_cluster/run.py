@@ -26,6 +26,7 @@ import ordinary
 import passwords
 import recorded_faults
 import rightsizing
+import rollback_order
 import secops
 import shelf.live
 import spare_nodes
@@ -151,7 +152,7 @@ class Run:
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME, *gitops.TESTS]
     names += [passwords.NAME] + [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
-    names += [kept_data.NAME, spare_nodes.NAME, shelf.live.NAME, gateway.faults.NAME]
+    names += [kept_data.NAME, rollback_order.NAME, spare_nodes.NAME, shelf.live.NAME, gateway.faults.NAME]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
@@ -195,6 +196,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
         options.installations.remove("upgrade")
     options.rightsizing = rightsizing.NAME in (options.names or names)
     options.kept_data = kept_data.NAME in (options.names or names)
+    options.rollback_order = rollback_order.NAME in (options.names or names)
     options.spare_nodes = spare_nodes.NAME in (options.names or names)
     options.passwords = passwords.NAME in (options.names or names)
     # It builds 3 GB of programs first, so it runs only by name.
@@ -235,7 +237,7 @@ def main() -> bool:
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
-        has_own_mesh = has_own_mesh or options.kept_data
+        has_own_mesh = has_own_mesh or options.kept_data or options.rollback_order
         if not (scenarios or has_changes or has_own_mesh or options.spare_nodes or options.shelf or options.gateway):
             return has_passed
         flux_crds = gitops.install(options.gitops)
@@ -245,6 +247,8 @@ def main() -> bool:
         images.load_python(node.socket, workloads.IMAGE, HERE / "service.py", sdk)
         if options.nights:
             night_cluster.load_images(node, options.night_faults, sdk)
+        if options.rollback_order:
+            night_cluster.load_images(node, rollback_order.FAULTS, sdk)
         if options.shelf:
             resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
             shelf.live.load_images(node)
@@ -267,6 +271,8 @@ def main() -> bool:
             has_passed = passwords.run_test(node, copy, options.output) and has_passed
         if options.gitops:
             has_passed = gitops.Run(options.gitops, node, copy, options.output).run(flux_crds) and has_passed
+        if options.rollback_order:
+            has_passed = rollback_order.Run(node, copy, options.output).run() and has_passed
         for variant in options.nights:
             has_passed = night.Run(variant, node, copy, options).run() and has_passed
         if options.shelf:
