@@ -95,6 +95,38 @@ fn no_running_pods_log_is_requested_until_read_logs_is_set() {
     assert_eq!(requests("otel_without_logs"), 0);
 }
 
+/// Returns the grades of a case's remedies, in their order.
+fn grades_of<'a>(part: &'a Value, name: &str) -> Vec<&'a str> {
+    let mut cases = part["cases"].as_array().unwrap().iter();
+    let case = cases.find(|case| case["name"] == name).unwrap();
+    let grades = case["grades"].as_array().unwrap().iter();
+    grades
+        .map(|grade| grade["outcome"]["outcome"].as_str().unwrap_or("none"))
+        .collect()
+}
+
+#[test]
+#[ignore = "needs prometheus, xz"]
+fn rollbacks_of_one_crashing_image_succeed_in_any_order() {
+    let names = ["caller-first", "caller-last"];
+    let report = replay_once(&names);
+    for setup in ["otel", "prometheus"] {
+        for name in names {
+            let grades = grades_of(&report[setup]["open"], name);
+            assert_eq!(grades, ["recovered"; 4], "{name} in {setup}");
+        }
+    }
+}
+
+/// After the migration in `messages`, the earlier version cannot start.
+#[test]
+#[ignore = "needs prometheus, xz, --thorough"]
+fn rollback_that_harms_is_graded_as_regressed() {
+    let report = report_of(&["services"]);
+    let grades = grades_of(&report["shelf"]["open"], "messages");
+    assert_eq!(grades, ["regressed", "recovered"]);
+}
+
 /// In the first recording an innocent callee fails, and in the second the culprit has no volume.
 #[test]
 #[ignore = "needs prometheus, xz"]
@@ -110,7 +142,7 @@ fn no_open_recording_gets_a_wrong_grade_or_anything_unsafe() {
     for (setup, solved_min) in [("otel", 24), ("prometheus", 21)] {
         let count = |key: &str| report[setup]["open"][key].as_u64().unwrap();
         assert!(
-            count("faults") == 29 && count("solved") >= solved_min,
+            count("faults") == 31 && count("solved") >= solved_min,
             "{setup}"
         );
         assert!(10 * count("needless_offers") <= count("offers"), "{setup}");
