@@ -9,6 +9,7 @@ use anyhow::{Context as _, bail};
 use picket_coordinator::backup::{self, Backup, NewGroupOptions};
 use picket_coordinator::pki;
 use picket_coordinator::tls::TlsIdentity;
+use picket_core::access::AccessChange;
 use picket_core::coordination::{Command, CoordinatorStatus};
 use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;
@@ -125,6 +126,9 @@ pub struct RestoreOptions {
 enum RestoreCommand {
     /// Show what must still happen after a restore before `picket resume` can release STOP.
     Status,
+    /// Put the backup's role bindings and joined clusters in force. First remove those that you had
+    /// removed after the backup was taken.
+    Confirm,
     /// Finish the restore without the lost journal of a cluster's actuator. The results of its
     /// actions become unknown.
     Waive {
@@ -144,6 +148,10 @@ enum RestoreCommand {
 pub async fn restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
     match &options.command {
         Some(RestoreCommand::Status) => {
+            print_status(&user_client(wiring)?.status().await?, options.json)
+        }
+        Some(RestoreCommand::Confirm) => {
+            super::submit_as_user(wiring, AccessChange::ConfirmRestoredAccess.into()).await?;
             print_status(&user_client(wiring)?.status().await?, options.json)
         }
         Some(RestoreCommand::Waive { cluster, why }) => {
@@ -232,6 +240,7 @@ fn print_status(status: &CoordinatorStatus, json: bool) -> anyhow::Result<()> {
         journals_missing,
         unknown_acts,
         unknown_acts_total,
+        is_access_unconfirmed,
     }) = &status.restore
     else {
         println!(
@@ -251,6 +260,13 @@ fn print_status(status: &CoordinatorStatus, json: bool) -> anyhow::Result<()> {
             .join(", ")
     };
     let mut is_ready = true;
+    if *is_access_unconfirmed {
+        is_ready = false;
+        println!(
+            "- roles and joined clusters are suspended: check `picket role ls` and `picket cluster \
+             ls`, remove what you had removed after the backup, and run `picket restore confirm`"
+        );
+    }
     if !fences_missing.is_empty() {
         is_ready = false;
         println!(

@@ -204,6 +204,8 @@ def restore(fleet: Fleet) -> None:
     hub.upgrade({"restore": {"from": "/backups/latest.backup", "epoch": 1}}, "--no-hooks")
     hub.kubectl("delete", "pod", "--selector=app.kubernetes.io/component=coordinator")
     hub.wait_until_ready()
+    eventually(lambda: hub.certified("restore", "status")["restore"].get("is_access_unconfirmed"), 120, "the restore")
+    hub.certified("restore", "confirm")
 
     def is_complete() -> bool:
         status = hub.certified("restore", "status")

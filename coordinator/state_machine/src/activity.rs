@@ -207,6 +207,7 @@ fn describe_access_change(state: &State, change: &AccessChange) -> (&'static str
         C::RejectRequest { request } => ("reject_request", request.clone()),
         C::GrantAssist { cluster, .. } => ("grant_assist", cluster.to_string()),
         C::RevokeAssist { cluster, .. } => ("revoke_assist", cluster.to_string()),
+        C::ConfirmRestoredAccess => ("confirm_restored_access", String::new()),
         C::RestoreAutonomy { why, .. } => {
             let what = HeldAutonomy::list(&taken::still_missing(state));
             return ("restore_autonomy", String::new(), format!("{why} ({what})"));

@@ -314,6 +314,10 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
 pub(crate) fn raise_rule_level(state: &mut State, level: u16) -> Reply {
     registry::upgrade_manifests(state, RuleLevel(level));
     facts::follow_new_level(state, RuleLevel(level));
-    state.rule_level = state.rule_level.max(RuleLevel(level));
+    let before = state.rule_level;
+    state.rule_level = before.max(RuleLevel(level));
+    if before < RuleLevel::APPROVAL_REASONS {
+        crate::restore_gate::suspend_access(state);
+    }
     Reply::Done
 }

@@ -97,6 +97,7 @@ impl RuleLevel {
     /// A proposal says why it needs approval, and keeps the severity of its incident. A safeguard
     /// that is edited in the configuration applies if it is stricter. An action that erases or
     /// endangers data needs approval, and a revert answers to the safeguards of all who use its object.
+    /// A restore suspends roles and joined clusters until an admin confirms them.
     pub const APPROVAL_REASONS: Self = Self(25);
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self::APPROVAL_REASONS;
@@ -114,6 +115,7 @@ impl RuleLevel {
             _ if names_steering(command) => Self::STEERING,
             _ if names_selectors(command) => Self::SELECTORS,
             _ if names_mitigation(command) => Self::MITIGATIONS,
+            _ if roles::confirms_restored_access(command) => Self::APPROVAL_REASONS,
             Command::ShareClusters { .. } => Self::EIGHTEENTH,
             _ if names_own_gate_or_restoring(command) => Self::SEVENTEENTH,
             Command::Note { .. } => Self::SIXTEENTH,

@@ -197,6 +197,7 @@ fn need_of_access_change(change: &AccessChange) -> Need {
         | AccessChange::RevokeRole { .. }
         | AccessChange::GrantFirstAdmin { .. }
         | AccessChange::SetSecondAdmin { .. }
+        | AccessChange::ConfirmRestoredAccess
         | AccessChange::RejectRequest { .. } => Need::for_mesh(Permission::Administer),
     }
 }
@@ -209,7 +210,9 @@ pub(crate) fn check(state: &State, who: &Principal, need: &Need) -> Result<(), V
     let outside = targets
         .find(|target| !access.may(permission, target))
         .filter(|_| !is_planted(Fault::RoleScopeIgnored));
-    let why = if access.role().is_none() {
+    let why = if access.role().is_none() && state.access.bindings.suspended_by.is_some() {
+        wording.access_unconfirmed()
+    } else if access.role().is_none() {
         wording.no_role(who)
     } else if !access.kind.can_have(permission) {
         wording.needs_signed_in_person(who)

@@ -6,6 +6,7 @@
 //! - The new group has a higher `restore_epoch`, which puts its tokens, epochs, ids and revisions
 //!   above all earlier ones.
 //! - Nothing that could act without an operator is restored.
+//! - The role bindings and the joined clusters are suspended until an admin confirms them.
 //! - No action is claimed or undone until every target is fenced at the new epoch, every actuator's
 //!   journal was read or waived, the longest cooldown and `act_deadline` have passed, and an
 //!   operator has released the restore.
@@ -18,7 +19,9 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::token::{FencingTokenCounter, RESTORE_EPOCH_MAX};
-use crate::{bounds, confinement, fences, fleet, lease, ledger, report, standing, stop, taken};
+use crate::{
+    bounds, confinement, fences, fleet, lease, ledger, report, restore_gate, standing, stop, taken,
+};
 use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::LimitRule;
@@ -117,6 +120,7 @@ impl State {
             unknown: Vec::new(),
             unknown_total: 0,
         });
+        restore_gate::suspend_access(state);
         for book in state.clusters.values_mut() {
             book.observer_epoch = 0;
             book.actuator_epoch = 0;

@@ -3,6 +3,7 @@
 
 use crate::data::restore::JournalStatus;
 use crate::fences;
+use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
@@ -24,6 +25,21 @@ pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
     Some(Violation::new(LimitRule::Restoring, None, why))
 }
 
+/// Suspends the access that a pending restore has brought back, if there is any. A backup of an
+/// earlier rule level gets here again when its new group raises the level.
+pub(crate) fn suspend_access(state: &mut State) {
+    let has_joined = state
+        .fleet
+        .members
+        .values()
+        .any(|member| member.keys.is_some());
+    let has_access = has_joined || !state.access.bindings.all.is_empty();
+    if has_access && state.rule_level() >= RuleLevel::APPROVAL_REASONS {
+        state.access.bindings.suspended_by =
+            state.restore.as_ref().map(|restore| restore.by.clone());
+    }
+}
+
 /// Returns the conditions that must still be met before an operator can end the restore.
 pub(crate) fn unmet_conditions(state: &State) -> Vec<Message> {
     let Some(view) = restore_view(state) else {
@@ -37,6 +53,9 @@ pub(crate) fn unmet_conditions(state: &State) -> Vec<Message> {
             .join(", ")
     };
     let mut missing = Vec::new();
+    if view.is_access_unconfirmed {
+        missing.push(state.wording().access_unconfirmed());
+    }
     if !view.fences_missing.is_empty() {
         missing.push(state.wording().fences_missing(names(&view.fences_missing)));
     }
@@ -68,6 +87,7 @@ pub(crate) fn restore_view(state: &State) -> Option<RestoreView> {
         journals_missing: journals.map(|(cluster, _)| cluster.clone()).collect(),
         unknown_acts: restore.unknown.clone(),
         unknown_acts_total: restore.unknown_total,
+        is_access_unconfirmed: state.access.bindings.suspended_by.is_some(),
     })
 }
 

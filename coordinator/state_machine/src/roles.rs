@@ -65,6 +65,11 @@ pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
         || leased_scopes(command).iter().any(Scope::is_election)
 }
 
+/// Returns true if the command ends the suspension that a restore begins.
+pub(crate) fn confirms_restored_access(command: &Command) -> bool {
+    matches!(command, Command::ChangeAccess { change } if **change == AccessChange::ConfirmRestoredAccess)
+}
+
 /// Returns the scopes that a command about leases names.
 pub(crate) fn leased_scopes(command: &Command) -> &[Scope] {
     match command {
@@ -152,6 +157,10 @@ pub(crate) fn change_access(
         AccessChange::RestoreAutonomy { stop_epoch, why } => {
             taken::restore(state, who, *stop_epoch, why)
         }
+        AccessChange::ConfirmRestoredAccess => {
+            state.access.bindings.suspended_by = None;
+            Reply::Done
+        }
     }
 }
 
@@ -188,7 +197,7 @@ fn grant_first_admin(state: &mut State, name: &str) -> Reply {
     Reply::Done
 }
 
-/// Refuses what rule level 8 introduced while that level is not in force.
+/// Refuses a command about access while the rule level that introduced it is not in force.
 pub(crate) fn check_in_force(
     state: &State,
     sender: &Principal,
@@ -196,6 +205,10 @@ pub(crate) fn check_in_force(
 ) -> Result<(), Violation> {
     if state.rule_level() < RuleLevel::EIGHTH && is_needed_for(sender, command) {
         let why = state.wording().roles_not_in_force();
+        return Err(Violation::new(LimitRule::NotAllowed, None, why));
+    }
+    if state.rule_level() < RuleLevel::APPROVAL_REASONS && confirms_restored_access(command) {
+        let why = state.wording().access_confirmation_not_in_force();
         return Err(Violation::new(LimitRule::NotAllowed, None, why));
     }
     Ok(())

@@ -373,7 +373,7 @@ fn check_access_change(change: &AccessChange) -> Result<(), Violation> {
         AccessChange::RestoreAutonomy { why, .. } => {
             check_length("the reason", why, TEXT_BYTES_MAX)
         }
-        AccessChange::SetSecondAdmin { .. } => Ok(()),
+        AccessChange::SetSecondAdmin { .. } | AccessChange::ConfirmRestoredAccess => Ok(()),
     }
 }
 

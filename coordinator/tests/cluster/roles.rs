@@ -282,6 +282,10 @@ fn commands_and_who_may(mesh: &Mesh, in_force: &Policy) -> Vec<(Command, &'stati
             "admin",
         ),
         (
+            access(json!({"change": "confirm_restored_access"})),
+            "admin service",
+        ),
+        (
             access(json!({"change": "revoke_assist", "cluster": "east", "agent": "finops"})),
             "operator admin finops service",
         ),

@@ -466,12 +466,42 @@ fn seventh_level_knows_no_roles() {
 
 #[test]
 fn restore_revives_no_role_before_an_admin_confirms_it() {
-    let mut w = world_with_admins(demo_settings());
-    let params = RestoreParams {
-        by: human(),
-        restore_epoch: 1,
-        at: w.now,
-    };
-    w.replace_state(w.state.clone().restore(&params).unwrap());
-    assert_eq!(w.state.access_of(&user("ada")).role(), None);
+    let newest = RuleLevel::NEWEST.0;
+    for level in [RuleLevel::SUGGESTIONS.0, newest] {
+        let mut w = World::new();
+        w.replace_state(crate::State::new(demo_settings()));
+        w.send(&Principal::Node(1), Command::RaiseRules { level });
+        // No certificate of this mesh is an admin any more.
+        w.send(&human(), grant("user:ada", Role::Admin));
+        w.send(&human(), grant("user:lee", Role::Admin));
+        let narrow = grant("human:kim", Role::Viewer);
+        assert_eq!(w.send(&user("ada"), narrow), Reply::Done);
+        let params = RestoreParams {
+            by: human(),
+            restore_epoch: 1,
+            at: w.now,
+        };
+        w.replace_state(w.state.clone().restore(&params).unwrap());
+        w.send(&Principal::Node(1), Command::RaiseRules { level: newest });
+        let roles = |w: &World| {
+            [user("ada"), user("lee"), human()].map(|who| w.state.access_of(&who).role())
+        };
+        assert_eq!(roles(&w), [None, None, Some(Role::Admin)]);
+        let confirm = || Command::from(AccessChange::ConfirmRestoredAccess);
+        assert_eq!(refusal_rules(w.send(&user("lee"), confirm())), [L::Role]);
+        w.advance_ms(24 * 3_600_000);
+        assert_eq!(refusal_rules(w.resume()), [L::Restoring]);
+
+        assert_eq!(
+            w.send(&human(), revoke("user:lee", Role::Admin)),
+            Reply::Done
+        );
+        assert_eq!(w.send(&human(), confirm()), Reply::Done);
+        assert_eq!(roles(&w), [Some(Role::Admin), None, Some(Role::Viewer)]);
+        let stop_epoch = w.stop_epoch();
+        assert_eq!(
+            w.send(&user("ada"), Command::Resume { stop_epoch }),
+            Reply::Done
+        );
+    }
 }

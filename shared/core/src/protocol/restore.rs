@@ -47,4 +47,7 @@ pub struct RestoreView {
     /// Total number of journaled actions that are missing from the backup. `unknown_acts` lists
     /// only the first ones.
     pub unknown_acts_total: u64,
+    /// True until an admin confirms the backup's role bindings and joined clusters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_access_unconfirmed: bool,
 }

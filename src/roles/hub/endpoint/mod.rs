@@ -87,12 +87,20 @@ impl Hub {
     /// Returns an error if the coordinator does not answer. The last list then stays, so that
     /// telemetry and pages outlast a lost quorum.
     pub async fn follow_fleet(&self) -> PortResult<()> {
-        let fleet = self.coordinator.status().await?.fleet;
+        let status = self.coordinator.status().await?;
+        let is_unconfirmed = status
+            .restore
+            .is_some_and(|restore| restore.is_access_unconfirmed);
         let before = self.members.borrow().clone();
         let mut members = Members::new();
-        for (cluster, listed) in fleet.members {
+        for (cluster, listed) in status.fleet.members {
             let Some(keys) = listed.keys else { continue };
             let known = before.get(&cluster).filter(|known| known.keys == keys);
+            // A restored backup may list a cluster that was removed since. The last list is newer,
+            // so the clusters in it keep their telemetry and their pages.
+            if is_unconfirmed && known.is_none() {
+                continue;
+            }
             let member = known.cloned().unwrap_or_else(|| self.admit(&cluster, keys));
             let open = CONNECTIONS_PER_CLUSTER_MAX - member.connections.available_permits();
             record_connections(&cluster, open);

@@ -124,6 +124,10 @@ impl CheckedWorld {
                     }
                 }
                 self.raise_fence();
+                if self.w.state.roles().bindings.suspended_by.is_some() {
+                    let confirm = picket_core::access::AccessChange::ConfirmRestoredAccess;
+                    assert_eq!(self.w.send(&human(), confirm.into()), Reply::Done);
+                }
                 self.w.advance_ms(16 * 60_000);
                 assert_eq!(self.w.resume(), Reply::Done);
                 for agent in AgentKind::ALL {

@@ -36,6 +36,7 @@ impl FakePorts {
         ledger.entries.clear();
         ledger.status.restore_epoch = epoch;
         ledger.status.restore = Some(RestoreView {
+            is_access_unconfirmed: false,
             by: "human:kim".into(),
             since: Timestamp(0),
             ready_at: Timestamp(0),

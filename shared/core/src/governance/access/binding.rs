@@ -290,6 +290,11 @@ pub struct Bindings {
     /// The names of the certificates that have only what their bindings give. A name stays here
     /// when its last binding is revoked, because revoking a role must not make an admin.
     pub narrowed: BTreeSet<String>,
+    /// Set from a restore until an admin confirms the bindings, because some may have been revoked
+    /// after the backup. Meanwhile none is in force, and this certificate, `human:NAME`, is an
+    /// admin, so that somebody can confirm them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspended_by: Option<String>,
 }
 
 impl Bindings {
@@ -299,11 +304,19 @@ impl Bindings {
         self.access_by(who, super::is_same_user_name)
     }
 
+    /// Returns true if a binding names the caller, even while the bindings are suspended.
+    #[must_use]
+    pub fn binds(&self, who: &Principal) -> bool {
+        let mut subjects = self.all.iter().map(|binding| &binding.subject);
+        subjects.any(|subject| subject.includes(who, super::is_same_user_name))
+    }
+
     /// Like [`Self::access_of`], with another comparison of users' names.
     #[must_use]
     pub fn access_by(&self, who: &Principal, is_same: fn(&str, &str) -> bool) -> Access {
+        let has_restored = || self.suspended_by == Some(who.to_string());
         let (kind, implicit) = match who {
-            Principal::Human(name) if self.narrowed.contains(name) => {
+            Principal::Human(name) if self.narrowed.contains(name) && !has_restored() => {
                 (CallerKind::Certificate, None)
             }
             Principal::Human(_) => (CallerKind::Certificate, Some(Role::Admin)),
@@ -328,6 +341,7 @@ impl Bindings {
                 role,
                 scope: AccessScope::of_certificate(who),
             }],
+            None if self.suspended_by.is_some() => Vec::new(),
             None => {
                 let own = self
                     .all

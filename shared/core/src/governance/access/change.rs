@@ -73,6 +73,8 @@ pub enum AccessChange {
         /// The reason to record.
         why: String,
     },
+    /// Admin: puts the bindings and the joined clusters of a restored backup in force.
+    ConfirmRestoredAccess,
 }
 
 impl From<AccessChange> for Command {
@@ -158,6 +160,7 @@ impl AccessChange {
             Self::RestoreAutonomy { why, .. } => {
                 format!("restore the phases and grants that STOP took: {why}")
             }
+            Self::ConfirmRestoredAccess => "confirm the restored roles and clusters".to_owned(),
         }
     }
 }

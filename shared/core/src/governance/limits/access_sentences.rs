@@ -5,6 +5,13 @@ messages! {
     no_role(who) {
         current: "{who} has no role: an admin can give one with `picket role grant`",
     }
+    access_unconfirmed() {
+        current: "the backup's roles and joined clusters are suspended until an admin runs `picket \
+            restore confirm` with a certificate",
+    }
+    access_confirmation_not_in_force() {
+        current: "a restore can be confirmed once all coordinator nodes are upgraded",
+    }
     role_too_low(who, role, target) { current: "{who} needs the role {role} for {target}" }
     outside_role(who) { current: "this concerns a namespace or agent outside the roles of {who}" }
     needs_signed_in_person(who) {
