@@ -19,7 +19,7 @@ impl AccountFile {
     pub(crate) fn open(path: PathBuf) -> Result<Self, Failure> {
         let read = match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| error.to_string()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Accounts::default()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Accounts::new()),
             Err(error) => Err(error.to_string()),
         };
         let accounts = read.map_err(|why| {

@@ -1,5 +1,6 @@
 //! Local users, tokens and sessions. It holds hashes, and no secret.
 
+mod addresses;
 mod read_only;
 
 pub(crate) use read_only::Rights;
@@ -7,6 +8,8 @@ pub(crate) use read_only::Rights;
 use crate::api::{self, NewServiceToken, NewUser, Secret};
 use crate::failure::Failure;
 use crate::secret::{self, PasswordHash};
+use addresses::InheritedProvider;
+use picket_core::config::IdentityProvider;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -108,9 +111,28 @@ pub(crate) struct Accounts {
     sessions: BTreeMap<String, OpenSession>,
     /// True once the first admin has a password, or was removed.
     pub is_set_up: bool,
+    /// `None` in a file of release 0.1.0.
+    inherited: Option<InheritedProvider>,
 }
 
 impl Accounts {
+    /// Returns the accounts of a new installation.
+    pub(crate) fn new() -> Self {
+        Self {
+            inherited: Some(InheritedProvider::default()),
+            ..Self::default()
+        }
+    }
+
+    /// Adds what a file of release 0.1.0 lacks.
+    pub(crate) fn upgrade(&mut self, provider: &IdentityProvider, now: Timestamp) {
+        self.inherited
+            .get_or_insert_with(|| InheritedProvider::of(provider));
+        for token in self.read_only_tokens.values_mut() {
+            token.owner_seen_at.get_or_insert(now);
+        }
+    }
+
     /// Adds a user without a password, and returns the code of the one-time link.
     pub(crate) fn add_user(
         &mut self,
@@ -156,7 +178,8 @@ impl Accounts {
     /// Removes a local user, and ends the sessions of a local or provider's user of that name.
     pub(crate) fn remove_user(&mut self, name: &str) -> Result<(), Failure> {
         let had_session = self.end_sessions(|identity| identity.name == name);
-        if self.users.remove(name).is_none() && !had_session {
+        let had_address = self.release_address(name);
+        if self.users.remove(name).is_none() && !had_session && !had_address {
             return Err(no_user(name));
         }
         self.is_set_up |= name == FIRST_ADMIN;

@@ -215,13 +215,29 @@ async fn redeem(service: &SignInService, visit: &Visit) -> Result<Response, Fail
         .await
         .map_err(provider_failure)?;
     // This holds with local users switched off, too, because their bindings remain.
-    if service.accounts.read(|all| all.has_user(&user.name)) {
+    if service
+        .accounts
+        .read(|all| all.has_user(&user.identity.name))
+    {
         return Err(Failure::forbidden(format!(
             "A local user has the name {}, so the provider's user cannot sign in with it.",
-            user.name
+            user.identity.name
         )));
     }
-    let done = fulfil(service, visit, attempt.purpose, user).await;
+    let settings = &service.settings.sign_in.provider;
+    // This comes before the check of roles, so that a lost group leaves the user's tokens, too.
+    service.accounts.change(|all| {
+        all.check_address(&user, settings)?;
+        all.renew_read_only_tokens(&user.identity, now);
+        Ok(())
+    })?;
+    let done = fulfil(service, visit, attempt.purpose, user.identity.clone()).await;
+    if done.is_ok() {
+        service.accounts.change(|all| {
+            all.reserve_address(&user, settings);
+            Ok(())
+        })?;
+    }
     done.map_err(|mut failure| {
         if lacks_groups && failure.status == StatusCode::FORBIDDEN {
             failure.why += " The provider left your groups out, because there are too many. In Entra, send only \

@@ -91,9 +91,19 @@ impl Identity {
         })
     }
 
+    /// A role that a restore has suspended counts, so that the restore ends no session or token.
     pub(crate) fn has_role(&self, roles: &RolesView) -> bool {
-        let access = roles.bindings.access_of(&self.principal());
-        access.role().is_some()
+        roles.bindings.binds(&self.principal())
+    }
+
+    /// Returns the reason if the user has no role in force.
+    fn refusal(&self, roles: &RolesView) -> Option<String> {
+        if roles.bindings.suspended_by.is_some() {
+            let why = "Picket was restored from a backup. All roles are suspended until an admin \
+                       runs `picket restore confirm` with a certificate.";
+            return Some(why.to_owned());
+        }
+        (!self.has_role(roles)).then(|| self.why_no_access())
     }
 
     fn why_no_access(&self) -> String {
@@ -149,9 +159,10 @@ impl SignInService {
             Source::Local => !service.has_local_users(),
             _ => service.provider.is_none(),
         };
-        service
-            .accounts
-            .change(|accounts| Ok(accounts.end_sessions(is_switched_off)))?;
+        service.accounts.change(|accounts| {
+            accounts.upgrade(&service.settings.sign_in.provider, service.now());
+            Ok(accounts.end_sessions(is_switched_off))
+        })?;
         service.offer_first_admin()?;
         Ok(service)
     }
@@ -258,23 +269,20 @@ impl SignInService {
             .credential()
             .ok_or_else(|| Failure::signed_out("You are not signed in."))?;
         let (hash, now) = (secret::hash(credential), self.now());
-        let found = self.accounts.read(|all| match all.session(&hash, now) {
-            Some(session) => Some((session, Rights::All)),
+        let (session, rights) = self.accounts.read(|all| match all.session(&hash, now) {
+            Some(session) => Ok((session, Rights::All)),
             None => all.read_only_session(&hash, now),
-        });
-        let (session, rights) = found.ok_or_else(|| {
-            Failure::signed_out("The session has ended, or the token is not valid. Sign in again.")
         })?;
         let identity = &session.identity;
         // While no roles are known, the coordinator's own check is the only one.
         let seems_allowed = self
             .known_roles()
-            .is_none_or(|roles| identity.has_role(&roles));
+            .is_none_or(|roles| identity.refusal(&roles).is_none());
         if !seems_allowed {
             // The role may be newer than the last reading.
             let roles = self.read_roles().await?;
-            if !identity.has_role(&roles) {
-                return Err(Failure::signed_out(identity.why_no_access()));
+            if let Some(why) = identity.refusal(&roles) {
+                return Err(Failure::signed_out(why));
             }
         }
         Ok((session, rights))
@@ -285,8 +293,8 @@ impl SignInService {
         // Users must be able to sign in and see that the coordinator is down.
         let roles = self.read_roles().await;
         let roles = roles.or_else(|failure| self.known_roles().ok_or(failure))?;
-        if !identity.has_role(&roles) {
-            return Err(Failure::forbidden(identity.why_no_access()));
+        if let Some(why) = identity.refusal(&roles) {
+            return Err(Failure::forbidden(why));
         }
         self.picket_token(&identity, &Rights::All)?;
         let (now, user) = (self.now(), identity.principal());

@@ -1,23 +1,29 @@
 //! The tokens with which a user lets a program read in their name, and perhaps suggest actions.
 
 use super::{
-    Accounts, DAY_MS, ExpiringHash, Identity, OpenSession, SERVICE_TOKEN_PREFIX, check_name,
-    check_room,
+    Accounts, DAY_MS, ExpiringHash, Identity, OpenSession, SERVICE_TOKEN_PREFIX, Source,
+    check_name, check_room,
 };
 use crate::api::{NewServiceToken, Secret, ServiceToken};
 use crate::failure::Failure;
 use crate::secret;
+use picket_core::access::is_same_user_name;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// It bounds how long a token keeps a group that the provider has taken away.
 const LIFETIME_MAX_DAYS: i64 = 90;
+/// Only a sign-in shows that the provider still knows a user, and with which groups. Somebody who
+/// is at work signs in at least once in this time.
+const ABSENCE_MAX_DAYS: i64 = 7;
 const PER_USER_MAX: usize = 8;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct ReadOnlyToken {
     token: ExpiringHash,
     pub(super) owner: Identity,
+    /// The token's creation, or its owner's last sign-in. Release 0.1.0 did not store it.
+    #[serde(default)]
+    pub(super) owner_seen_at: Option<Timestamp>,
     /// An earlier release ignores this, and lets the token only read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     may_suggest: bool,
@@ -67,6 +73,7 @@ impl Accounts {
             ReadOnlyToken {
                 token,
                 owner,
+                owner_seen_at: Some(now),
                 may_suggest,
             },
         );
@@ -102,20 +109,42 @@ impl Accounts {
         Ok(())
     }
 
+    /// Gives a user's tokens the groups that the provider has just sent, and a new week.
+    pub(crate) fn renew_read_only_tokens(&mut self, user: &Identity, now: Timestamp) {
+        for token in self.read_only_tokens.values_mut() {
+            if token.owner.source == user.source && is_same_user_name(&token.owner.name, &user.name)
+            {
+                token.owner.groups.clone_from(&user.groups);
+                token.owner_seen_at = Some(now);
+            }
+        }
+    }
+
     /// Returns the owner of the read-only token whose secret has this hash.
     pub(crate) fn read_only_session(
         &self,
         hash: &str,
         now: Timestamp,
-    ) -> Option<(OpenSession, Rights)> {
+    ) -> Result<(OpenSession, Rights), Failure> {
         let mut all = self.read_only_tokens.iter();
-        let (name, found) = all.find(|(_, known)| known.token.accepts(hash, now))?;
+        let found = all.find(|(_, known)| known.token.accepts(hash, now));
+        let (name, found) = found.ok_or_else(|| {
+            Failure::signed_out("The session has ended, or the token is not valid. Sign in again.")
+        })?;
+        let is_recent = |seen_at| now.since_ms(seen_at) <= ABSENCE_MAX_DAYS * DAY_MS;
+        if found.owner.source == Source::Provider && !found.owner_seen_at.is_some_and(is_recent) {
+            return Err(Failure::signed_out(format!(
+                "{} has not signed in for {ABSENCE_MAX_DAYS} days. The token works again after a \
+                 sign-in to the dashboard.",
+                found.owner.name
+            )));
+        }
         let session = OpenSession {
             identity: found.owner.clone(),
             expires_at: found.token.expires_at,
         };
         let name = name.rsplit('/').next().filter(|_| found.may_suggest);
-        Some((
+        Ok((
             session,
             name.map_or(Rights::Read, |name| Rights::Suggest(name.to_owned())),
         ))

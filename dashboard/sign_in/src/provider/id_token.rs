@@ -1,5 +1,6 @@
 //! Checks an ID token (OpenID Connect Core 1.0, 3.1.3.7), and reads a user from its claims.
 
+use super::ProviderUser;
 use crate::accounts::{Identity, Source};
 use crate::secret::decode;
 use picket_core::config::IdentityProvider;
@@ -139,7 +140,7 @@ pub(super) fn identity(
     token: &Value,
     user_info: Option<&Value>,
     settings: &IdentityProvider,
-) -> Result<Identity, String> {
+) -> Result<ProviderUser, String> {
     if user_info.is_some_and(|info| info["sub"] != token["sub"]) {
         return Err("UserInfo describes another user than the ID token".to_owned());
     }
@@ -152,22 +153,28 @@ pub(super) fn identity(
              scopes"
         )
     })?;
-    let is_unverified = |claims: &Value| {
-        let verified = &claims["email_verified"];
-        verified.as_bool() == Some(false) || verified.as_str() == Some("false")
+    // Some providers send the claim as text.
+    let says = |claims: &Value, verified: bool| {
+        let claim = &claims["email_verified"];
+        claim.as_bool() == Some(verified) || claim.as_str() == Some(&verified.to_string())
     };
-    if name_claim == "email" && !settings.trust_unverified_addresses && sources().any(is_unverified)
-    {
+    let needs_verification = name_claim == "email" && !settings.trust_unverified_addresses;
+    if needs_verification && sources().any(|claims| says(claims, false)) {
         return Err(format!(
             "the provider has not verified the address {name}; if users cannot choose their own \
              address there, set sign_in.provider.trust_unverified_addresses, or else another name_claim"
         ));
     }
     let groups = find(&settings.groups_claim).map(texts).unwrap_or_default();
-    Ok(Identity {
-        name: name.to_owned(),
-        groups: groups.into_iter().map(str::to_owned).collect(),
-        source: Source::Provider,
+    let is_verified = sources().any(|claims| claims["email"] == name && says(claims, true));
+    Ok(ProviderUser {
+        identity: Identity {
+            name: name.to_owned(),
+            groups: groups.into_iter().map(str::to_owned).collect(),
+            source: Source::Provider,
+        },
+        subject: token["sub"].as_str().unwrap_or_default().to_owned(),
+        lacks_verification: needs_verification && !is_verified,
     })
 }
 
@@ -260,13 +267,35 @@ mod tests {
     }
 
     #[test]
+    fn verification_counts_only_for_the_address_beside_it() {
+        let token = json!({ "email": "kim@example.com" });
+        for (info, lacks_verification) in [
+            (
+                json!({ "email": "kim@example.com", "email_verified": "true" }),
+                false,
+            ),
+            (
+                json!({ "email": "lee@example.com", "email_verified": true }),
+                true,
+            ),
+            (
+                json!({ "email": "kim@example.com", "email_verified": 0 }),
+                true,
+            ),
+        ] {
+            let user = identity(&token, Some(&info), &IdentityProvider::default()).unwrap();
+            assert_eq!(user.lacks_verification, lacks_verification, "{info}");
+        }
+    }
+
+    #[test]
     fn reads_groups_from_the_token_before_user_info() {
         let groups = |groups_claim: &str, token: Value, info: Value| {
             let settings = IdentityProvider {
                 groups_claim: groups_claim.to_owned(),
                 ..IdentityProvider::default()
             };
-            identity(&token, Some(&info), &settings).map(|user| user.groups.join(","))
+            identity(&token, Some(&info), &settings).map(|user| user.identity.groups.join(","))
         };
         let info = || json!({ "email": "kim@example.com", "groups": ["b", "c"] });
         for (name, token, expected) in [

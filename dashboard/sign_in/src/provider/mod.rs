@@ -42,6 +42,15 @@ struct Metadata {
     token_endpoint_auth_methods_supported: Vec<String>,
 }
 
+/// A user as the provider describes them.
+pub(crate) struct ProviderUser {
+    pub identity: Identity,
+    /// The provider's id of the account, which its user cannot choose.
+    pub subject: String,
+    /// True if the name is an address, and neither the provider nor the settings vouch for it.
+    pub lacks_verification: bool,
+}
+
 /// Errors are causes that complete "Signing in with the provider failed:".
 pub(crate) struct Provider {
     settings: IdentityProvider,
@@ -135,7 +144,7 @@ impl Provider {
         code: &str,
         challenge: &Challenge,
         now: Timestamp,
-    ) -> Result<(Identity, bool), String> {
+    ) -> Result<(ProviderUser, bool), String> {
         let metadata = self.metadata(now).await?;
         let request = self.token_request(&metadata, code, &challenge.verifier);
         let tokens = call("token endpoint", request).await?;
@@ -154,20 +163,38 @@ impl Provider {
         let is_complete = [&self.settings.name_claim, &self.settings.groups_claim]
             .into_iter()
             .all(|name| name.is_empty() || id_token::claim(&claims, name).is_some());
-        let user_info = match (&metadata.userinfo_endpoint, tokens["access_token"].as_str()) {
-            (Some(url), Some(token)) if !is_complete => {
-                let request = self.http.get(url).bearer_auth(token);
-                Some(call("UserInfo endpoint", request).await?)
+        let access = metadata
+            .userinfo_endpoint
+            .as_ref()
+            .zip(tokens["access_token"].as_str());
+        let user = match access {
+            Some(access) if !is_complete => self.with_user_info(&claims, access).await?,
+            _ => {
+                let user = id_token::identity(&claims, None, &self.settings)?;
+                match access {
+                    // Some providers say only there that the address is verified.
+                    Some(access) if user.lacks_verification => {
+                        self.with_user_info(&claims, access).await.unwrap_or(user)
+                    }
+                    _ => user,
+                }
             }
-            _ => None,
         };
-        let user = id_token::identity(&claims, user_info.as_ref(), &self.settings)?;
         let has_pointer = claims["_claim_names"]
             .get(&self.settings.groups_claim)
             .is_some()
             || claims["hasgroups"] == true;
-        let lacks_groups = has_pointer && user.groups.is_empty();
+        let lacks_groups = has_pointer && user.identity.groups.is_empty();
         Ok((user, lacks_groups))
+    }
+
+    async fn with_user_info(
+        &self,
+        claims: &Value,
+        (url, token): (&String, &str),
+    ) -> Result<ProviderUser, String> {
+        let info = call("UserInfo endpoint", self.http.get(url).bearer_auth(token)).await?;
+        id_token::identity(claims, Some(&info), &self.settings)
     }
 
     /// Returns what helps against an error that the browser brought back, to follow its text.
