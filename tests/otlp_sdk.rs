@@ -32,6 +32,7 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
         TokenGrant {
             cluster: "east".into(),
             replay: false,
+            may_alert: true,
         },
     )]);
     let gateway = serve(

@@ -1,6 +1,7 @@
 //! `picket pki secrets`: keeps a folder of keys in one Secret, and gives each role a Secret with its
 //! own files. The Helm chart runs it at each installation and once a day.
 
+use crate::roles::gateway::WEBHOOK_TOKEN_SUFFIX;
 use anyhow::{Context as _, ensure};
 use picket_coordinator::pki;
 use picket_core::ids::Principal;
@@ -29,6 +30,9 @@ pub struct SecretsOptions {
     /// Comma-separated names of files that hold a random password.
     #[arg(long, value_delimiter = ',')]
     random: Vec<String>,
+    /// Name of the file that holds the ingest token. FILE.webhook gets the webhook token.
+    #[arg(long, value_name = "FILE")]
+    ingest_token_file: Option<String>,
     /// A further Secret, and the files that it gets. Write NAMESPACE/SECRET for one in another
     /// namespace. Can be repeated.
     #[arg(long, value_name = "SECRET=FILE,FILE", value_parser = parse_copy)]
@@ -120,7 +124,14 @@ async fn update_secrets(
         return issued.map(|()| Vec::new());
     }
     let mut files = read_folder(folder.path())?;
-    for name in &options.random {
+    if let Some(name) = &options.ingest_token_file {
+        // Where the ingest token is older, the senders of alerts hold it, and must stay heard.
+        let webhook = files.get(name).cloned().unwrap_or_else(random_password);
+        files
+            .entry(format!("{name}{WEBHOOK_TOKEN_SUFFIX}"))
+            .or_insert(webhook);
+    }
+    for name in options.random.iter().chain(&options.ingest_token_file) {
         files.entry(name.clone()).or_insert_with(random_password);
     }
     let mut written = Vec::new();
@@ -253,6 +264,22 @@ mod tests {
             .with_state(secrets.clone());
         let objects = ApiObjects::new(picket_kubernetes::client_from_router(router, "t"), 30_000);
         update_secrets(&objects, "ops", &line.options).await
+    }
+
+    #[tokio::test]
+    async fn webhook_token_is_new_unless_senders_already_hold_the_ingest_token() {
+        for is_upgrade in [false, true] {
+            let secrets = Secrets::default();
+            if is_upgrade {
+                update(&secrets, &[]).await.unwrap();
+            }
+            let option = ["--ingest-token-file=ingest.token"];
+            update(&secrets, &option).await.unwrap();
+            assert!(update(&secrets, &option).await.unwrap().is_empty());
+            let data = secrets.lock().unwrap()["all"]["data"].clone();
+            let webhook = data["ingest.token.webhook"].as_str().unwrap();
+            assert_eq!(data["ingest.token"] == webhook, is_upgrade);
+        }
     }
 
     #[tokio::test]

@@ -6,7 +6,7 @@ use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_core::blind_spot::BlindSpot;
-use picket_core::config::ProbeDepth;
+use picket_core::config::{Cluster, ProbeDepth};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::ports::{HealthReporter, PortError, PortResult, TelemetryIngestor};
@@ -17,7 +17,7 @@ use picket_otlp::{
     ServerCertificate, TokenGrant, serve,
 };
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -33,6 +33,20 @@ const FULL_SHARE: f64 = 0.98;
 /// Suffix of the file with the token for recorded telemetry. It lies next to the file with the
 /// cluster's ingest token.
 pub const REPLAY_TOKEN_SUFFIX: &str = ".replay";
+/// Suffix of the file with the token for alerts and security events, in the same place.
+pub const WEBHOOK_TOKEN_SUFFIX: &str = ".webhook";
+
+/// Returns the file with the token that sends and signs a cluster's alerts. An installation of
+/// release 0.1.0 has no such file, and its senders of alerts hold the ingest token.
+#[must_use]
+pub fn webhook_token_file(cluster: &Cluster) -> String {
+    let own = format!("{}{WEBHOOK_TOKEN_SUFFIX}", cluster.ingest_token_file);
+    if Path::new(&own).exists() {
+        own
+    } else {
+        cluster.ingest_token_file.clone()
+    }
+}
 
 /// Options of `picket gateway`.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -76,17 +90,28 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     let mesh = &wiring.config.mesh;
     let mut token_files = Vec::new();
     for cluster in &mesh.clusters {
-        let grant = |replay| TokenGrant {
-            cluster: cluster.name.as_str().into(),
-            replay,
+        let open = |file: &str, replay, may_alert| {
+            let grant = TokenGrant {
+                cluster: cluster.name.as_str().into(),
+                replay,
+                may_alert,
+            };
+            TokenFile::open(file).map(|token| (Arc::new(token), grant))
         };
-        token_files.push((
-            Arc::new(TokenFile::open(&cluster.ingest_token_file)?),
-            grant(false),
-        ));
+        // The first match counts, so a token that is in both files may alert.
+        let webhook = open(&webhook_token_file(cluster), false, true)?;
+        let ingest = open(&cluster.ingest_token_file, false, false)?;
+        if webhook.0.current() == ingest.0.current() {
+            tracing::warn!(
+                cluster = cluster.name,
+                "every sender of telemetry can send alerts; give the senders of alerts a token of \
+                 their own (docs/guides/alerts.md#the-webhook-token)"
+            );
+        }
+        token_files.extend([webhook, ingest]);
         let replay_file = format!("{}{REPLAY_TOKEN_SUFFIX}", cluster.ingest_token_file);
-        if std::path::Path::new(&replay_file).exists() {
-            token_files.push((Arc::new(TokenFile::open(&replay_file)?), grant(true)));
+        if Path::new(&replay_file).exists() {
+            token_files.push(open(&replay_file, true, true)?);
         }
     }
     let listen = |key: &str, text: &str| {

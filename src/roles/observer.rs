@@ -106,7 +106,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     } else {
         0
     };
-    let mut ingest_token: Option<TokenFile> = None;
+    let mut webhook_token: Option<TokenFile> = None;
     crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, async || {
@@ -115,11 +115,11 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
             observer.forget_published();
         }
         // After an upgrade the file arrives late. Until then, each offer says that it is missing.
-        if ingest_token.is_none() {
-            ingest_token = TokenFile::open(&configured.ingest_token_file).ok();
+        if webhook_token.is_none() {
+            webhook_token = TokenFile::open(super::gateway::webhook_token_file(configured)).ok();
         }
-        if let Some(file) = &ingest_token {
-            observer.set_ingest_token(&file.current());
+        if let Some(file) = &webhook_token {
+            observer.set_webhook_token(&file.current());
         }
         observer.step(wiring.clock.now()).await?;
         let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());

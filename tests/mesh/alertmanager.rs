@@ -130,7 +130,7 @@ async fn alert_incident_survives_restarts() {
         .await;
     let mut alertmanager = Alertmanager::start(
         &config.mesh.otlp_http_listen,
-        &config.mesh.clusters[0].ingest_token_file,
+        &picket::roles::gateway::webhook_token_file(&config.mesh.clusters[0]),
     );
     let (starts, ends) = (timestamp_from_now("now"), timestamp_from_now("+10 minutes"));
     run.wait_until("the alert is taken", WAIT_TIMEOUT, async || {

@@ -275,7 +275,9 @@ fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
     assert!(!copies["ops-picket-agent-keys"].contains("ingest.token"));
     let mut private_keys = BTreeSet::from(["ca.key"]);
     for file in copies.values().flat_map(|files| files.split(',')) {
-        let is_made = folder.path().join(file).exists() || list("--random=").any(|one| one == file);
+        let is_made = folder.path().join(file).exists()
+            || list("--random=").any(|one| one == file)
+            || list("--ingest-token-file=").any(|name| name == file.trim_end_matches(".webhook"));
         assert!(is_made, "nothing makes {file}");
         assert!(
             !file.ends_with(".key") || private_keys.insert(file),

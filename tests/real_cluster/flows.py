@@ -90,7 +90,7 @@ class Flows:
     def report_intrusion(self, namespace: str) -> None:
         fields = {"k8s.ns.name": namespace, "k8s.pod.name": self.running_pod(f"{namespace}/api")["metadata"]["name"]}
         events = ({"rule": rule, "priority": "Critical", "output_fields": fields} for rule in FALCO_RULES)
-        headers = {"Authorization": f"Bearer {self.hub.ingest_token()}", "Content-Type": "application/json"}
+        headers = {"Authorization": f"Bearer {self.hub.webhook_token()}", "Content-Type": "application/json"}
         url = f"http://{self.hub.service_address(NAME, f'{NAME}-gateway')}:4318/falco"
         request = urllib.request.Request(url, "\n".join(map(json.dumps, events)).encode(), headers)
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=20).close()

@@ -49,7 +49,7 @@ def start_monitoring(fleet: Fleet) -> None:
     webhook = {
         "url": f"http://{hub.service_address(NAME, f'{NAME}-gateway')}:4318/alertmanager",
         "send_resolved": True,
-        "http_config": {"authorization": {"credentials": hub.ingest_token()}},
+        "http_config": {"authorization": {"credentials": hub.webhook_token()}},
     }
     alertmanager: Json = {
         "route": {"receiver": "picket", "group_wait": "1s", "group_interval": "1s", "repeat_interval": "30m"},

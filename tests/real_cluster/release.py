@@ -114,8 +114,11 @@ class Release:
         """Runs a command that needs a certificate."""
         return json.loads(self.kubectl("exec", f"deployment/{NAME}-admin", "--", "picket", *arguments, "--json"))
 
-    def ingest_token(self) -> str:
-        return base64.b64decode(self.secrets()[f"{NAME}-gateway-keys"]["ingest.token"]).decode().strip()
+    def ingest_token(self, file: str = "ingest.token") -> str:
+        return base64.b64decode(self.secrets()[f"{NAME}-gateway-keys"][file]).decode().strip()
+
+    def webhook_token(self) -> str:
+        return self.ingest_token("ingest.token.webhook")
 
     def exporter_variables(self) -> Json:
         return {

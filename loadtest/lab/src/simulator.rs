@@ -78,7 +78,7 @@ pub async fn run(
         clock: wiring.clock_fn(),
         start: wiring.clock.now(),
         gateway_http: format!("http://{}", wiring.config.mesh.otlp_http_listen),
-        token: read_secret(&cluster.ingest_token_file)?,
+        token: read_secret(&picket::roles::gateway::webhook_token_file(cluster))?,
         api_listen: cluster.api_url.trim_start_matches("http://").parse()?,
         api_tokens: ApiTokens {
             read: read_secret(&cluster.read_token_file)?,

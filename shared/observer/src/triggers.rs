@@ -45,8 +45,8 @@ impl TriggerInputs {
 
 impl<B, C: Coordinator, R> Observer<B, C, R> {
     /// Sets the token that proves the alerts of the next steps.
-    pub fn set_ingest_token(&mut self, token: &str) {
-        self.triggers.signed.ingest_token = Some(Secret::new(token));
+    pub fn set_webhook_token(&mut self, token: &str) {
+        self.triggers.signed.webhook_token = Some(Secret::new(token));
     }
 
     /// A quiet cluster saves the request. An old copy is safe, because an attestation names a digest.

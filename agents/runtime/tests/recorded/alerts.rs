@@ -33,6 +33,7 @@ async fn post_to_gateway(path: &str, body: &str) -> Vec<Signal> {
         TokenGrant {
             cluster: "east".into(),
             replay: false,
+            may_alert: true,
         },
     )];
     let config = GatewayConfig {

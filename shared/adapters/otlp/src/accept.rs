@@ -24,9 +24,10 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
 };
 use picket_adapters::clock::RunClock;
 use picket_core::action::Digest;
+use picket_core::alert::STATUS_ATTRIBUTE;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{PortError, TelemetryIngestor};
-use picket_core::signal::SignalBatch;
+use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use picket_files::{TokenFile, parse_token};
 use serde::Serialize;
@@ -189,9 +190,12 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         room: &Room,
         request: R,
     ) -> Result<Rejected, RequestRefusal> {
-        let (batches, mut rejected) = request.normalise(&grant.cluster, self.now(), room);
+        let (mut batches, mut rejected) = request.normalise(&grant.cluster, self.now(), room);
         drop(request);
         room.check()?;
+        if !grant.may_alert && reject_alerts(&mut batches, &mut rejected) {
+            self.rejections.note_alert_with_ingest_token();
+        }
         let mut groups = BTreeMap::<Priority, Vec<SignalBatch>>::new();
         for batch in batches {
             for (priority, part) in Priority::split(batch) {
@@ -248,6 +252,26 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
     pub(super) fn count_refusal(&self, refusal: &RequestRefusal) {
         self.rejections.count_rejected(refusal.reason, 1);
     }
+}
+
+/// Removes the log records that are alerts or Falco events. They would get past the webhooks' check.
+/// Returns true if there were any.
+fn reject_alerts(batches: &mut Vec<SignalBatch>, rejected: &mut Rejected) -> bool {
+    let before = rejected.count;
+    batches.retain_mut(|batch| {
+        batch.signals.retain(|signal| {
+            let is_alert = match signal {
+                Signal::Log(log) => log.attributes.value(STATUS_ATTRIBUTE).is_some(),
+                other => matches!(other, Signal::Event(_)),
+            };
+            if is_alert {
+                rejected.add("alert_needs_webhook_token");
+            }
+            !is_alert
+        });
+        !batch.signals.is_empty()
+    });
+    rejected.count > before
 }
 
 /// Returns the bearer token or the password of basic authentication. Senders such as Falco cannot

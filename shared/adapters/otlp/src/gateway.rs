@@ -28,6 +28,8 @@ pub struct TokenGrant {
     /// True if the sender replays recorded telemetry. The gateway publishes it under `replay.>`,
     /// and it forces Observe mode, in which no action runs.
     pub replay: bool,
+    /// True if the sender may send alerts and security events, which page people and start playbooks.
+    pub may_alert: bool,
 }
 
 /// Configuration of the gateway.

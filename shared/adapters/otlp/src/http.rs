@@ -157,6 +157,12 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
 ) -> Response {
     let taken = async {
         let (grant, room) = intake.admit(request.headers(), Priority::Essential)?;
+        if !grant.may_alert {
+            intake.rejections.note_alert_with_ingest_token();
+            let how = "this token sends only telemetry; alerts and security events need the webhook \
+                       token, such as ingest.token.webhook (docs/guides/alerts.md)";
+            return Err(RequestRefusal::new(RejectionReason::Unauthenticated, how));
+        }
         let token = request_token(request.headers()).unwrap_or_default();
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let mut batches = read(&body, &grant.cluster, intake.now(), &room)?;

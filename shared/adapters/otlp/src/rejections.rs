@@ -120,6 +120,14 @@ impl RejectionCounters {
         }
     }
 
+    pub(super) fn note_alert_with_ingest_token(&self) {
+        self.blind_spots.note(BlindSpot::new(
+            "alert_with_ingest_token",
+            "Alerts or security events are refused, because their sender has only the ingest token.",
+            "Give that sender the webhook token (docs/guides/alerts.md).",
+        ));
+    }
+
     pub(super) fn count_excess_request(&self, priority: Priority) {
         self.blind_spots.note(Limit::REQUESTS.refusing(priority));
         if priority == Priority::Essential {

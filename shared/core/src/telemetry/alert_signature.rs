@@ -1,6 +1,6 @@
 //! Tells an alert that the gateway accepted from one that a client of the bus made up.
 //!
-//! The key is the cluster's ingest token, because whoever has it can send any alert anyway. The
+//! The key is the cluster's webhook token, because whoever has it can send any alert anyway. The
 //! signature is an attribute, so it crosses the link to a hub of any release.
 
 use crate::signal::LogRecord;

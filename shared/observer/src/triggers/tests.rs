@@ -119,7 +119,7 @@ fn observer(problems: Vec<ClusterProblem>) -> Watcher {
         coordinator,
         Cluster(problems),
     );
-    observer.set_ingest_token(TOKEN);
+    observer.set_webhook_token(TOKEN);
     observer
 }
 

@@ -180,6 +180,7 @@ mod tests {
             let grant = TokenGrant {
                 cluster: "bench".into(),
                 replay: false,
+                may_alert: true,
             };
             let clock = picket_adapters::clock::RunClock::real();
             let config = GatewayConfig::local([("token".to_owned(), grant)].into(), clock);

@@ -172,6 +172,7 @@ async fn ignores_byte_order_mark_in_token() {
     let grant = TokenGrant {
         cluster: "east".into(),
         replay: false,
+        may_alert: true,
     };
     let config = GatewayConfig::local(
         BTreeMap::from([("\u{feff}0123456789abcdef".to_owned(), grant)]),

@@ -30,6 +30,7 @@ fn intake_for(requests_max: usize) -> (RequestIntake<StuckOnLogs>, TokenGrant) {
     let grant = TokenGrant {
         cluster: "east".into(),
         replay: false,
+        may_alert: true,
     };
     let tokens = [("token".to_owned(), grant.clone())].into();
     let config = GatewayConfig {

@@ -302,6 +302,7 @@ async fn rejects_old_token_after_rotation() {
         TokenGrant {
             cluster: "east".into(),
             replay: false,
+            may_alert: true,
         },
     )];
     std::fs::write(&path, "new").unwrap();

@@ -34,6 +34,7 @@ pub async fn start_gateway<I: TelemetryIngestor + 'static>(
     let grant = |cluster: &str, replay| TokenGrant {
         cluster: cluster.into(),
         replay,
+        may_alert: true,
     };
     let tokens = BTreeMap::from([
         ("east-token".to_owned(), grant("east", false)),

@@ -31,6 +31,7 @@ async fn start_tls_gateway(dir: &Path) -> GatewayHandle {
         TokenGrant {
             cluster: "east".into(),
             replay: false,
+            may_alert: true,
         },
     )]);
     let certificate = ServerCertificate::open(dir.join("tls.pem"), dir.join("tls.key")).unwrap();

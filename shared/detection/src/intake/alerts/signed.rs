@@ -18,7 +18,7 @@ const PROOF_LIFE_MS: i64 = 3_600_000;
 #[derive(Debug, Default)]
 pub struct SignedAlerts {
     /// Without it, no alert counts as signed.
-    pub ingest_token: Option<Secret>,
+    pub webhook_token: Option<Secret>,
     alerts: AlertTracker,
     /// A detector's directory learns names from telemetry, which could redirect an alert.
     directory: WorkloadDirectory,
@@ -32,7 +32,7 @@ impl SignedAlerts {
     }
 
     pub fn observe(&mut self, signal: &Signal) {
-        if let (Signal::Log(log), Some(token)) = (signal, &self.ingest_token)
+        if let (Signal::Log(log), Some(token)) = (signal, &self.webhook_token)
             && is_signed(log, token.expose())
         {
             let directory = &self.directory;
