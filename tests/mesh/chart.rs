@@ -1,6 +1,8 @@
 //! Renders the Helm chart, and checks the result against the program.
 
 use crate::run::{assert_fails, picket, run_successfully};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -43,10 +45,18 @@ fn texts(list: &Value) -> Vec<&str> {
     items(list).map(|text| text.as_str().unwrap()).collect()
 }
 
-/// Returns a file of the ConfigMaps.
-pub fn config_file<'a>(objects: &'a [Value], name: &str) -> &'a str {
-    let found = objects.iter().find_map(|one| one["data"][name].as_str());
-    found.unwrap_or_else(|| panic!("no ConfigMap has {name}"))
+/// Returns a file of the ConfigMaps or the Secrets.
+pub fn config_file(objects: &[Value], name: &str) -> String {
+    let holder = objects
+        .iter()
+        .find(|object| object["data"][name].is_string());
+    let holder = holder.unwrap_or_else(|| panic!("no object has {name}"));
+    let text = holder["data"][name].as_str().unwrap();
+    if holder["kind"] == "Secret" {
+        String::from_utf8(STANDARD.decode(text).unwrap()).unwrap()
+    } else {
+        text.to_owned()
+    }
 }
 
 /// Returns the spec of each component's pods.
@@ -271,13 +281,13 @@ fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
         .filter_map(|one| one.split_once('='))
         .collect();
     // This token signs the alerts that start unattended runs.
-    assert!(copies["ops-picket-observer-keys"].contains("ingest.token"));
+    assert!(copies["ops-picket-observer-keys"].contains("ingest.token.webhook"));
     assert!(!copies["ops-picket-agent-keys"].contains("ingest.token"));
     let mut private_keys = BTreeSet::from(["ca.key"]);
     for file in copies.values().flat_map(|files| files.split(',')) {
         let is_made = folder.path().join(file).exists()
             || list("--random=").any(|one| one == file)
-            || list("--ingest-token-file=").any(|name| name == file.trim_end_matches(".webhook"));
+            || list("--ingest-token=").any(|name| name == file.trim_end_matches(".webhook"));
         assert!(is_made, "nothing makes {file}");
         assert!(
             !file.ends_with(".key") || private_keys.insert(file),
@@ -354,7 +364,7 @@ fn fits_openshift_mixed_nodes_and_a_path() {
 #[ignore = "needs helm"]
 fn a_joined_cluster_links_to_the_hubs_dashboard() {
     let objects = render(&[JOINED[0], "--set-string=dashboard.url=https://hub.example"]);
-    let config: Value = serde_saphyr::from_str(config_file(&objects, "picket.yaml")).unwrap();
+    let config: Value = serde_saphyr::from_str(&config_file(&objects, "picket.yaml")).unwrap();
     assert_eq!(config["sign_in"]["dashboard_url"], "https://hub.example");
 }
 
@@ -362,7 +372,7 @@ fn a_joined_cluster_links_to_the_hubs_dashboard() {
 #[ignore = "needs helm"]
 fn only_the_history_of_the_observer_keeps_a_node() {
     let mut kept = Vec::new();
-    for object in render(EVERYTHING) {
+    for object in render(&[EVERYTHING, &["--set=observer.storage="]].concat()) {
         let pod = &object["spec"]["template"];
         let annotations = &pod["metadata"]["annotations"];
         let marked = &annotations["cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"];

@@ -149,7 +149,10 @@ pods:
 gateway:
   service: { type: ClusterIP }
 observer:
-  # A PersistentVolumeClaim for the history of changes, with one replica. Without it, a new pod starts a new history.
+  # Each replica's volume for the history of changes; empty for none. The chart claims it only where a volume is sure to
+  # come (docs/reference/helm.md#volumes).
+  storage: 4Gi
+  # A PersistentVolumeClaim to use instead, with one replica.
   existingClaim: ""
   resources: { requests: { cpu: 60m, memory: 192Mi } }
 actuator:

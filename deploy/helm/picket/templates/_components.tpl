@@ -14,15 +14,16 @@ gateway:
   kind: Deployment
   args: [gateway]
   principals: [gateway]
-  files: [ingest.token]
+  files: [ingest.token, ingest.token.webhook]
   bus: picket
   ports: { otlp-grpc: 4317, otlp-http: 4318 }
   public: true
 observer:
-  kind: Deployment
+  kind: {{ include "picket.observerGetsVolume" . | empty | ternary "Deployment" "StatefulSet" }}
   args: [observer, --cluster, {{ quote $cluster }}]
   principals: ["observer:{{ $cluster }}"]
-  files: [ingest.token]
+  # It checks the signatures of alerts. After an upgrade, the second file arrives late.
+  files: [ingest.token, ingest.token.webhook]
   bus: picket
   api: true
 {{- if .Values.writes.enabled }}
@@ -149,6 +150,7 @@ nats:
 {{- range $key, $value := get $.Values ($name | replace "sign-in" "signIn") | default dict -}}
 {{- $_ := set $settings $key $value -}}
 {{- end -}}
+{{- if eq $name "observer" }}{{ $_ := set $settings "storage" (include "picket.observerStorage" $) }}{{ end -}}
 {{- /* These own a volume that only one process may use. */ -}}
 {{- if has $name (list "actuator" "sign-in" "recorder" "admin") -}}
 {{- $_ := set $settings "replicas" 1 -}}

@@ -85,8 +85,11 @@ cluster, as Argo CD does, calls every upgrade an installation. It gets no list, 
 */}}
 {{- define "picket.readsLogs" -}}
 {{- $namespace := include "picket.namespace" . -}}
-{{- with lookup "v1" "ConfigMap" $namespace (printf "%s-config" (include "picket.fullname" .)) -}}
-{{- if dig "data" "picket.yaml" "" . | contains "read_logs: true" }}true{{ end -}}
+{{- $name := printf "%s-config" (include "picket.fullname" .) -}}
+{{- $installed := lookup "v1" "Secret" $namespace $name | dig "data" "picket.yaml" "" | b64dec -}}
+{{- /* Release 0.1.0 kept the file in a ConfigMap. */ -}}
+{{- with $installed | default (lookup "v1" "ConfigMap" $namespace $name | dig "data" "picket.yaml" "") -}}
+{{- if contains "read_logs: true" . }}true{{ end -}}
 {{- else -}}
 {{- if and .Release.IsInstall (lookup "v1" "ConfigMap" $namespace "") }}true{{ end -}}
 {{- end -}}

@@ -132,7 +132,7 @@ env:
 envFrom: [{ secretRef: { name: {{ quote $values.backup.s3.existingSecret }} } }]
 {{- end }}
 mounts:
-  config: { path: /etc/picket/config, readOnly: true, configMap: { name: {{ $full }}-config } }
+  config: { path: /etc/picket/config, readOnly: true, secret: { secretName: {{ $full }}-config } }
   {{- if eq $name "keys" }}
   tmp: { path: /tmp, emptyDir: { medium: Memory } }
   {{- else }}

@@ -1,10 +1,13 @@
+{{- /* A Secret, because the URL of a webhook is a credential, and any value may hold one. */ -}}
 apiVersion: v1
-kind: ConfigMap
+kind: Secret
 {{ include "picket.metadata" (list . "" "config") }}
 data:
-  {{- include "picket.configFiles" . | nindent 2 }}
+  {{- range $name, $text := include "picket.configFiles" . | fromYaml }}
+  {{ quote $name }}: {{ b64enc $text | quote }}
+  {{- end }}
   {{- with .Values.policy }}
-  helm-policy.yaml: {{ merge (dict "version" 0) . | toYaml | quote }}
+  helm-policy.yaml: {{ merge (dict "version" 0) . | toYaml | b64enc | quote }}
   {{- end }}
   {{- with $bindings := .Values.roleBindings }}
   {{- /* Otherwise the first upgrade would lock out the user whom the one-time link created. */}}
@@ -15,7 +18,7 @@ data:
   {{- if not $hasAdmin }}
   {{- $bindings = append . (dict "subject" "user:admin" "role" "admin") }}
   {{- end }}
-  helm-bindings.yaml: {{ dict "bindings" $bindings | toYaml | quote }}
+  helm-bindings.yaml: {{ dict "bindings" $bindings | toYaml | b64enc | quote }}
   {{- end }}
 {{- if (include "picket.components" . | fromYaml).nats }}
 ---
