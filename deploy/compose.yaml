@@ -1,6 +1,7 @@
 # A minimal mesh for one real cluster called `main`. Before the first start:
 #   picket pki init deploy/pki --clusters main --hosts coordinator-1,coordinator-2,coordinator-3
 #   put the cluster's tokens into deploy/secrets/ and its API's address into deploy/picket.yaml
+#   write a random token for telemetry into deploy/secrets/main-ingest.token, and one for alerts into main-ingest.token.webhook
 #   move deploy/pki/ca.key away, and let the image's user read the rest: chown -R 10001 deploy/pki deploy/secrets
 # If deploy/pki lacks the certificates of the notifier and the recorder: picket pki issue deploy/pki notifier recorder
 # For evaluation only: every role can read both directories. In production, mount only each role's own certificate and token.
@@ -16,10 +17,22 @@ x-role: &role
   depends_on: [nats]
 
 services:
+  # Every user of the host can reach a container's address, so NATS needs a password. This makes it once.
+  nats-password:
+    <<: *role
+    restart: "no"
+    depends_on: []
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        umask 077 && cd /var/lib/picket
+        [ -s nats.password ] || head -c 24 /dev/urandom | base32 | tr -d = >nats.password
+        echo "authorization { user: picket, password: \"$$(cat nats.password)\" }" >nats.conf
   nats:
     image: docker.io/library/nats:2.14.5
-    command: ["-js", "-sd", "/data"]
-    volumes: ["nats:/data"]
+    command: ["-js", "-sd", "/data", "-c", "/picket/nats.conf"]
+    volumes: ["nats:/data", "data:/picket:ro"]
+    depends_on: { nats-password: { condition: service_completed_successfully } }
   coordinator-1: { <<: *role, command: ["coordinator", "--id", "1"] }
   coordinator-2: { <<: *role, command: ["coordinator", "--id", "2"] }
   coordinator-3: { <<: *role, command: ["coordinator", "--id", "3"] }
@@ -33,6 +46,7 @@ services:
   # Sends nothing until picket.yaml names a channel (docs/guides/chatops.md).
   notifier: { <<: *role, command: ["notifier"] }
   # Sign-in is off, so the dashboard is published only on the host's loopback address. To turn it on, see docs/guides/operations.md.
+  # It opens with this link: docker compose exec dashboard cat /var/lib/picket/dashboard/link
   dashboard: { <<: *role, command: ["dashboard"], ports: ["127.0.0.1:8080:8080"] }
 
 volumes:

@@ -3,6 +3,7 @@ mesh:
   pki_dir: /etc/picket/pki
   data_dir: /var/lib/picket
   nats_url: nats://nats:4222
+  nats: { user: picket, password_file: /var/lib/picket/nats.password }
   coordinators: { 1: "coordinator-1:7000", 2: "coordinator-2:7000", 3: "coordinator-3:7000" }
   otlp_grpc_listen: 0.0.0.0:4317
   otlp_http_listen: 0.0.0.0:4318

@@ -82,6 +82,9 @@ enum Command {
         /// Port to listen on.
         #[arg(long)]
         port: u16,
+        /// File with the password that clients need.
+        #[arg(long, default_value = "")]
+        password_file: String,
     },
     /// Show the problems in your current kubectl cluster, in the terminal and on a dashboard.
     Up(up::UpOptions),
@@ -357,7 +360,11 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Notifier => roles::notifier::run(&wiring()?).await?,
         Command::Recorder => roles::recorder::run(&wiring()?).await?,
         Command::Flows(options) => return roles::flows::run(options).await,
-        Command::Bus { data, port } => roles::bus::run(data, port).await?,
+        Command::Bus {
+            data,
+            port,
+            password_file,
+        } => roles::bus::run(data, port, password_file).await?,
         Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,

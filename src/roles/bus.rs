@@ -13,8 +13,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// Returns an error if nats-server is not installed, does not start, or exits.
-pub async fn run(data: PathBuf, port: u16) -> anyhow::Result<()> {
-    let mut server = tokio::task::spawn_blocking(move || server::spawn(&data, port)).await??;
+pub async fn run(data: PathBuf, port: u16, password_file: String) -> anyhow::Result<()> {
+    let mut server = tokio::task::spawn_blocking(move || {
+        server::spawn_with_password(&data, port, &password_file)
+    })
+    .await??;
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     let end = super::shutdown_signal();
     tokio::pin!(end);

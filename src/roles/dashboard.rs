@@ -1,5 +1,6 @@
 //! `picket dashboard`: serves the dashboard, and submits its users' commands to the coordinator.
 
+pub mod link;
 pub mod relay;
 
 use super::embedded::EmbeddedRoles;
@@ -39,6 +40,10 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     if sign_in.is_some() {
         hosts.push(host_of(&wiring.config.sign_in.public_url(settings)));
     }
+    let link = link::ensure(wiring)?.token;
+    if let Some(link) = &link {
+        tracing::info!(file = %link.link_file.display(), "to use the dashboard, open the link in this file");
+    }
     let config = DashboardConfig {
         listen: listen
             .parse()
@@ -46,6 +51,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         hosts,
         base_path: wiring.config.sign_in.base_path().to_owned(),
         sign_in: sign_in.clone(),
+        link,
         person: person.to_owned(),
         proxy_authenticates: settings.dashboard_proxy_authenticates,
         gate: wiring.config.gate_rule(),

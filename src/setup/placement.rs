@@ -7,6 +7,9 @@ use picket_core::config::{Cluster, Config};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
+/// The file in the folder that holds the password of the bus.
+pub const BUS_PASSWORD_FILE: &str = "nats.password";
+
 /// The choices of one start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Placement {
@@ -66,6 +69,8 @@ impl Placement {
         mesh.pki_dir = self.path("pki");
         mesh.data_dir = self.path("data");
         mesh.nats_url = format!("nats://{}", self.bus);
+        picket_nats::server::USER.clone_into(&mut mesh.nats.user);
+        mesh.nats.password_file = self.path(BUS_PASSWORD_FILE);
         mesh.coordinators = [(1, self.coordinator.clone())].into();
         mesh.otlp_grpc_listen.clone_from(&self.otlp_grpc);
         mesh.otlp_http_listen.clone_from(&self.otlp_http);

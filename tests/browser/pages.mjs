@@ -1,4 +1,4 @@
-// node pages.mjs BASE_URL [NAME]
+// node pages.mjs LINK [NAME]
 //
 // Opens every page of a running dashboard and changes nothing. Fails if the first load is too large, or if a page shows
 // an error, is wider than the screen, asks another host, hides an approval below the first screen, or has a serious or

@@ -1,4 +1,4 @@
-// node watch.mjs BASE_URL OUT_PNG
+// node watch.mjs LINK OUT_PNG
 //
 // Opens the dashboard, waits until one incident has appeared and ended, finds it with the keyboard and by a link from
 // chat, presses STOP and checks that it stays set, also after a reload.

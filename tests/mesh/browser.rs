@@ -42,7 +42,11 @@ async fn shows_incident_and_applies_stop() {
     let out = std::env::var_os("PICKET_PICTURES")
         .map_or_else(|| folder.path().to_path_buf(), Into::into)
         .join("mesh.png");
-    let url = format!("http://{}", run.dashboard);
+    let read_link = async || std::fs::read_to_string(run.dir().join("data/dashboard/link")).ok();
+    let link = run
+        .wait_until("the link", std::time::Duration::from_secs(60), read_link)
+        .await;
+    let url = link.trim();
     assert_passes(script("watch.mjs").arg(url).arg(&out), || run.output_text());
     assert!(
         out.metadata().is_ok_and(|m| m.len() > 10_000),

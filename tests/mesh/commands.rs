@@ -199,7 +199,7 @@ fn compose_file_matches_binary() {
         .as_object()
         .unwrap()
         .iter()
-        .filter(|(name, _)| *name != "nats")
+        .filter(|(name, _)| !name.starts_with("nats"))
     {
         let args: Vec<_> = service["command"]
             .as_array()

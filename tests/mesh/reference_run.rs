@@ -170,7 +170,7 @@ impl ReferenceRun {
         };
         let clock = (CLOCK_VARIABLE, wiring.clock.to_env_string());
         let mut supervisor = Supervisor::with_program(picket().get_program().into(), path, clock);
-        supervisor.start_bus(&wiring.config.mesh.nats_url).unwrap();
+        supervisor.start_bus(&wiring.config.mesh).unwrap();
         let mut run = Self {
             supervisor,
             operator: wiring

@@ -122,6 +122,12 @@ impl DemoRun {
         self.folder.path().join("run")
     }
 
+    /// Returns the token of the dashboard's link; empty until there is one.
+    pub fn dashboard_token(&self) -> String {
+        let token = std::fs::read_to_string(self.dir().join("data/dashboard/token"));
+        token.unwrap_or_default().trim().to_owned()
+    }
+
     /// Returns the demo's output and the ends of its logs, for the messages of failed assertions.
     pub fn output_text(&self) -> String {
         let mut printed =

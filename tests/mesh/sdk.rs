@@ -110,8 +110,10 @@ fn send_requests(port: u16) -> Arc<AtomicU64> {
 }
 
 /// Returns the dashboard's text about each incident.
-async fn incident_summaries(page: &str) -> Vec<String> {
-    let Ok(answer) = reqwest::get(format!("http://{page}/api/snapshot")).await else {
+async fn incident_summaries(up: &UpRun) -> Vec<String> {
+    let token = std::fs::read_to_string(up.data_dir().join("data/dashboard/token")).unwrap();
+    let request = reqwest::Client::new().get(format!("http://{}/api/snapshot", up.listen));
+    let Ok(answer) = request.bearer_auth(token.trim()).send().await else {
         return Vec::new();
     };
     let snapshot: Value = answer.json().await.unwrap();
@@ -185,7 +187,7 @@ async fn diagnoses_slow_services_from_sdk_telemetry() {
     for (service, callee) in [("storefront", "search"), ("shipping", "routes-db")] {
         let named = format!("The fault is in {callee} or in the network path to it");
         up.wait_until(&named, DIAGNOSIS_TIMEOUT, async || {
-            incident_summaries(&up.listen)
+            incident_summaries(&up)
                 .await
                 .into_iter()
                 .find(|sentence| sentence.contains(&named) && sentence.contains(service))

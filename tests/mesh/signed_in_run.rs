@@ -127,7 +127,7 @@ impl SignedInRun {
             clock: RunClock::new(wall_clock(), CLOCK_SPEEDUP),
         };
         let mut hub = supervisor_for(&path, wiring.clock);
-        hub.start_bus(&wiring.config.mesh.nats_url).unwrap();
+        hub.start_bus(&wiring.config.mesh).unwrap();
         let mut run = Self {
             apart: BTreeMap::new(),
             hub,

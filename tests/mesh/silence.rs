@@ -13,6 +13,7 @@ const DETECTION_TIMEOUT: Duration = Duration::from_secs(90);
 async fn dashboard_snapshot(run: &DemoRun) -> Option<Value> {
     let answer = reqwest::Client::new()
         .get(format!("http://{}/api/snapshot", run.dashboard))
+        .bearer_auth(run.dashboard_token())
         .timeout(Duration::from_secs(5))
         .send();
     answer.await.ok()?.json().await.ok()

@@ -61,8 +61,9 @@ def prometheus_read_until() -> float:
     return int(base64.b64decode(message["data"])) / 1000 if message else 0
 
 
-def blind_spots() -> list[Json]:
-    return list(get_json("http://127.0.0.1:8080/api/overview").get("blind_spots", []))
+def blind_spots(mesh: Mesh) -> list[Json]:
+    overview = get_json("http://127.0.0.1:8080/api/overview", token=mesh.dashboard_token())
+    return list(overview.get("blind_spots", []))
 
 
 class Benchmark:
@@ -210,7 +211,7 @@ class Benchmark:
 
     def stop_prometheus(self) -> None:
         def is_shown() -> bool:
-            return any(spot["kind"] == "prometheus_down" for spot in blind_spots())
+            return any(spot["kind"] == "prometheus_down" for spot in blind_spots(self.mesh))
 
         if is_shown():
             raise Failure("the overview says that Prometheus is down while it runs")
@@ -238,7 +239,7 @@ class Benchmark:
         failures += [f"{service} fails and has no incident" for service in failing if not failing[service]]
         if not failures:
             self.results["median_incident_s"] = statistics.median(one["seconds"] for one in failing.values())
-        self.results |= {"other_incidents": self.others, "blind_spots": blind_spots()}
+        self.results |= {"other_incidents": self.others, "blind_spots": blind_spots(self.mesh)}
         if self.options.source == "prometheus":
             self.stop_prometheus()
 

@@ -188,6 +188,9 @@ class Mesh:
         for _ in ("Assist", "Autonomous"):
             self.succeeds("phase", "promote", "sre")
 
+    def dashboard_token(self) -> str:
+        return (self.folder / "data/dashboard/token").read_text().strip()
+
     def change_policy(self, changes: Json, limits: Json) -> None:
         policy = json.loads(self.picket("policy", "show", "--json"))
         self.write("policy.yaml", policy | changes | {"limits": policy["limits"] | limits})

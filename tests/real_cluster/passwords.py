@@ -162,7 +162,7 @@ class Passwords:
         return output
 
     def get(self, path: str, body: Json | None = None, place: str = "API") -> bytes:
-        answer = fetch(f"{DASHBOARD}/{path}", body)
+        answer = fetch(f"{DASHBOARD}/{path}", body, self.mesh.dashboard_token())
         self.seen[place].append(answer)
         return answer
 

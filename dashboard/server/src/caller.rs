@@ -160,10 +160,15 @@ async fn serve_if_allowed(
 }
 
 impl Caller {
-    /// Checks the session, if sign-in is on, and looks up the roles.
+    /// Checks the session or the token of the link, and looks up the roles.
     pub async fn identify(server: Arc<ServerState>, headers: &HeaderMap) -> Result<Self, Failure> {
         let (principal, token, is_read_only, may_suggest) = match &server.sign_in {
-            None => (server.person.clone(), None, false, server.is_simulated),
+            None => {
+                if let Some(link) = &server.link {
+                    link.check(headers)?;
+                }
+                (server.person.clone(), None, false, server.is_simulated)
+            }
             Some(sign_in) => {
                 let session = sign_in
                     .session(headers)

@@ -19,6 +19,7 @@ mod in_force;
 mod incident_view;
 mod inventory;
 mod lateness;
+mod link;
 mod listen;
 mod measures;
 mod mesh;
@@ -34,6 +35,7 @@ mod words;
 
 pub use words::describe_way_back;
 
+pub use link::LinkToken;
 pub use mesh::{Call, Mesh};
 pub use pages::ask::{ANSWER_TIME_MAX, QuestionModel, describe_investigation};
 pub use pages::checklist::Receivers;
@@ -77,6 +79,8 @@ pub struct DashboardConfig {
     pub base_path: String,
     /// The sign-in process; `None` if everyone acts as `person`.
     pub sign_in: Option<Arc<dyn SignIn>>,
+    /// What a caller needs without sign-in; `None` lets everybody in.
+    pub link: Option<LinkToken>,
     /// The name in the certificate that sends commands without sign-in.
     pub person: String,
     /// True if a proxy lets only authenticated users through.
@@ -107,6 +111,7 @@ impl Default for DashboardConfig {
             hosts: Vec::new(),
             base_path: String::new(),
             sign_in: None,
+            link: None,
             person: "operator".to_owned(),
             proxy_authenticates: false,
             gate: GateRule::default(),
@@ -130,7 +135,7 @@ impl DashboardConfig {
         let is_exposed = !self.listen.ip().is_loopback() || !self.hosts.iter().all(is_local);
         (is_exposed && self.sign_in.is_none() && !self.proxy_authenticates).then(|| {
             format!(
-                "This dashboard has no sign-in: whoever reaches it acts as human:{}. Set \
+                "This dashboard has no sign-in: whoever has its link acts as human:{}. Set \
                  sign_in.enabled, or mesh.dashboard_proxy_authenticates if a proxy signs users in.",
                 self.person
             )
@@ -166,6 +171,7 @@ pub enum DashboardError {
 struct ServerState {
     mesh: Arc<dyn Mesh>,
     sign_in: Option<Arc<dyn SignIn>>,
+    link: Option<LinkToken>,
     /// The caller of every request without sign-in.
     person: Principal,
     warning: Option<String>,
@@ -279,6 +285,7 @@ impl Dashboard {
             mesh,
             warning: config.exposure_warning(),
             sign_in: config.sign_in,
+            link: config.link,
             person: Principal::Human(config.person),
             settings: ViewSettings {
                 gate: config.gate,

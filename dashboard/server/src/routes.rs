@@ -10,6 +10,7 @@ use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::handler::Handler;
+use axum::http::Uri;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{any, get, post};
 use picket_dashboard_api::routes::{self as api, Route};
@@ -142,6 +143,9 @@ pub fn router(server: &Arc<ServerState>, more: Router, hosts: AllowedHosts) -> R
             async move { sign_in.forward(request).await }
         };
         router = router.route("/auth/{*path}", any(forward));
+    } else if let Some(link) = server.link.clone() {
+        let open = move |uri: Uri| std::future::ready(link.open(&uri));
+        router = router.route(picket_sign_in::api::SIGN_IN, get(open));
     }
     router
         .fallback(get(move |uri, headers| {

@@ -48,7 +48,7 @@ fn check_exposure(mesh: &Mesh) -> Option<CheckResult> {
     (!listen.ip().is_loopback() && !mesh.dashboard_proxy_authenticates).then(|| {
         CheckResult::warning(
             "sign-in",
-            format!("off, so whoever reaches {listen} can approve actions"),
+            format!("off, so all who have the link to {listen} approve actions under one name"),
             "turn it on (docs/guides/sign-in.md), or set mesh.dashboard_proxy_authenticates if a proxy \
              checks who users are",
         )

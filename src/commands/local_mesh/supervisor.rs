@@ -2,6 +2,7 @@
 
 use crate::roles::SUPERVISED_VARIABLE;
 use anyhow::{Context as _, bail};
+use picket_core::config::Mesh;
 use picket_nats::server::{self, NatsChild};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -29,6 +30,7 @@ pub struct Supervisor {
     /// The program that runs the roles.
     program: PathBuf,
     bus: Option<NatsChild>,
+    bus_password_file: String,
     parts: Vec<SupervisedProcess>,
 }
 
@@ -50,6 +52,7 @@ impl Supervisor {
             clock,
             program,
             bus: None,
+            bus_password_file: String::new(),
             parts: Vec::new(),
         }
     }
@@ -58,17 +61,24 @@ impl Supervisor {
         self.folder.join("logs").join(format!("{part}.log"))
     }
 
-    /// Starts the bus on the port of its URL.
+    /// Starts the bus with the port and the password of the configuration.
     ///
     /// # Errors
     /// Returns an error if nats-server is not installed or does not come up.
-    pub fn start_bus(&mut self, url: &str) -> anyhow::Result<()> {
+    pub fn start_bus(&mut self, mesh: &Mesh) -> anyhow::Result<()> {
+        let url = &mesh.nats_url;
         let port = url
             .rsplit(':')
             .next()
             .and_then(|p| p.parse().ok())
             .with_context(|| format!("mesh.nats_url: `{url}` has no port"))?;
-        let bus = server::spawn(&self.folder.join("data").join("nats"), port)?;
+        self.bus_password_file.clone_from(&mesh.nats.password_file);
+        self.spawn_bus(port)
+    }
+
+    fn spawn_bus(&mut self, port: u16) -> anyhow::Result<()> {
+        let data = self.folder.join("data").join("nats");
+        let bus = server::spawn_with_password(&data, port, &self.bus_password_file)?;
         self.write_pid_file("nats-server", bus.pid())?;
         self.bus = Some(bus);
         Ok(())
@@ -146,9 +156,7 @@ impl Supervisor {
         {
             let port = bus.port();
             tracing::warn!("nats-server exited; restarting it");
-            let bus = server::spawn(&self.folder.join("data").join("nats"), port)?;
-            self.write_pid_file("nats-server", bus.pid())?;
-            self.bus = Some(bus);
+            self.spawn_bus(port)?;
         }
         for index in 0..self.parts.len() {
             let Some(status) = self.parts[index].child.try_wait()? else {

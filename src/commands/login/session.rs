@@ -1,7 +1,7 @@
 //! The command line's session with a dashboard. While one is active, commands reach the mesh
 //! through that address alone.
 
-use crate::roles::dashboard::relay;
+use crate::roles::dashboard::{link, relay};
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Config, is_private};
@@ -151,16 +151,9 @@ impl Login {
             !config.sign_in.is_on(),
             "this command works through the dashboard: run `picket login URL`, and leave out --config"
         );
-        let listen = &config.mesh.dashboard_listen;
-        let mut address: std::net::SocketAddr = listen
-            .parse()
-            .with_context(|| format!("mesh.dashboard_listen: `{listen}` is not host:port"))?;
-        if address.ip().is_unspecified() {
-            address.set_ip([127, 0, 0, 1].into());
-        }
         let local = Self::new(&SavedLogin {
-            url: format!("http://{address}"),
-            token: String::new(),
+            url: format!("http://{}", link::local_address(config)?),
+            token: link::read_token(config)?,
             ca_pem: String::new(),
         })?;
         Ok(LOCAL.get_or_init(|| local))

@@ -7,7 +7,9 @@ use super::settings::UserSettings;
 use crate::commands::local_mesh::{
     Supervisor, generate_token, set_default_mesh, wait_for_leader, write_secret,
 };
+use crate::roles::gateway::WEBHOOK_TOKEN_SUFFIX;
 use crate::roles::store::DATABASE_VARIABLE;
+use crate::setup::placement::BUS_PASSWORD_FILE;
 use crate::setup::prometheus::remote_write_config;
 use crate::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use anyhow::{Context as _, bail};
@@ -34,7 +36,7 @@ const BUS_START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The Picket processes that `picket up` has started for one cluster.
 pub struct LocalMesh {
     supervisor: Supervisor,
-    /// Address of the dashboard.
+    /// The link that opens the dashboard.
     pub page: String,
     /// File with the Collector configuration for sending telemetry to this mesh.
     pub collector_file: PathBuf,
@@ -72,8 +74,8 @@ fn cluster_name(context: &str) -> String {
     sanitize_subject_token(context.rsplit('/').next().unwrap_or(context))
 }
 
-/// Creates the certificates and the token for telemetry at the first start. Returns the path of the
-/// token's file.
+/// Creates the certificates, the tokens and the bus's password at the first start. Returns the path
+/// of the ingest token's file.
 fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     let pki_dir = folder.join("pki");
     if !pki_dir.join("ca.pem").exists() {
@@ -92,7 +94,14 @@ fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     }
     let ingest = folder.join(INGEST_TOKEN_FILE);
     if !ingest.exists() {
+        // In an older folder, the senders of alerts hold the ingest token, and must stay heard.
+        let webhook = folder.join(format!("{INGEST_TOKEN_FILE}{WEBHOOK_TOKEN_SUFFIX}"));
+        write_secret(&webhook, &generate_token())?;
         write_secret(&ingest, &generate_token())?;
+    }
+    let password = folder.join(BUS_PASSWORD_FILE);
+    if !password.exists() {
+        write_secret(&password, &generate_token())?;
     }
     Ok(ingest)
 }
@@ -267,6 +276,8 @@ impl LocalMesh {
                 &folder.join("data/nats").display().to_string(),
                 "--port",
                 &port,
+                "--password-file",
+                &wiring.config.mesh.nats.password_file,
             ],
         )?;
         supervisor.start("coordinator-1", &["coordinator", "--id", "1"])?;
@@ -280,6 +291,7 @@ impl LocalMesh {
             let command = role.to_string();
             supervisor.start(&command, &[command.as_str()])?;
         }
+        let page = crate::roles::dashboard::link::ensure(&wiring)?.url;
         supervisor.start("dashboard", &["dashboard", "--person", DASHBOARD_USER])?;
         supervisor.start("gateway", &["gateway"])?;
         supervisor.start("agents", &["agent"])?;
@@ -299,7 +311,6 @@ impl LocalMesh {
                 &wiring.config.detection.queue_metrics,
             ),
         )?;
-        let page = format!("http://{}", wiring.config.mesh.dashboard_listen);
         Ok(Self {
             supervisor,
             page,

@@ -4,6 +4,7 @@ use anyhow::Context as _;
 use picket::commands::local_mesh::{
     DEFAULT_USER, PortAllocator, bind_free_port, generate_token, runs_directory, write_secret,
 };
+use picket::roles::gateway::{REPLAY_TOKEN_SUFFIX, WEBHOOK_TOKEN_SUFFIX};
 use picket_coordinator::pki;
 use picket_core::config::{Cluster, Config, Span};
 use picket_core::ids::{AgentKind, Principal};
@@ -85,6 +86,10 @@ impl DemoLayout {
         mesh.pki_dir = dir.join("pki").display().to_string();
         mesh.data_dir = dir.join("data").display().to_string();
         mesh.nats_url = format!("nats://{}", ports.allocate_address()?);
+        let password_file = dir.join("secrets/nats.password");
+        write_secret(&password_file, &generate_token())?;
+        picket_nats::server::USER.clone_into(&mut mesh.nats.user);
+        mesh.nats.password_file = password_file.display().to_string();
         mesh.coordinators = (1..=3)
             .map(|id| ports.allocate_address().map(|a| (id, a)))
             .collect::<anyhow::Result<_>>()?;
@@ -103,13 +108,10 @@ impl DemoLayout {
                 Ok(path.display().to_string())
             };
             let ingest_token_file = file("ingest")?;
-            write_secret(
-                Path::new(&format!(
-                    "{ingest_token_file}{}",
-                    picket::roles::gateway::REPLAY_TOKEN_SUFFIX
-                )),
-                &generate_token(),
-            )?;
+            for suffix in [REPLAY_TOKEN_SUFFIX, WEBHOOK_TOKEN_SUFFIX] {
+                let path = format!("{ingest_token_file}{suffix}");
+                write_secret(Path::new(&path), &generate_token())?;
+            }
             mesh.clusters.push(Cluster {
                 name: name.clone(),
                 api_url: format!("http://{address}"),

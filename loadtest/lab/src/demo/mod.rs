@@ -168,7 +168,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         &layout.dir,
         (CLOCK_VARIABLE, wiring.clock.to_env_string()),
     );
-    supervisor.start_bus(&wiring.config.mesh.nats_url)?;
+    supervisor.start_bus(&wiring.config.mesh)?;
     // Connecting creates the streams, so that the roles do not all create them at once.
     wiring.connect_bus().await?;
     for id in wiring.config.mesh.coordinators.keys() {
@@ -234,9 +234,10 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     } else {
         supervisor.start("agents", &["agent"])?;
     }
+    let link = picket::roles::dashboard::link::ensure(&wiring)?;
     supervisor.start("dashboard", &["dashboard", "--person", DEFAULT_USER])?;
     set_default_mesh(&layout.dir)?;
-    screen.print_addresses(&format!("http://{listen}"), &layout);
+    screen.print_addresses(&link.url, &layout);
     if is_attended {
         screen.print_line(
             "One repair will wait for your approval. A simulated engineer approves the others.",

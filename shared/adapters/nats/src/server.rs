@@ -1,9 +1,13 @@
 //! Runs nats-server as a child process with JetStream on disk, for the demo and the tests.
 
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+/// The user of a server with a password.
+pub const USER: &str = "picket";
 /// The startup timeout. The server replays its files before it accepts connections.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -87,6 +91,28 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
     spawn_with(data_dir, port, "")
 }
 
+/// Same as [`spawn`], but the server admits only [`USER`] with the password in this file. An empty
+/// path admits everybody.
+///
+/// # Errors
+/// Same as [`spawn`], or an error if the file cannot be read.
+pub fn spawn_with_password(
+    data_dir: &Path,
+    port: u16,
+    password_file: &str,
+) -> Result<NatsChild, SpawnError> {
+    if password_file.is_empty() {
+        return spawn(data_dir, port);
+    }
+    let password = picket_files::read_text(password_file).map_err(|error| SpawnError::Io {
+        dir: password_file.into(),
+        error,
+    })?;
+    let password = serde_json::Value::from(password.trim());
+    let lines = format!("authorization {{ user: {USER}, password: {password} }}\n");
+    spawn_with(data_dir, port, &lines)
+}
+
 /// Same as [`spawn`], with further lines in the server's configuration.
 pub(crate) fn spawn_with(data_dir: &Path, port: u16, lines: &str) -> Result<NatsChild, SpawnError> {
     let io = |error| SpawnError::Io {
@@ -102,7 +128,13 @@ pub(crate) fn spawn_with(data_dir: &Path, port: u16, lines: &str) -> Result<Nats
     };
     let log_path = data_dir.join("nats-server.log");
     let config_path = data_dir.join("nats-server.conf");
-    std::fs::write(&config_path, server_config_text(data_dir, port) + lines).map_err(io)?;
+    // It can hold the password, so it must be a new file that nobody else has ever opened.
+    _ = std::fs::remove_file(&config_path);
+    let mut options = std::fs::OpenOptions::new();
+    options.write(true).create_new(true).mode(0o600);
+    let mut config = options.open(&config_path).map_err(io)?;
+    let text = server_config_text(data_dir, port) + lines;
+    config.write_all(text.as_bytes()).map_err(io)?;
     let log = std::fs::OpenOptions::new()
         .create(true)
         .append(true)

@@ -32,7 +32,7 @@ pub struct Mesh {
     /// container port.
     pub dashboard_hosts: Vec<String>,
     /// True if a proxy lets only authenticated users reach the dashboard. Otherwise a dashboard
-    /// without sign-in warns if other machines can reach it.
+    /// without sign-in opens only with its link, and warns if other machines can reach it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dashboard_proxy_authenticates: bool,
     /// The roles that run as processes of their own instead of inside the dashboard: `notifier`

@@ -108,7 +108,8 @@ impl Fleet {
             "timing: {{ warmup: {COORDINATOR_WARM_UP} }}\n\
              hub: {{ listen: '{endpoint}', address: '{endpoint}' }}\n\
              mesh: {{ pki_dir: {pki_dir}, data_dir: {data_dir}, nats_url: 'nats://{nats}', \
-             dashboard_listen: '{dashboard}', coordinators: {{ 1: '{node}' }} }}\n"
+             dashboard_listen: '{dashboard}', dashboard_proxy_authenticates: true, \
+             coordinators: {{ 1: '{node}' }} }}\n"
         );
         let hub = prepare_folder(program, &dir, &config)?;
         let operator = Principal::Human(DEFAULT_USER.into());
@@ -139,7 +140,7 @@ impl Fleet {
 
     /// Starts the hub, joins the clusters, and waits until all roles work.
     pub async fn start(&mut self, clusters: usize, replicas: u8) -> anyhow::Result<JetStreamBus> {
-        self.hub.start_bus(&self.wiring.config.mesh.nats_url)?;
+        self.hub.start_bus(&self.wiring.config.mesh)?;
         self.processes.push(Process {
             log: self.dir.join("data/nats/nats-server.log"),
             ..supervised(&self.dir, "nats-server")?

@@ -84,7 +84,7 @@ impl Mesh {
     pub async fn start(&mut self, workloads: usize) -> anyhow::Result<BusView> {
         self.serve_api(workloads).await?;
         let mesh = self.wiring.config.mesh.clone();
-        self.supervisor.start_bus(&mesh.nats_url)?;
+        self.supervisor.start_bus(&mesh)?;
         self.add_supervised(NATS, "data/nats/nats-server.log")?;
         for id in mesh.coordinators.keys() {
             let name = format!("coordinator-{id}");
