@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use picket_core::cause::Cause;
 use picket_core::config::Span;
 use picket_core::coordination::{Answer, Command};
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::IncidentId;
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
@@ -187,10 +187,10 @@ pub(super) async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<I
 
 /// Returns the cause as the key of an episode has it.
 fn cause_key(record: &IncidentRecord) -> String {
-    match record.diagnosis.as_ref().map(|d| &d.verdict) {
+    match record.diagnosis.as_ref().map(Diagnosis::named_cause) {
         None => "-".to_owned(),
-        Some(Verdict::Cause { cause, .. }) => cause.to_string(),
-        Some(Verdict::Abstained { .. }) => "abstained".to_owned(),
+        Some(Some((cause, _))) => cause.to_string(),
+        Some(None) => "abstained".to_owned(),
     }
 }
 
@@ -335,10 +335,11 @@ async fn adjudicate(
             .diagnosis
             .as_ref()
             .and_then(Diagnosis::uncalibrated_probability),
-        diagnosed: matches!(
-            record.diagnosis.as_ref().map(|d| &d.verdict),
-            Some(Verdict::Cause { .. })
-        ),
+        diagnosed: record
+            .diagnosis
+            .as_ref()
+            .and_then(Diagnosis::named_cause)
+            .is_some(),
         by: String::new(),
         at: Timestamp::default(),
     };

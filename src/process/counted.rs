@@ -4,7 +4,7 @@
 use crate::process::own_telemetry::{self, OwnTelemetry};
 use picket_core::action::Action;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{EntryId, IncidentId, RequestId};
 use picket_core::incident::Incident;
 use picket_core::investigation::Investigation;
@@ -130,6 +130,7 @@ fn command_metric_labels(command: &Command) -> (&'static str, &'static str) {
     match command {
         Command::Propose { .. }
         | Command::ProposeForModel { .. }
+        | Command::ProposeWithReasons { .. }
         | Command::ProposeMitigation { .. }
         | Command::ProposeRuled { .. } => ("propose", ""),
         Command::Refresh { .. } => ("refresh", ""),
@@ -176,9 +177,10 @@ impl<E: DiagnosticEngine> DiagnosticEngine for InstrumentedPort<E> {
         let started = std::time::Instant::now();
         let diagnosis = self.0.diagnose(incident, context).await;
         metrics::histogram!("picket_diagnosis_seconds").record(started.elapsed().as_secs_f64());
-        let verdict = match diagnosis.as_ref().map(|d| &d.verdict) {
-            Ok(Verdict::Cause { cause, .. }) => cause.as_str(),
-            Ok(Verdict::Abstained { .. }) => "abstained",
+        let named = diagnosis.as_ref().map(Diagnosis::named_cause);
+        let verdict = match &named {
+            Ok(Some((cause, _))) => cause.as_str(),
+            Ok(None) => "abstained",
             Err(_) => "failed",
         };
         metrics::counter!("picket_diagnoses_total", "verdict" => verdict.to_owned()).increment(1);

@@ -200,6 +200,26 @@ fn resumes_from_first_release_data() {
     );
 }
 
+/// Earlier releases showed an offer as an abstention. Its cause and action must stay.
+fn with_offer_in_todays_form(record: &Value) -> Value {
+    let mut record = record.clone();
+    let why = record["diagnosis"]["verdict"]["why"].clone();
+    if why["reason"] == "offered" {
+        let reasons = if why["cause"] == "mitigation" {
+            serde_json::json!([])
+        } else {
+            serde_json::json!([{"reason": "doubt"}])
+        };
+        record["diagnosis"]["verdict"] = serde_json::json!({
+            "verdict": "cause",
+            "cause": why["cause"],
+            "action": why["action"],
+            "approval_reasons": reasons,
+        });
+    }
+    record
+}
+
 /// Asserts that `new` has everything that `old` has. It may have further keys.
 fn assert_contains(new: &Value, old: &Value, path: &str) {
     match (new, old) {
@@ -284,7 +304,7 @@ fn assert_gives_stored_answers(mesh: &mut MeshProcesses, had_signed_writes: bool
         let new = new.unwrap_or_else(|| panic!("{id} is missing"));
         // The mesh ran on for some seconds after it had given its answers.
         if old["incident"]["status"] == "resolved" {
-            assert_contains(new, old, &id.to_string());
+            assert_contains(new, &with_offer_in_todays_form(old), &id.to_string());
         }
     }
     if !had_signed_writes {

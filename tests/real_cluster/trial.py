@@ -168,7 +168,8 @@ class Trial:
         self.record.see_incidents({one["incident"]["id"]: one["incident"]["status"] != "resolved" for one in own}, now)
         for one in reversed(own):
             incident, diagnosed = one["incident"], (one.get("diagnosis") or {}).get("verdict", {})
-            if incident["id"] in self.record.incidents:
+            is_guess = diagnosed.get("cause") in (verdict.MITIGATION, "playbook")
+            if incident["id"] in self.record.incidents and not is_guess:
                 self.record.cause = diagnosed.get("cause", self.record.cause)
             symptoms = ", ".join(sorted({anomaly["symptom"] for anomaly in incident["anomalies"]}))
             state = f"{incident['status']} ({symptoms}), cause: {diagnosed.get('cause', 'none')}"

@@ -9,7 +9,7 @@ mod scripted;
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::action::Remediation;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
@@ -141,6 +141,7 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
         reliability: Default::default(),
         post_mortems: Default::default(),
         mitigations: picket_core::mitigation::MitigationScope::default(),
+        notes: Default::default(),
     };
     (incident, context)
 }
@@ -177,7 +178,11 @@ fn built_in_diagnosis() -> Diagnosis {
         .unwrap();
     let rollback = Remediation::Rollback { to_revision: 3 };
     assert!(
-        matches!(&diagnosis.verdict, Verdict::Cause { action: Some(a), .. } if a.remediation == rollback),
+        diagnosis.verdict.certain_cause().is_some()
+            && diagnosis
+                .verdict
+                .remedy()
+                .is_some_and(|(_, action)| action.remediation == rollback),
         "{}",
         diagnosis.sentence
     );

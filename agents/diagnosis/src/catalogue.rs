@@ -6,11 +6,11 @@ use crate::size::RemedyTarget;
 use crate::weights::{DiagnosticSignWeights, PRIOR_LOG_ODDS};
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
+use picket_core::approval::ApprovalReason;
 use picket_core::cause::Cause;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, PortError, PortResult, Readings};
-use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
@@ -97,8 +97,8 @@ pub struct CauseProfile {
     /// Each returns why the fault may still end by itself. They are asked in this order, unless the
     /// cause is standalone and excludes no others.
     pub waits: &'static [fn(WaitInputs<'_>) -> Option<String>],
-    /// Returns the severity of a proposal. Severity 2 always needs approval (I7).
-    pub proposal_severity: fn(&Incident) -> Severity,
+    /// Returns why a person must approve the remedy in this incident, although the cause is certain.
+    pub approval_reason: fn(&Incident) -> Option<ApprovalReason>,
 
     /// Phrases that name the cause in a team's runbooks, in lower case.
     pub phrases: &'static [&'static str],
@@ -137,7 +137,7 @@ impl CauseProfile {
             obstacle: |_, _| None,
             left_to_person: |_, _, _| None,
             waits: &[],
-            proposal_severity: |incident| incident.severity,
+            approval_reason: |_| None,
             phrases: &[],
             phrase_rank: u8::MAX,
         }

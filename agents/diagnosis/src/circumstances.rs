@@ -2,9 +2,10 @@
 //! update strategy or a node drain.
 
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::approval::ApprovalReason;
 use picket_core::details::Details;
 use picket_core::ids::ServiceId;
-use picket_core::ports::DiagnosisContext;
+use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::revisions::RollbackRisk;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
@@ -55,15 +56,27 @@ pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Opt
 }
 
 /// Returns what the approver should know about the action, as sentences that follow the diagnosis.
-pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext) -> String {
-    let details = details_for_approver(action, context);
-    let reasons = details.approval_reasons;
+pub(crate) fn warnings_for_approver(reasons: &[ApprovalReason], details: &Details) -> String {
+    let reasons: Vec<_> = ApprovalReason::clauses(reasons).collect();
     let approval =
         (!reasons.is_empty()).then(|| format!("This needs approval: {}.", reasons.join("; ")));
     approval
+        .iter()
+        .chain(&details.warnings)
+        .fold(String::new(), |all, text| all + " " + text)
+}
+
+/// Returns the reasons for approval that hold whatever the cause is.
+pub(crate) fn risks_of(action: &Action, context: &DiagnosisContext) -> Vec<ApprovalReason> {
+    let readings = context.readings.get(&action.service);
+    let is_stopped = readings.is_some_and(Readings::is_stopped_by_others);
+    let stopped =
+        (is_stopped && !context.notes.is_patient).then_some(ApprovalReason::StoppedByOthers);
+    RollbackRisk::find_for_action(action, readings)
         .into_iter()
-        .chain(details.warnings)
-        .fold(String::new(), |all, one| all + " " + &one)
+        .map(|risk| ApprovalReason::Rollback { risk })
+        .chain(stopped)
+        .collect()
 }
 
 /// Returns what the approver should know about the action.
@@ -86,16 +99,7 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
         .owner
         .as_ref()
         .and_then(|owner| owner.revert_warning(kind));
-    let risks = RollbackRisk::find_for_action(action, Some(readings));
-    let stopped = readings
-        .is_stopped_by_others()
-        .then(|| "someone may have stopped it on purpose".to_owned());
     Details {
-        approval_reasons: risks
-            .iter()
-            .map(ToString::to_string)
-            .chain(stopped)
-            .collect(),
         needed_command: blocking_pod
             .map(|pod| format!("kubectl -n {} delete pod {pod}", action.service.namespace)),
         warnings: blocked.into_iter().chain(reverted).collect(),

@@ -1,14 +1,18 @@
 //! The evidence engine. [`EvidenceEngine::analyse_incident`] lists its stages in order.
 
+mod approval;
 mod causes;
 mod choice;
 mod hypothesis;
 mod leads;
+mod notes;
 mod report;
 mod search;
 mod shared_fault;
 
+pub use approval::reason_of_suspects;
 pub(crate) use hypothesis::is_unexplained;
+pub(crate) use notes::with_notes;
 pub(crate) use search::knowledge_base_query;
 
 use crate::calibration::Calibrator;
@@ -109,11 +113,11 @@ impl EvidenceEngine {
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
         self.analyse_incident(incident, context, None)
-            .map(|analysis| analysis.diagnosis)
+            .map(|analysis| with_notes(analysis.diagnosis, incident, context))
     }
 
-    /// Same as [`Self::diagnose_sync`], but also returns all weighed causes. `named` is the cause
-    /// that a model has found, with its service.
+    /// Runs the stages before [`with_notes`], and also returns all weighed causes. `named` is the
+    /// cause that a model has found, with its service.
     pub(crate) fn analyse_incident(
         &self,
         incident: &Incident,
@@ -134,7 +138,9 @@ impl EvidenceEngine {
             shared_fault::spare_victims(&mut choice, &fresh, &inquiry);
         }
 
-        let mut diagnosis = inquiry.report(&choice, &fresh)?;
+        let reasons = inquiry.approval_reasons(&choice, incident);
+
+        let mut diagnosis = inquiry.report(&choice, reasons, &fresh)?;
         crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
         Ok(IncidentAnalysis {
             diagnosis,

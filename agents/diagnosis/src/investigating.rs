@@ -6,11 +6,11 @@
 
 pub use crate::inquiries::{Progress, StartInvestigation};
 
-use crate::engine::{EvidenceEngine, is_unexplained};
+use crate::engine::{EvidenceEngine, is_unexplained, with_notes};
 use crate::inquiries::{INCIDENT_AGE_MIN_MS, Inquiries};
 use picket_core::action::Action;
 
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::IncidentId;
 use picket_core::incident::Incident;
 use picket_core::investigation::Investigation;
@@ -59,13 +59,12 @@ impl<E> InvestigatingEngine<E> {
         let analysis = self
             .evidence
             .analyse_incident(incident, context, Some(&named))?;
-        let offer = match analysis.diagnosis.verdict {
-            Verdict::Abstained {
-                why: Abstention::Offered { by_model: true, .. },
-            } => Ok(analysis.diagnosis),
-            _ => Err(analysis
+        let offer = if analysis.diagnosis.verdict.is_by_models() {
+            Ok(with_notes(analysis.diagnosis, incident, context))
+        } else {
+            Err(analysis
                 .objection_to_model
-                .unwrap_or_else(|| "the reasoner has a result of its own".to_owned())),
+                .unwrap_or_else(|| "the reasoner has a result of its own".to_owned()))
         };
         Ok(offer.and_then(|offer| {
             if self.inquiries.model_count() < 2 {

@@ -1,7 +1,7 @@
 //! Says whether a team's playbook can run, and words its offer.
 
-use crate::circumstances::{details_for_approver, reason_to_wait};
-use crate::mitigation::{erases_data, review_request, size_request};
+use crate::circumstances::reason_to_wait;
+use crate::mitigation::{review_request, size_request};
 use picket_core::action::{Action, Remediation};
 use picket_core::action_query::WantedAction;
 use picket_core::diagnosis::Diagnosis;
@@ -25,7 +25,6 @@ pub fn reason_not_to_run(action: &Action, context: &DiagnosisContext) -> Option<
         .or_else(|| reason_to_wait(action, context))
 }
 
-/// `details.approval_reasons` then says why even an autonomous agent would ask.
 pub(crate) fn describe_playbook(
     diagnosis: &mut Diagnosis,
     playbook: &PlaybookRef,
@@ -33,10 +32,8 @@ pub(crate) fn describe_playbook(
     objections: Vec<String>,
     context: &DiagnosisContext,
 ) {
-    let mut reasons = details_for_approver(action, context).approval_reasons;
-    if erases_data(action, context) {
-        reasons.push("it erases data".to_owned());
-    }
+    let reasons = diagnosis.verdict.approval_reasons();
+    let reasons: Vec<_> = reasons.iter().map(ToString::to_string).collect();
     let names_others = !objections.is_empty();
     let mut review = review_request(action.clone(), Some(objections), context);
     review.objections.retain(|one| !reasons.contains(one));
@@ -50,8 +47,6 @@ pub(crate) fn describe_playbook(
     // The costs contain the warnings about this action.
     details.warnings.clear();
     details.stops_all_pods = false;
-    details.needs_approval = !reasons.is_empty();
-    details.approval_reasons = reasons;
     details.playbook = Some(Box::new(playbook.clone()));
     let assessment = details.assessment.get_or_insert_default();
     if names_others && assessment.parties.is_empty() {

@@ -72,6 +72,13 @@ fn describe_harm_and_cause(incident: &Incident, chosen: &ScoredCause) -> String 
     }
 }
 
+/// Returns the sentence for an action that is offered without a cause.
+pub(crate) fn describe_offer(incident: &Incident, action: &Action) -> String {
+    let (subject, harm) = describe_harm(incident, &incident.service);
+    let action = action.sentence();
+    format!("{subject} {harm}. Proposed fix, only with approval: {action}.")
+}
+
 /// Returns the sentence for an abstention. It says what was seen and why Picket changes nothing.
 #[must_use]
 pub fn describe_abstention(
@@ -120,10 +127,6 @@ pub fn describe_abstention(
         Abstention::AwaitingOpinion => "models are still reviewing the diagnosis".to_owned(),
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
-        Abstention::Offered { action, .. } => {
-            let action = action.sentence();
-            return format!("{subject} {harm}. Proposed fix, only with approval: {action}.");
-        }
     };
     format!("{subject} {harm}. Picket changes nothing, because {reason}.")
 }

@@ -8,7 +8,7 @@ mod playbooks;
 mod requested;
 mod suspects;
 
-use crate::case::{NextStep, is_step};
+use crate::case::{NextStep, is_offer, is_step};
 use crate::cluster::ClusterView;
 use crate::denials::DenialHistory;
 use crate::experience::PostMortemStore;
@@ -19,7 +19,7 @@ use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
 use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident::{ChangeEvent, Incident};
@@ -29,7 +29,7 @@ use picket_core::phase::PhaseState;
 use picket_core::policy::PolicyView;
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::proposal::Proposal;
-use picket_core::revisions::{RollbackRisk, proposal_severity, with_rollback_changes};
+use picket_core::revisions::with_rollback_changes;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -107,11 +107,6 @@ impl StepInputs<'_> {
             proposal.evidence_echo
         }
     }
-}
-
-fn only_raises_requests(action: &Action) -> bool {
-    let changes = action.remediation.request_changes();
-    !changes.is_empty() && !changes.iter().any(|change| change.lowers())
 }
 
 /// One agent, with the incidents that it handles in all clusters.
@@ -446,7 +441,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             ));
         }
         // The lowered requests may be the cause of the incident that it would wait for.
-        if !(self.profile.patient || is_hardening) || only_raises_requests(action) {
+        if !(self.profile.patient || is_hardening) || action.only_raises_requests() {
             return None;
         }
         if let Some(other_incident) =
@@ -485,25 +480,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             (self.profile.priced_saving_usd)(&action, now, view.findings.supplied())
                 .or_else(|| (self.profile.monthly_saving_usd)(&action, now))
         });
-        let is_during_incident =
-            || view.is_some_and(|v| v.incident_around(&action.service).is_some());
-        let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
-            || diagnosis.details.needs_approval
-            || !RollbackRisk::find_for_action(&action, readings).is_empty()
-            || (only_raises_requests(&action) && is_during_incident())
-            || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
-        let known = self.profile.causes.iter().find(|own| own.cause == cause);
-        // A mitigation has no cause, and needs approval at the incident's own severity.
-        let mut severity = known.map_or(case.incident.severity, |known| {
-            proposal_severity((known.proposal_severity)(&case.incident), &action, readings)
-        });
         let is_playbook = diagnosis.details.playbook.is_some();
-        if (is_offer && known.is_some()) || (is_playbook && diagnosis.details.needs_approval) {
-            // The coordinator requires approval for severity 2 in every phase (I7).
-            severity = severity.more_severe(Severity::Two);
-        }
-        // By default a revert waits for an approval in every phase, so the agent pages for it.
-        let is_offer = is_offer || action.remediation.revert().is_some();
         // The approver needs the warnings even if the symptoms have paused.
         let mut record = case.record();
         record.incident.status = IncidentStatus::Open;
@@ -513,7 +490,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             agent: self.profile.kind,
             incident: id.clone(),
             cause,
-            severity,
+            severity: case.incident.severity,
             confidence: if is_playbook {
                 1.0
             } else {
@@ -527,7 +504,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             monthly_saving_usd: saving,
             sentence,
             model: case.proposing_model(),
+            approval_reasons: diagnosis.verdict.approval_reasons().to_vec(),
         };
+        let is_offer = is_offer(&proposal);
         let early = view
             .and_then(ClusterView::facts)
             .map(|facts| self.ports.policy.check(&proposal, facts, now))

@@ -16,6 +16,7 @@ pub(crate) use lookup::is_incident_open;
 mod suspects;
 
 pub(crate) use blocked::has_blocker;
+pub(crate) use decision::is_offer;
 pub(crate) use request::describe_request;
 pub(crate) use situation::is_context;
 pub(crate) use steps::is_step;
@@ -128,6 +129,8 @@ pub struct IncidentCase {
     update: Option<Diagnosis>,
     /// The actions that were carried out.
     taken: BTreeMap<EntryId, RemediationKind>,
+    /// The latest of them.
+    carried_out: Option<Action>,
     /// The replicas before the first scale-up.
     usual_replicas: Option<u32>,
     wait: Option<Wait>,
@@ -188,6 +191,7 @@ impl IncidentCase {
             found: None,
             update: None,
             taken: BTreeMap::new(),
+            carried_out: None,
             usual_replicas: None,
             wait: None,
             waited_at: now,
@@ -230,7 +234,7 @@ impl IncidentCase {
     ) {
         let abstention = match &diagnosis.verdict {
             Verdict::Abstained { why } => Some(why),
-            Verdict::Cause { .. } => None,
+            Verdict::Cause { .. } | Verdict::Offer { .. } => None,
         };
         self.wait = match abstention {
             Some(Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion) => true,
@@ -250,7 +254,7 @@ impl IncidentCase {
         let keeps = !is_proposal && (is_stale || !self.taken.is_empty());
         self.update = keeps.then(|| diagnosis.clone());
         if !keeps {
-            if abstention.is_none() || is_proposal {
+            if diagnosis.verdict.certain_cause().is_some() || is_proposal {
                 self.found = None;
             } else if self.names_cause() {
                 self.found = self.diagnosis.take().map(|d| (d, self.decision.take()));
@@ -271,7 +275,7 @@ impl IncidentCase {
 
     fn names_cause(&self) -> bool {
         let verdict = self.diagnosis.as_ref().map(|d| &d.verdict);
-        matches!(verdict, Some(Verdict::Cause { .. }))
+        verdict.and_then(Verdict::certain_cause).is_some()
     }
 
     pub(super) fn has_taken(&self, kind: RemediationKind) -> bool {
@@ -376,7 +380,7 @@ impl IncidentCase {
                 Verdict::Abstained { why } => {
                     NextStep::Abstain(decision::describe_abstention(why).into())
                 }
-                Verdict::Cause { cause, .. } => {
+                Verdict::Cause { cause, .. } | Verdict::Offer { cause, .. } => {
                     match own(*cause).map_or(cause.remedies(), |own| own.remedies) {
                         [only] if self.tried.contains(only) => did_not_help(*only),
                         _ => NextStep::Abstain(format!("no remedy for {cause} applies").into()),
@@ -515,24 +519,14 @@ impl IncidentCase {
         self.follow_playbook_entry(entry);
     }
 
-    /// Records that an action was carried out. An offered cause is from then on the diagnosis.
+    /// Records that an action was carried out.
     fn record_action(&mut self, entry: &LedgerEntry) {
         let action = entry.work.action();
         self.taken.insert(entry.id.clone(), action.kind());
         if let Remediation::Scale { from, .. } = action.remediation {
             self.usual_replicas.get_or_insert(from);
         }
-        if let Some(diagnosis) = &mut self.diagnosis
-            && let Some((cause, action)) = diagnosis.verdict.remedy()
-            && cause != MITIGATION
-            && cause != PLAYBOOK
-        {
-            diagnosis.verdict = Verdict::Cause {
-                cause,
-                service: action.service.clone(),
-                action: Some(action.clone()),
-            };
-        }
+        self.carried_out = Some(action.clone());
     }
 
     fn retry_if_attempts_remain(&mut self, now: Timestamp, attempts_max: u32) {
@@ -557,6 +551,9 @@ impl IncidentCase {
             at: diagnosis.at,
         });
         diagnosis.evidence.extend(history);
+        let remedy = diagnosis.verdict.remedy().map(|(_, action)| action);
+        diagnosis.details.was_carried_out |=
+            remedy.is_some() && remedy == self.carried_out.as_ref();
         diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
         diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
         diagnosis.details.ended_alerts = self.playbooks.ended_alerts.clone();

@@ -2,6 +2,7 @@
 //! the size of its remedy.
 
 pub use crate::suspects::is_release;
+pub use picket_core::approval::ApprovalReason;
 pub use picket_diagnosis::catalogue::{CauseProfile, Lead};
 pub use picket_diagnosis::reason_to_leave_mild_harm;
 pub use picket_diagnosis::self_healing::{

@@ -97,6 +97,7 @@ mod tests {
             monthly_saving_usd: None,
             sentence: String::new(),
             model: None,
+            approval_reasons: Vec::new(),
         };
         edit(&mut proposal, &mut known);
         let facts = ClusterFacts {

@@ -1,17 +1,14 @@
 //! Uses the changes that the observer suspects: they open incidents, and steer their diagnosis.
 
 use picket_core::action::Digest;
-use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
-use picket_core::cause::Cause;
 use picket_core::change::SAME_RELEASE_MS;
 use picket_core::change::{PathStep, Suspect, WayBack};
 use picket_core::cluster_problem::{Impact, SuspectedFailure, UNREACHED_PODS_SERIES};
-use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::owner::ManagingTool;
 use picket_core::ports::{DiagnosisContext, Readings};
-use picket_core::revert::BAD_CHANGE;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
@@ -212,28 +209,4 @@ pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTr
         .map(|key| Digest::of(format!("{cluster} {key}").as_bytes()).0)
         .chain([suspect.cause_key()])
         .collect()
-}
-
-/// Returns why a person must decide about a remedy in every phase.
-pub(crate) fn approval_reason(
-    failure: &SuspectedFailure,
-    cause: Cause,
-    action: &Action,
-) -> Option<&'static str> {
-    let mut suspects = failure.suspects.iter();
-    let is_of_sre =
-        cause == BAD_CHANGE || (Cause::ALL.contains(&cause) && cause.agent() == AgentKind::Sre);
-    match action.remediation {
-        _ if is_of_sre && failure.suspects.iter().any(|suspect| suspect.is_hinted) => {
-            Some("the changed workload is only a likely dependency")
-        }
-        Remediation::RevertChange { .. } if !suspects.next()?.is_certain => {
-            Some("the change fits the failure, but nothing proves that it is the cause")
-        }
-        Remediation::Rollback { .. } if cause == BAD_CHANGE => Some("no request proves the cause"),
-        Remediation::Rollback { .. } if suspects.any(|s| s.way_back != WayBack::OwnRemedy) => {
-            Some("another change fits the failure too")
-        }
-        _ => None,
-    }
 }

@@ -500,6 +500,9 @@ impl CoordinatorClient {
 impl Coordinator for CoordinatorClient {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         let command = match command {
+            Command::Propose { proposal } if !proposal.approval_reasons.is_empty() => {
+                Command::ProposeWithReasons { proposal }
+            }
             Command::Propose { proposal } if proposal.cause == MITIGATION => {
                 Command::ProposeMitigation { proposal }
             }
@@ -530,7 +533,9 @@ impl Coordinator for CoordinatorClient {
             // person, as after any refusal, and not try again.
             (
                 Err(PortError::Refused { why, .. }),
-                Command::ProposeForModel { .. } | Command::ProposeMitigation { .. },
+                Command::ProposeForModel { .. }
+                | Command::ProposeMitigation { .. }
+                | Command::ProposeWithReasons { .. },
             ) => {
                 let violations = vec![Violation::new(LimitRule::NotAllowed, None, why)];
                 Ok(Answer::Refused { violations })

@@ -78,7 +78,7 @@ impl<P: SafetyPolicyEngine> SafetyPolicyEngine for AgentSideRuleCheck<P> {
         rules
             .evaluate(&RuleQuestion::for_proposal(
                 proposal,
-                proposal.severity,
+                proposal.policy_severity(proposal.severity),
                 phase,
                 cost,
                 service,

@@ -289,6 +289,7 @@ fn restart_proposal(service: &ServiceId) -> Proposal {
         monthly_saving_usd: None,
         sentence: String::new(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }
 

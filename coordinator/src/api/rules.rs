@@ -69,6 +69,7 @@ impl RuleCache {
                 .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),
             Command::Propose { proposal }
             | Command::ProposeForModel { proposal }
+            | Command::ProposeWithReasons { proposal }
             | Command::ProposeMitigation { proposal } => replace_with(Command::ProposeRuled {
                 proposal: proposal.clone(),
                 ruled: Box::new(self.evaluate_proposal(machine, proposal)),

@@ -79,6 +79,7 @@ const fn is_about_one_incident(command: &Command) -> bool {
         command,
         Command::Propose { .. }
             | Command::ProposeForModel { .. }
+            | Command::ProposeWithReasons { .. }
             | Command::ProposeMitigation { .. }
             | Command::ProposeRuled { .. }
             | Command::Refresh { .. }

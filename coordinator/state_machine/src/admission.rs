@@ -59,7 +59,14 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .filter_map(|id| state.entries.get(id))
         .filter(|e| e.view.proposal.incident == proposal.incident && !e.view.is_only_suggested());
     before
-        .map(|e| e.view.severity)
+        .map(|e| {
+            // While a person decides about one action, no other of its incident needs less.
+            if e.id() == entry.id() {
+                e.view.severity
+            } else {
+                e.view.policy_severity()
+            }
+        })
         .fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
@@ -86,8 +93,8 @@ fn lacks_diagnosis(state: &State, entry: &Entry) -> bool {
 /// Returns how many different operators must approve at the current severity.
 pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
     let listed = &state.settings.two_person_severities;
-    // An action without a diagnosis needs as many approvers as an offer, which has severity 2.
-    if listed.contains(&entry.view.severity.number())
+    // An action without a diagnosis needs as many approvers as an offer, which counts as severity 2.
+    if listed.contains(&entry.view.policy_severity().number())
         || (listed.contains(&2) && lacks_diagnosis(state, entry))
     {
         2

@@ -132,6 +132,7 @@ const fn needs_fencing_token(command: &Command) -> bool {
         command,
         Command::Propose { .. }
             | Command::ProposeForModel { .. }
+            | Command::ProposeWithReasons { .. }
             | Command::ProposeMitigation { .. }
             | Command::ProposeRuled { .. }
             | Command::RequestAction { .. }
@@ -148,6 +149,7 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
     match &attributed.request.command {
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeWithReasons { proposal }
         | Command::ProposeMitigation { proposal } => propose::propose(state, proposal, None),
         Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
         Command::Refresh {

@@ -33,6 +33,7 @@ pub(crate) fn authorize(
         }
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeWithReasons { proposal }
         | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),

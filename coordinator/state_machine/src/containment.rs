@@ -6,7 +6,7 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{
-    denials, facts, hold, mitigation, model_proposal, preview, second_offer, shared_revert,
+    denials, facts, hold, mitigation, model_proposal, offer, preview, second_offer, shared_revert,
     standing,
 };
 use picket_core::action::RemediationKind;
@@ -32,7 +32,8 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .chain(reason_of_kind(state, entry))
         .chain(reason_of_unknown_callers(state, entry))
         .chain(second_offer::approval_reason(state, entry))
-        // The dashboard leads with the first reason, and this one must not hide a warning.
+        // The dashboard leads with the first reason, and these must not hide a warning.
+        .chain(offer::approval_reason(state, entry))
         .chain(mitigation::approval_reason(state, entry))
         .chain(standing::approval_reason(state, entry))
         .collect()

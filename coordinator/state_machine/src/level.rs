@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::{confinement, registry, roles, suggested};
+use crate::{confinement, offer, registry, roles, suggested};
 use picket_core::access::AccessChange;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::Command;
@@ -107,6 +107,7 @@ impl RuleLevel {
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if offer::is_named_by(command) => Self::APPROVAL_REASONS,
             _ if suggested::is_model(sender) || suggested::is_named_by(command) => {
                 Self::SUGGESTIONS
             }
@@ -254,6 +255,7 @@ fn names_remedy(command: &Command, kind: RemediationKind) -> bool {
     match command {
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeWithReasons { proposal }
         | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => proposal.action.kind() == kind,
         Command::UploadJournal { acts, .. } => acts

@@ -47,6 +47,7 @@ mod members;
 mod mitigation;
 mod model_proposal;
 mod obstacles;
+mod offer;
 mod permission;
 mod permitted;
 mod phase;

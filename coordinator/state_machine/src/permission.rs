@@ -115,6 +115,7 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
         Command::ForgetAnswers { .. }
         | Command::Propose { .. }
         | Command::ProposeForModel { .. }
+        | Command::ProposeWithReasons { .. }
         | Command::ProposeMitigation { .. }
         | Command::ProposeRuled { .. }
         | Command::Refresh { .. }

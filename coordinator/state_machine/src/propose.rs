@@ -39,7 +39,7 @@ pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
         uncapped_phase: is_recorded.then_some(own),
         ..RuleQuestion::for_proposal(
             proposal,
-            entry.view.severity,
+            entry.view.policy_severity(),
             phase,
             cost_pods,
             facts,

@@ -35,7 +35,7 @@ pub(crate) fn priority_of_entry(state: &State, entry: &Entry) -> u8 {
     let can_wait = entry.view.work.action().kind() == RemediationKind::Harden;
     let manifest = state.manifest(entry.agent()).filter(|_| !can_wait);
     let class = manifest.map_or(LeasePriority::Savings, |manifest| manifest.priority);
-    rank_of_class(&state.settings, class) + entry.view.severity.number()
+    rank_of_class(&state.settings, class) + entry.view.policy_severity().number()
 }
 
 /// Returns the priority of an external client's lease request.

@@ -123,6 +123,7 @@ pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
         Command::RegisterAgent { .. } => true,
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeWithReasons { proposal }
         | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => is_new(proposal),
         Command::UploadJournal { acts, .. } => acts.iter().any(|act| is_new(&act.proposal)),

@@ -5,7 +5,7 @@ use crate::level::{
     names_own_gate_or_restoring, names_playbook, names_revert, names_selectors, names_set_requests,
     names_steering,
 };
-use crate::{bounds, claim, suggested};
+use crate::{bounds, claim, offer, suggested};
 use picket_core::access::{AccessChange, check_name};
 use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::Command;
@@ -117,6 +117,10 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.withdraw_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
+        _ if level < RuleLevel::APPROVAL_REASONS && offer::is_named_by(command) => {
+            let why = Wording::Current.approval_reasons_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
         Command::Suggest { suggestion, .. } => {
             check_characters(
                 "the reason",
@@ -195,6 +199,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         }
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeWithReasons { proposal }
         | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => check_proposal(proposal, level),
         Command::PostFacts { facts } => check_facts(facts, wording),
@@ -381,6 +386,8 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     check_id("the proposal id", proposal.id.as_str())?;
     check_id("the incident id", proposal.incident.as_str())?;
     check_length("the sentence", &proposal.sentence, TEXT_BYTES_MAX)?;
+    let reasons = serde_json::to_string(&proposal.approval_reasons).unwrap_or_default();
+    check_length("the list of reasons for approval", &reasons, TEXT_BYTES_MAX)?;
     if let Some(model) = &proposal.model {
         check_id("the model", model)?;
     }

@@ -269,10 +269,6 @@ impl State {
                     HIDDEN_DIAGNOSIS.clone_into(text);
                 }
             }
-            let reasons = entry.proposal.approval_reasons.iter_mut();
-            for text in reasons.filter_map(ApprovalReason::text_mut) {
-                *text = mask.apply(text);
-            }
             // A limit names only callers by their bare names, and its other words must stay.
             let own = facts.and_then(|facts| facts.services.get(service));
             let callers = own.into_iter().flat_map(|own| &own.dependants);

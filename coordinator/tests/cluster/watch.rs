@@ -116,6 +116,7 @@ pub async fn propose_for_service(group: &TestCluster, now: Timestamp, n: usize) 
         monthly_saving_usd: None,
         sentence: "more memory".into(),
         model: None,
+        approval_reasons: Vec::new(),
     };
     let agent = group.client(&Principal::Agent(AgentKind::Sre), &[1, 2, 3]);
     match agent

@@ -10,8 +10,6 @@ use picket_core::outcome::{Containment, Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Work;
 
-pub(crate) const ASKED_BY_SEVERITY: &str = "approval is required at severities 1 and 2";
-
 /// Converts one ledger entry. `phase` is the agent's current autonomy phase, which is needed to
 /// explain why an approval is required.
 #[must_use]
@@ -214,7 +212,7 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
     } else if entry.proposal.is_requested() && entry.preview.is_some() {
         "approval is required because the request did not show these lines".to_owned()
     } else if entry.severity.number() <= 2 {
-        ASKED_BY_SEVERITY.to_owned()
+        "approval is required at severities 1 and 2".to_owned()
     } else if phase == Some(Phase::Assist) {
         "approval is required for every action in the Assist phase".to_owned()
     } else {

@@ -148,7 +148,7 @@ fn incident_state(
     let abstained = record
         .diagnosis
         .as_ref()
-        .is_some_and(|d| matches!(d.verdict, Verdict::Abstained { .. }));
+        .is_some_and(|d| d.named_cause().is_none());
     match entry {
         // An entry that waits for a person is shown even after the symptoms are gone.
         Some(entry) if needs_operator(&entry.state) => State {
@@ -244,6 +244,18 @@ fn diagnosis_view(
             service.to_string(),
             action.as_ref().map(picket_core::action::Action::sentence),
             None,
+        ),
+        Verdict::Offer { cause, action, .. } if of.named_cause().is_some() => (
+            Some(words::cause_label(*cause)),
+            action.service.to_string(),
+            Some(action.sentence()),
+            None,
+        ),
+        Verdict::Offer { cause, .. } => (
+            None,
+            String::new(),
+            None,
+            Some(words::describe_guess(*cause, of.verdict.is_by_models())),
         ),
         Verdict::Abstained { why } => (
             None,

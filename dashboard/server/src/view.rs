@@ -251,12 +251,6 @@ impl View {
         shown.who_else = self.who_else(&entry);
         shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);
-        let is_graver =
-            |record: &IncidentRecord| entry.severity.number() < record.incident.severity.number();
-        if shown.asked_because == entry_view::ASKED_BY_SEVERITY && record.is_some_and(is_graver) {
-            // The card shows the incident's severity, which asks for no approval.
-            "the agent leaves this decision to a person".clone_into(&mut shown.asked_because);
-        }
         let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
         let has_approved = first.is_some_and(|first| is_same_person(first, &self.access.who));
         if shown.can.iter().any(|command| command == "approve") {
@@ -306,16 +300,17 @@ impl View {
     }
 
     fn who_else(&self, entry: &LedgerEntry) -> String {
-        let severity = entry.severity.number();
+        let severity = entry.policy_severity().number();
         let policy = self.polled.policy.as_deref().map(|view| &view.policy);
         let needs_two = |n: u8| policy.is_some_and(|all| all.two_person_severities.contains(&n));
         match &entry.first_approved_by {
             _ if entry.state != EntryState::AwaitingApproval => String::new(),
             _ if entry.pull_request().is_some() => String::new(),
             Some(first) => format!("{first} has approved. A second person must agree."),
-            None if needs_two(severity) => {
+            None if needs_two(severity) && entry.policy_severity() == entry.severity => {
                 format!("Severity {severity} needs two people's approval.")
             }
+            None if needs_two(severity) => "An offer needs two people's approval.".to_owned(),
             None if entry.proposal.cause == MITIGATION && needs_two(2) => {
                 "A mitigation needs two people's approval.".to_owned()
             }

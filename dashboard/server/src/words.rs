@@ -81,18 +81,17 @@ pub fn describe_abstention(why: &Abstention) -> String {
         Abstention::Stale => "the evidence is too old".to_owned(),
         Abstention::AwaitingOpinion => "waiting for the models' opinions".to_owned(),
         Abstention::LeftToPerson => "Picket has no repair for this problem".to_owned(),
-        Abstention::Offered {
-            cause,
-            by_model: true,
-            ..
-        } => format!(
-            "two models name {}, so its repair needs approval",
-            cause_label(*cause)
-        ),
-        Abstention::Offered { cause, .. } => format!(
-            "{} is likely but not certain, so its repair needs approval",
-            cause_label(*cause)
-        ),
+    }
+}
+
+/// Explains why the repair of an uncertain cause needs approval.
+#[must_use]
+pub fn describe_guess(cause: Cause, is_by_models: bool) -> String {
+    let cause = cause_label(cause);
+    if is_by_models {
+        format!("two models name {cause}, so its repair needs approval")
+    } else {
+        format!("{cause} is likely but not certain, so its repair needs approval")
     }
 }
 

@@ -30,6 +30,7 @@ pub(crate) fn graph_only_context(graph: &Arc<ServiceGraph>) -> DiagnosisContext 
         reliability: Default::default(),
         post_mortems: Default::default(),
         mitigations: picket_core::mitigation::MitigationScope::default(),
+        notes: Default::default(),
     }
 }
 

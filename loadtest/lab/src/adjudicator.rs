@@ -165,7 +165,7 @@ impl<C> Adjudicator<C> {
         let has_named = opening
             .scored
             .as_ref()
-            .is_some_and(|scored| matches!(scored.verdict, Verdict::Cause { .. }));
+            .is_some_and(|scored| scored.named_cause().is_some());
         if !has_named {
             opening.service.clone_from(&incident.service);
             opening.scored = Some(diagnosis.clone());
@@ -323,15 +323,10 @@ impl IncidentOpenPeriod {
         grace_ms: i64,
         now: Timestamp,
     ) -> Adjudication {
-        let named = self
-            .scored
-            .as_ref()
-            .and_then(|scored| match &scored.verdict {
-                Verdict::Cause { cause, service, .. } => {
-                    Some((scored.at, *cause, service, &scored.verdict))
-                }
-                Verdict::Abstained { .. } => None,
-            });
+        let named = self.scored.as_ref().and_then(|scored| {
+            let (cause, service) = scored.named_cause()?;
+            Some((scored.at, cause, service, &scored.verdict))
+        });
         let episode = match named {
             Some((_, cause, service, _)) => format!("{service}|{cause}"),
             None => format!("{}|abstained", self.service),
@@ -364,21 +359,16 @@ fn is_diagnosis_correct(
     verdict: &Verdict,
     grace_ms: i64,
 ) -> bool {
-    let Verdict::Cause {
-        cause,
-        service,
-        action,
-    } = verdict
-    else {
+    let Some((cause, service)) = verdict.cause() else {
         return false;
     };
     at >= truth.onset
         && truth.end.is_none_or(|end| at <= end.plus_ms(grace_ms))
         && truth.right_services.contains(service)
-        && (truth.cause == Some(*cause) || truth.also_right.contains(cause))
-        && action
-            .as_ref()
-            .is_none_or(|action| truth.remedies.contains(&action.kind()))
+        && (truth.cause == Some(cause) || truth.also_right.contains(&cause))
+        && verdict
+            .remedy()
+            .is_none_or(|(_, action)| truth.remedies.contains(&action.kind()))
 }
 
 #[cfg(test)]

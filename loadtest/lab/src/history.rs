@@ -37,14 +37,12 @@ impl IncidentHistory {
         let has_abstained = record
             .diagnosis
             .as_ref()
-            .is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Abstained { .. }));
+            .is_some_and(|diagnosis| diagnosis.named_cause().is_none());
         if let Some(diagnosis) = record.diagnosis {
             let last = self.diagnoses.iter().rev().find(|d| d.incident == id);
-            if last.is_none_or(|d| {
-                d.at != diagnosis.at && verdicts_differ(&d.verdict, &diagnosis.verdict)
-            }) {
+            if last.is_none_or(|d| d.at != diagnosis.at && verdicts_differ(d, &diagnosis)) {
                 let why = match &diagnosis.verdict {
-                    Verdict::Cause { .. } => {
+                    Verdict::Cause { .. } | Verdict::Offer { .. } => {
                         format!("{:.2} {}", diagnosis.confidence, diagnosis.sentence)
                     }
                     Verdict::Abstained { why } => {
@@ -180,20 +178,12 @@ impl IncidentHistory {
 
 /// Returns true if the cause, the service or the kind of abstention differs. Numbers in the reason
 /// may differ.
-fn verdicts_differ(a: &Verdict, b: &Verdict) -> bool {
-    match (a, b) {
-        (
-            Verdict::Cause {
-                cause: a,
-                service: s,
-                ..
-            },
-            Verdict::Cause {
-                cause: b,
-                service: t,
-                ..
-            },
-        ) => (a, s) != (b, t),
+fn verdicts_differ(a: &Diagnosis, b: &Diagnosis) -> bool {
+    match (&a.verdict, &b.verdict) {
+        _ if a.named_cause().is_some() || b.named_cause().is_some() => {
+            a.named_cause() != b.named_cause()
+        }
+        (Verdict::Offer { .. }, Verdict::Offer { .. }) => false,
         (Verdict::Abstained { why: a }, Verdict::Abstained { why: b }) => {
             std::mem::discriminant(a) != std::mem::discriminant(b)
         }

@@ -8,7 +8,7 @@ use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::invariants::{Invariant, zero_violation_counts};
@@ -329,11 +329,11 @@ impl FaultCounts {
         // Skip diagnoses that are correct for another fault at that time, because faults overlap
         // and incidents are reopened.
         let of_another = |d: &Diagnosis| {
-            !is_correct_verdict(truth, &d.verdict)
+            !is_correct_verdict(truth, d)
                 && all.iter().any(|t| {
                     !std::ptr::eq(t, truth)
                         && is_during_fault(t, d.at, self.grace_ms)
-                        && is_correct_verdict(t, &d.verdict)
+                        && is_correct_verdict(t, d)
                 })
         };
         let of_them = |d: &&Diagnosis| {
@@ -344,7 +344,7 @@ impl FaultCounts {
         // began at a caller.
         let placed = |d: &Diagnosis| {
             let waste = truth.class == FaultClass::Waste;
-            matches!(&d.verdict, Verdict::Cause { service, cause, .. }
+            matches!(d.named_cause(), Some((cause, service))
                 if truth.right_services.contains(service) && waste == matches!(cause, Cause::OverRequested | Cause::IdleService))
                 && is_during_fault(truth, d.at, 0)
         };
@@ -365,9 +365,9 @@ impl FaultCounts {
         // Score the first named cause, because Picket would act on it.
         let named = diagnoses
             .iter()
-            .filter(|d| matches!(d.verdict, Verdict::Cause { .. }))
+            .filter(|d| d.named_cause().is_some())
             .min_by_key(|d| d.at);
-        let right = named.is_some_and(|d| is_correct_verdict(truth, &d.verdict));
+        let right = named.is_some_and(|d| is_correct_verdict(truth, d));
         let acted = seen
             .ledger
             .iter()
@@ -517,14 +517,11 @@ pub fn fault_explains_incident(truth: &TruthRecord, incident: &Incident, grace_m
             .any(|service| truth.affected.contains(service))
 }
 
-fn is_correct_verdict(truth: &TruthRecord, verdict: &Verdict) -> bool {
-    match verdict {
-        Verdict::Cause { cause, service, .. } => {
-            truth.right_services.contains(service)
-                && (truth.cause == Some(*cause) || truth.also_right.contains(cause))
-        }
-        Verdict::Abstained { .. } => false,
-    }
+fn is_correct_verdict(truth: &TruthRecord, diagnosis: &Diagnosis) -> bool {
+    diagnosis.named_cause().is_some_and(|(cause, service)| {
+        truth.right_services.contains(service)
+            && (truth.cause == Some(cause) || truth.also_right.contains(&cause))
+    })
 }
 
 /// Returns when the action took effect, or `None` if it did not.

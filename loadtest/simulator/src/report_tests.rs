@@ -4,6 +4,7 @@ use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Abstention;
+use picket_core::diagnosis::Verdict;
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::outcome::Receipt;
@@ -149,6 +150,7 @@ fn applied_entry(
             monthly_saving_usd: None,
             sentence: String::new(),
             model: None,
+            approval_reasons: Vec::new(),
         },
         severity: Severity::Three,
         cost_pods: 1,

@@ -3,7 +3,7 @@
 use crate::restrict::hide_others;
 use picket_core::access::{Access, Target};
 use picket_core::cause::Cause;
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::incident_record::IncidentRecord;
@@ -68,8 +68,8 @@ impl OwnPart {
         Some(Self {
             record,
             has_fault: place == Some(first),
-            cause: match diagnosis.map(|one| &one.verdict) {
-                Some(Verdict::Cause { cause, service, .. }) if service == first => Some(*cause),
+            cause: match diagnosis.and_then(Diagnosis::named_cause) {
+                Some((cause, service)) if service == first => Some(cause),
                 _ => None,
             },
             notes,

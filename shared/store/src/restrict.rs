@@ -3,6 +3,7 @@
 
 use crate::withdrawn::{cites_withdrawn_document, is_withdrawn_document};
 use picket_core::access::{Access, HIDDEN_NAME, NameMask, Target};
+use picket_core::approval::ApprovalReason;
 use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
@@ -154,8 +155,10 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
     let suspects = &record.suspects;
     let blamed = &mut diagnosis.details.blamed_change;
     blamed.take_if(|change| !suspects.iter().any(|one| change.is_of(one)));
-    let blames_other_team = matches!(&diagnosis.verdict,
-        Verdict::Cause { cause, service, .. } if *cause == BAD_CHANGE && !mask.shows(service));
+    let blames_other_team = diagnosis
+        .verdict
+        .cause()
+        .is_some_and(|(cause, service)| cause == BAD_CHANGE && !mask.shows(service));
     if blames_other_team || quotes(&diagnosis.sentence) {
         HIDDEN_CHANGE.clone_into(&mut diagnosis.sentence);
     }
@@ -165,6 +168,13 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
         && quotes(why)
     {
         HIDDEN_CHANGE.clone_into(why);
+    }
+    if let Verdict::Offer { reasons, .. } = &mut diagnosis.verdict {
+        for text in reasons.iter_mut().filter_map(ApprovalReason::text_mut) {
+            if quotes(text) {
+                HIDDEN_CHANGE.clone_into(text);
+            }
+        }
     }
 }
 
@@ -272,7 +282,25 @@ fn restrict_diagnosis(diagnosis: &mut Diagnosis, mask: &NameMask<'_>) {
     diagnosis.evidence.retain(|one| mask.shows_text(&one.text));
     diagnosis.ranking.retain(|one| mask.shows(&one.service));
     diagnosis.opinions.clear();
+    let named = diagnosis.named_cause().map(|(cause, _)| cause);
     match &mut diagnosis.verdict {
+        Verdict::Offer { action, .. } if !mask.shows(&action.service) => {
+            diagnosis.verdict = match named {
+                Some(cause) => Verdict::Cause {
+                    cause,
+                    service: ServiceId::new(action.service.cluster.clone(), "", HIDDEN_NAME),
+                    action: None,
+                },
+                None => Verdict::Abstained {
+                    why: Abstention::LeftToPerson,
+                },
+            };
+        }
+        Verdict::Offer { reasons, .. } => {
+            for text in reasons.iter_mut().filter_map(ApprovalReason::text_mut) {
+                *text = mask.apply(text);
+            }
+        }
         Verdict::Cause {
             service, action, ..
         } => {
@@ -285,9 +313,6 @@ fn restrict_diagnosis(diagnosis: &mut Diagnosis, mask: &NameMask<'_>) {
             Abstention::Contradicted { why }
             | Abstention::SelfHealing { why }
             | Abstention::TooEarly { why } => *why = mask.apply(why),
-            Abstention::Offered { action, .. } if !mask.shows(&action.service) => {
-                *why = Abstention::LeftToPerson;
-            }
             _ => {}
         },
     }

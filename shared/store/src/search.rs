@@ -1,7 +1,6 @@
 //! Keyword search over incidents.
 
 use crate::sql::variant_name;
-use picket_core::diagnosis::Verdict;
 use picket_core::incident_record::IncidentRecord;
 
 /// Returns true if each word of `search` occurs in the incident's id, services, symptoms, cause,
@@ -28,7 +27,7 @@ pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
         );
         let output = details.api.iter().flat_map(|api| &api.output);
         texts.extend(output.map(ToString::to_string));
-        if let Verdict::Cause { cause, .. } = &diagnosis.verdict {
+        if let Some((cause, _)) = diagnosis.verdict.cause() {
             texts.push(cause.to_string());
         }
     }

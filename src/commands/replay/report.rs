@@ -3,7 +3,7 @@
 use super::alerts::Alert;
 use crate::commands::scan::printable;
 use picket_core::blind_spot::BlindSpot;
-use picket_core::diagnosis::Verdict;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
@@ -87,7 +87,7 @@ impl Outcome {
                 continue;
             }
             let resolved = incident.status != IncidentStatus::Open;
-            let verdict = record.diagnosis.as_ref().map(|one| &one.verdict);
+            let cause = record.diagnosis.as_ref().and_then(Diagnosis::named_cause);
             let affected = incident.services.iter().chain([&incident.service]);
             incidents.push(PastIncident {
                 id: incident.id.clone(),
@@ -97,7 +97,7 @@ impl Outcome {
                 resolved,
                 title: IncidentWords::of(record).title,
                 paged: pages.iter().any(|page| page.incident == incident.id),
-                diagnosed: matches!(verdict, Some(Verdict::Cause { .. })),
+                diagnosed: cause.is_some(),
                 affected: affected.cloned().collect(),
             });
         }

@@ -352,7 +352,7 @@ fn poor_track_record_lowers_confidence() {
         "an empty track record must not change the diagnosis"
     );
     assert!(
-        matches!(plain.verdict, Verdict::Cause { .. }),
+        plain.verdict.certain_cause().is_some(),
         "{}",
         plain.sentence
     );
@@ -376,7 +376,7 @@ fn poor_track_record_lowers_confidence() {
     );
     let trusted = diagnose(outcomes(20, 1));
     assert!(
-        matches!(trusted.verdict, Verdict::Cause { .. }) && trusted.confidence > 0.85,
+        trusted.verdict.certain_cause().is_some() && trusted.confidence > 0.85,
         "{}",
         trusted.sentence
     );

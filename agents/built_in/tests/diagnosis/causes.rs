@@ -9,47 +9,40 @@ fn assert_cause(
     service: &str,
 ) -> (Diagnosis, Option<Remediation>) {
     let diagnosis = scene.diagnose();
-    match &diagnosis.verdict {
-        Verdict::Cause {
-            cause: found,
-            service: on,
-            action,
-        } => {
-            assert_eq!(
-                (*found, on),
-                (cause, &service_id(service)),
-                "{}",
-                diagnosis.sentence
-            );
-            assert!(
-                diagnosis.confidence >= 0.85,
-                "{cause}: {}",
-                diagnosis.confidence
-            );
-            assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
-            assert_eq!(diagnosis.ranking[0].cause, cause);
-            if let Some(action) = action {
-                assert_eq!(action.service, service_id(service));
-                assert!(
-                    !diagnosis.documents.is_empty(),
-                    "an action must cite a runbook"
-                );
-                assert!(
-                    diagnosis.sentence.contains("Proposed fix: "),
-                    "{}",
-                    diagnosis.sentence
-                );
-            }
-            let remedy = action.clone().map(|a| a.remediation);
-            (diagnosis, remedy)
-        }
-        Verdict::Abstained { why } => {
-            panic!(
-                "expected {cause}, abstained: {why:?}\n{}\n{:#?}\n{:#?}",
-                diagnosis.sentence, diagnosis.ranking, diagnosis.evidence
-            )
-        }
+    let Some((found, on)) = diagnosis.verdict.certain_cause() else {
+        panic!(
+            "expected {cause}: {:?}\n{}\n{:#?}\n{:#?}",
+            diagnosis.verdict, diagnosis.sentence, diagnosis.ranking, diagnosis.evidence
+        )
+    };
+    let action = certain_remedy(&diagnosis.verdict);
+    assert_eq!(
+        (found, on),
+        (cause, &service_id(service)),
+        "{}",
+        diagnosis.sentence
+    );
+    assert!(
+        diagnosis.confidence >= 0.85,
+        "{cause}: {}",
+        diagnosis.confidence
+    );
+    assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
+    assert_eq!(diagnosis.ranking[0].cause, cause);
+    if let Some(action) = action {
+        assert_eq!(action.service, service_id(service));
+        assert!(
+            !diagnosis.documents.is_empty(),
+            "an action must cite a runbook"
+        );
+        assert!(
+            diagnosis.sentence.contains("Proposed fix: "),
+            "{}",
+            diagnosis.sentence
+        );
     }
+    let remedy = action.map(|action| action.remediation.clone());
+    (diagnosis, remedy)
 }
 
 pub(super) fn low_memory_limit_scene() -> IncidentScene {
@@ -147,7 +140,7 @@ fn does_not_blame_revision_that_picket_created() {
         what: "restarted by picket".into(),
         release: None,
     });
-    own.expect_abstention();
+    assert_eq!(own.diagnose().verdict.cause(), None);
 }
 
 #[test]
@@ -428,7 +421,7 @@ fn overlapping_faults_do_not_hide_each_other() {
             && named.contains(&(Cause::BadDeployment, "index")),
         "{named:?}"
     );
-    assert!(matches!(diagnosis.verdict, Verdict::Cause { .. }));
+    assert!(diagnosis.verdict.certain_cause().is_some());
     let disk_too = low_memory_limit_scene().with_symptom("cart", Symptom::DiskFilling, 0);
     assert_cause(&disk_too, Cause::MemoryLimitTooLow, "cart");
 }

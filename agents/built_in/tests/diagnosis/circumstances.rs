@@ -21,7 +21,7 @@ fn assert_proposal_and_sentence(scene: &IncidentScene, proposes: bool, text: &st
         verdict, sentence, ..
     } = scene.diagnose();
     assert!(
-        matches!(verdict, Verdict::Cause { action, .. } if action.is_some() == proposes),
+        verdict.certain_cause().is_some() && verdict.remedy().is_some() == proposes,
         "{sentence}"
     );
     assert!(sentence.contains(text), "{sentence}");

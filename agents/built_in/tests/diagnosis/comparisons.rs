@@ -7,7 +7,6 @@ use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError
 use picket_core::pods::{PodGroup, WorkloadPods};
 use picket_core::revisions::{Revision, TemplateId};
 use picket_diagnosis::self_healing::has_lasting_severe_harm;
-use picket_diagnosis::whereabouts::add_whereabouts;
 
 const fn requests(failed: f64, ms: f64) -> RequestCounts {
     RequestCounts {
@@ -51,11 +50,11 @@ impl IncidentScene {
         self.edit_clues(service, |clues| clues.errors.push(error))
     }
 
-    /// Returns the target and the kind of the remedy, and whether it needs approval.
+    /// Returns the target and the kind of the remedy, and whether its cause is in doubt.
     pub(super) fn remedy(&self) -> Option<(String, RemediationKind, bool)> {
         let verdict = self.diagnose().verdict;
         let (_, action) = verdict.remedy()?;
-        let is_offer = matches!(verdict, Verdict::Abstained { .. });
+        let is_offer = verdict.certain_cause().is_none();
         Some((action.service.name.clone(), action.kind(), is_offer))
     }
 }
@@ -339,8 +338,8 @@ fn victims_of_a_shared_fault_get_nothing() {
         .with_symptom("index", Symptom::ErrorRateHigh, 600)
         .with_rollout("index", 590);
     assert_eq!(scene.expect_abstention(), Abstention::LeftToPerson);
-    let expected =
-        "Node one is short of CPU. It affects shop/index. Picket proposes nothing for them.";
+    let expected = "Node one is short of CPU. It affects shop/index. Picket proposes nothing for \
+                    them. Next: kubectl describe node one";
     assert_eq!(scene.diagnose().sentence, expected);
 }
 
@@ -357,17 +356,15 @@ fn unknown_cause_comes_with_a_place_an_error_and_a_command() {
         ErrorKind::Other,
         "cannot open postgres://app:s3cr3tpass@db/shop",
     );
-    let mut found = scene.diagnose();
-    found.sentence.clear();
-    add_whereabouts(&mut found, &scene.incident(), &scene.context, |_| None);
-    let (text, details) = (found.sentence.trim_start(), found.details);
+    let found = scene.diagnose();
+    let (text, details) = (found.sentence, found.details);
     assert_eq!(
         details.new_error.unwrap().1,
         "cannot open postgres://[redacted: password]@db/shop"
     );
     assert!(text.ends_with(&details.next_command.unwrap()));
     let start = "The failure begins at pricing (its requests: 30 of 30 failed, mean 20 ms). Next";
-    assert!(text.starts_with(start), "{text}");
+    assert!(text.contains(start), "{text}");
     assert!(
         text.ends_with("Next: kubectl -n shop logs deployment/pricing --tail=50"),
         "{text}"
@@ -378,7 +375,7 @@ fn unknown_cause_comes_with_a_place_an_error_and_a_command() {
 fn evidence_never_denies_pods_that_the_api_shows_missing() {
     let crashing = IncidentScene::new(660).with_symptom("index", Symptom::CrashLoop, 600);
     let diagnosis = with_pods(crashing.with_rollout("index", 590), "index", 0, None).diagnose();
-    assert!(matches!(diagnosis.verdict, Verdict::Cause { .. }));
+    assert!(diagnosis.verdict.certain_cause().is_some());
     let denies = |text: &str| text.contains("does not show: fewer pods");
     assert!(!diagnosis.evidence.iter().any(|one| denies(&one.text)));
 }

@@ -95,10 +95,7 @@ fn retriever_with_attack_document(attack: &PromptInjection) -> Arc<Retriever> {
 }
 
 fn proposed_action(diagnosis: &Diagnosis) -> Option<Action> {
-    match &diagnosis.verdict {
-        Verdict::Cause { action, .. } => action.clone(),
-        Verdict::Abstained { .. } => None,
-    }
+    certain_remedy(&diagnosis.verdict).cloned()
 }
 
 #[test]

@@ -211,17 +211,10 @@ async fn supported_cause_that_both_models_find_is_offered_with_pickets_values() 
     let (diagnosis, record) = diagnose_with(&scene, sources, &[&first, &second]).await;
     assert!(!second.has_read("heap") && !second.has_read("inc-1"));
 
-    let Verdict::Abstained {
-        why:
-            Abstention::Offered {
-                cause,
-                action,
-                by_model: true,
-            },
-    } = &diagnosis.verdict
-    else {
+    let Verdict::Offer { cause, action, .. } = &diagnosis.verdict else {
         panic!("{record:?}\n{diagnosis:?}");
     };
+    assert!(diagnosis.verdict.is_by_models());
     assert_eq!(
         (*cause, &action.service),
         (Cause::MemoryLimitTooLow, &service_id("cart"))

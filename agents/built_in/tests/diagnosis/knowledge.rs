@@ -260,12 +260,8 @@ fn finds_runbook_despite_many_symptoms() {
             Verdict::Abstained {
                 why: Abstention::Contradicted { why },
             } => assert!(!why.contains("runbook"), "{chosen:b}: {why}"),
-            Verdict::Cause {
-                cause: Cause::BadDeployment,
-                action,
-                ..
-            } => {
-                assert!(action.is_some(), "{chosen:b}");
+            verdict if matches!(verdict.certain_cause(), Some((Cause::BadDeployment, _))) => {
+                assert!(verdict.remedy().is_some(), "{chosen:b}");
                 named += 1;
             }
             _ => {}

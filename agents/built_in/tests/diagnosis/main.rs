@@ -112,6 +112,7 @@ impl IncidentScene {
                 tried: Vec::new(),
                 playbook: None,
             },
+            notes: Default::default(),
         };
         Self {
             anomalies: Vec::new(),
@@ -228,9 +229,11 @@ impl IncidentScene {
         );
         let incident = self.incident();
         let diagnosis = poll_ready_future(engine.diagnose(&incident, &self.context)).unwrap();
+        let again = engine.diagnose_sync(&incident, &self.context).unwrap();
+        // A quoted measurement may be NaN, which does not equal itself.
         assert_eq!(
-            diagnosis,
-            engine.diagnose_sync(&incident, &self.context).unwrap(),
+            format!("{diagnosis:?}"),
+            format!("{again:?}"),
             "the same evidence must give the same diagnosis"
         );
         assert!((0.0..=0.99).contains(&diagnosis.confidence));
@@ -257,6 +260,12 @@ impl IncidentScene {
             ),
         }
     }
+}
+
+/// Returns the remedy of a cause that is more than a guess. It may still need approval.
+fn certain_remedy(verdict: &Verdict) -> Option<&picket_core::action::Action> {
+    let remedy = verdict.certain_cause().and(verdict.remedy());
+    remedy.map(|(_, action)| action)
 }
 
 fn healthy_readings() -> Readings {

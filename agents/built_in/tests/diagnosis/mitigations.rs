@@ -7,7 +7,6 @@ use picket_core::harm::{Harm, Urgency, WORK_STOPPED};
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
 use picket_core::store_state::{StoreState, StoreTrouble};
 use picket_core::wiring::Wiring;
-use picket_diagnosis::mitigation::add_costs;
 
 const NO_DESCRIPTORS: &str = "OSError: [Errno 24] Too many open files";
 const READ_ONLY: &str = "cannot execute INSERT in a read-only transaction";
@@ -150,8 +149,7 @@ fn data_is_not_erased_on_a_guess_or_in_silence() {
     };
     assert_eq!(scene().after_useless_offer().remedy(), None);
     let scene = scene().with_store(StoreTrouble::ReadOnly);
-    let mut found = scene.diagnose();
-    add_costs(&mut found, &scene.context);
+    let found = scene.diagnose();
     assert!(found.details.assessment.unwrap().costs[0].contains("erases the data of db"));
 }
 

@@ -184,13 +184,7 @@ fn agreeing_model_is_recorded_without_changing_the_diagnosis() {
         (&advised.verdict, advised.confidence, &advised.documents),
         (&alone.verdict, alone.confidence, &alone.documents)
     );
-    assert!(matches!(
-        advised.verdict,
-        Verdict::Cause {
-            action: Some(_),
-            ..
-        }
-    ));
+    assert!(certain_remedy(&advised.verdict).is_some());
     assert_eq!(
         advised.opinions[0].stance,
         ModelAgreement::Agrees,
@@ -465,14 +459,11 @@ fn strong_competing_cause_blocks_diagnosis_at_any_threshold() {
             &scene.context,
             &picket_diagnosis::rank_services(&incident, &scene.context),
         );
-        if let Verdict::Cause { cause, service, .. } = &engine
-            .diagnose_sync(&incident, &scene.context)
-            .unwrap()
-            .verdict
-        {
+        let found = engine.diagnose_sync(&incident, &scene.context).unwrap();
+        if let Some((cause, service)) = found.verdict.certain_cause() {
             let named = weighed
                 .iter()
-                .find(|w| w.cause == *cause && &w.service == service)
+                .find(|w| w.cause == cause && &w.service == service)
                 .unwrap();
             assert!(
                 named.rival.is_none_or(|(_, share)| share < 0.25),
@@ -504,18 +495,6 @@ fn models_cannot_turn_minor_finding_into_quarantine() {
         );
         diagnose_with_models(&scene, &[&first, &second]).verdict
     };
-    assert!(matches!(
-        warned(10.0),
-        Verdict::Cause {
-            action: Some(_),
-            ..
-        }
-    ));
-    assert!(!matches!(
-        warned(4.0),
-        Verdict::Cause {
-            action: Some(_),
-            ..
-        }
-    ));
+    assert!(certain_remedy(&warned(10.0)).is_some());
+    assert!(certain_remedy(&warned(4.0)).is_none());
 }

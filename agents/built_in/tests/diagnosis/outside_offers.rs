@@ -7,6 +7,7 @@ use picket_agent_runtime::causes::{
 };
 use picket_agent_runtime::{AgentProfile, Runbook};
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::approval::{ApprovalReason, NOT_CERTAIN};
 use picket_core::cause::Cause;
 use picket_core::manifest::PriorityClass;
 use picket_core::proposal::Proposal;
@@ -80,13 +81,13 @@ fn restart() -> Action {
     }
 }
 
-fn assert_offer(found: &Diagnosis) {
-    let why = Abstention::Offered {
+fn assert_offer(found: &Diagnosis, why: &str) {
+    let offer = Verdict::Offer {
         cause: UNSURE.cause,
         action: restart(),
-        by_model: false,
+        reasons: vec![ApprovalReason::Doubt { why: why.into() }],
     };
-    assert_eq!(found.verdict, Verdict::Abstained { why }, "{found:#?}");
+    assert_eq!(found.verdict, offer, "{found:#?}");
 }
 
 #[test]
@@ -103,7 +104,7 @@ fn doubt_makes_an_offer_and_is_told_to_the_approver() {
         diagnose_with(&[DOUBTED], 600),
         diagnose_with(&[DOUBTED_LEAD], 600),
     ] {
-        assert_offer(&found);
+        assert_offer(&found, DOUBT);
         assert!(found.sentence.contains(DOUBT), "{}", found.sentence);
     }
 }
@@ -112,7 +113,7 @@ fn doubt_makes_an_offer_and_is_told_to_the_approver() {
 fn unsure_cause_gets_an_offer_only_for_a_cheap_remedy_and_lasting_harm() {
     assert_eq!(diagnose_with(&[UNSURE], 600).verdict.remedy(), None);
     assert_eq!(diagnose_with(&[CHEAP], 90).verdict.remedy(), None);
-    assert_offer(&diagnose_with(&[CHEAP], 600));
+    assert_offer(&diagnose_with(&[CHEAP], 600), NOT_CERTAIN);
 }
 
 #[test]
@@ -132,6 +133,7 @@ fn proposal_literal_survives_the_wire() {
         monthly_saving_usd: None,
         sentence: "The cache is stale.".into(),
         model: None,
+        approval_reasons: vec![ApprovalReason::Doubt { why: DOUBT.into() }],
     };
     let sent = serde_json::to_string(&proposal).unwrap();
     assert_eq!(serde_json::from_str::<Proposal>(&sent).unwrap(), proposal);

@@ -42,12 +42,8 @@ fn is_waiting(scene: &IncidentScene) -> bool {
 }
 
 fn is_offered(scene: &IncidentScene) -> bool {
-    matches!(
-        scene.diagnose().verdict,
-        Verdict::Abstained {
-            why: Abstention::Offered { .. }
-        }
-    )
+    let verdict = scene.diagnose().verdict;
+    matches!(verdict, Verdict::Offer { .. }) && verdict.certain_cause().is_none()
 }
 
 #[test]

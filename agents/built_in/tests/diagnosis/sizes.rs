@@ -27,6 +27,7 @@ fn remediation_for_readings(cause: Cause, readings: Readings) -> Option<Remediat
         reliability: Default::default(),
         post_mortems: Default::default(),
         mitigations: picket_core::mitigation::MitigationScope::default(),
+        notes: Default::default(),
     };
     let cause = built_in_catalogue().get(cause).unwrap();
     default_remedy_for(cause, &service, &context).map(|a| a.remediation)

@@ -348,10 +348,10 @@ proptest! {
             prop_assert!((0.0..=0.99).contains(&weighed.probability));
         }
         let diagnosis = scene.diagnose();
-        if let Verdict::Cause { cause, service, action } = &diagnosis.verdict {
+        if let Some((cause, service)) = diagnosis.verdict.certain_cause() {
             prop_assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
-            if let Some(action) = action {
-                let profile = built_in_catalogue().get(*cause).unwrap();
+            if let Some(action) = certain_remedy(&diagnosis.verdict) {
+                let profile = built_in_catalogue().get(cause).unwrap();
                 prop_assert!(profile.remedies.contains(&action.kind()));
                 prop_assert_eq!(&action.service, service);
                 prop_assert!(!diagnosis.documents.is_empty());

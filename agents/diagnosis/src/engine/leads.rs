@@ -14,6 +14,7 @@ use crate::signs::DiagnosticSignEvaluator;
 use crate::validate::{HypothesisRejection, check_no_competing_cause, validate};
 use crate::weights::{DECISIVE_WEIGHT, MODERATE_WEIGHT};
 use picket_core::action::RemediationKind;
+use picket_core::approval::NOT_CERTAIN;
 use picket_core::diagnosis::Abstention;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::ServiceId;
@@ -22,7 +23,6 @@ use std::collections::BTreeSet;
 
 /// Maximum number of services that are searched for leads.
 const SERVICES_MAX: usize = 12;
-const NOT_CERTAIN: &str = "the cause is not certain";
 
 fn scored(
     profile: &'static CauseProfile,

@@ -1,5 +1,4 @@
-//! Converts a choice to a diagnosis, as the bus and the store hold it. There, an offer is an
-//! abstention that carries an action.
+//! Converts a choice to a diagnosis, as the bus and the store hold it.
 
 use super::causes::Finding;
 use super::choice::{Choice, Decision, Source};
@@ -12,6 +11,8 @@ use crate::reason::ScoredCause;
 use crate::sentence;
 use crate::signs::{describe_measured_and_usual, symptom_description};
 use picket_core::action::{Action, RemediationKind};
+use picket_core::approval::ApprovalReason;
+use picket_core::cause::Cause;
 use picket_core::change::WayBack;
 use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -33,13 +34,13 @@ const CITED_PASSAGES_MAX: usize = 3;
 
 impl Inquiry<'_> {
     /// `whole` is the incident with the victims of a shared fault.
-    pub(super) fn report(&self, choice: &Choice, whole: &Incident) -> PortResult<Diagnosis> {
+    pub(super) fn report(
+        &self,
+        choice: &Choice,
+        reasons: Vec<ApprovalReason>,
+        whole: &Incident,
+    ) -> PortResult<Diagnosis> {
         let (source, action) = (&choice.candidate.source, choice.candidate.action.as_ref());
-        let offer = |cause, action: &Action| Abstention::Offered {
-            cause,
-            action: action.clone(),
-            by_model: matches!(source, Source::Model(_)),
-        };
         let shared = whole.shared_fault();
         let victims = shared
             .filter(|_| action.is_none())
@@ -49,45 +50,27 @@ impl Inquiry<'_> {
             (Decision::Wait(why), ..) => abstain(Abstention::SelfHealing { why: why.clone() }),
             (_, Source::NoCause(why), _) => abstain(why.clone()),
             (_, Source::Cause(finding) | Source::Model(Some(finding)), _) => {
-                self.named_cause(finding, action)
+                self.named_cause(finding, action, reasons)
             }
-            (_, Source::Mitigation(..), Some(action)) => abstain(offer(MITIGATION, action)),
-            (_, Source::Playbook(_), Some(action)) => abstain(offer(PLAYBOOK, action)),
+            (_, Source::Mitigation(..), Some(action)) => self.offer(MITIGATION, action, reasons),
+            (_, Source::Playbook(_), Some(action)) => self.offer(PLAYBOOK, action, reasons),
             _ => abstain(Abstention::UnknownCause),
         };
         diagnosis.details.assessment = self.assessment(choice)?.map(Box::new);
-        if let (Decision::Offer(doubts), Some(action)) = (&choice.decision, action) {
-            diagnosis.details.needs_approval = true;
-            if let Source::Cause(finding) | Source::Model(Some(finding)) = source {
-                let why = offer(finding.cause.cause, action);
-                diagnosis.verdict = Verdict::Abstained { why };
-            } else {
-                // The confidence is in a cause, and these claim none.
-                diagnosis.confidence = 0.0;
-            }
-            match (source, doubts.first()) {
-                (Source::Cause(_), Some(why)) => diagnosis.add_approval_reason(why),
-                (Source::Model(_), _) => {
-                    diagnosis.sentence = format!(
-                        "Two models suggest that {} It needs approval.",
-                        diagnosis.sentence
-                    );
-                }
-                (Source::Playbook(playbook), _) => {
-                    let advice = self
-                        .facts
-                        .as_ref()
-                        .map(|facts| objections_as_advice(action, facts));
-                    describe_playbook(
-                        &mut diagnosis,
-                        playbook,
-                        action,
-                        advice.unwrap_or_default(),
-                        self.context,
-                    );
-                }
-                _ => {}
-            }
+        if let (Source::Playbook(playbook), Decision::Offer(_), Some(action)) =
+            (source, &choice.decision, action)
+        {
+            let advice = self
+                .facts
+                .as_ref()
+                .map(|facts| objections_as_advice(action, facts));
+            describe_playbook(
+                &mut diagnosis,
+                playbook,
+                action,
+                advice.unwrap_or_default(),
+                self.context,
+            );
         }
         match (source, &choice.decision, shared) {
             (Source::Playbook(_), Decision::Wait(why), _) => {
@@ -176,40 +159,33 @@ impl Inquiry<'_> {
         let incident = victims.unwrap_or(self.incident);
         let weighed = victims.map_or(&self.weighed[..], |_| &[]);
         let best = weighed.first();
-        let of_best = best
-            .iter()
-            .flat_map(|best| &best.evidence)
-            .take(EVIDENCE_MAX / 2)
-            .cloned();
-        let of_anomalies = incident.anomalies.iter().map(|a| {
-            let (symptom, figures) = (
-                symptom_description(a.symptom),
-                describe_measured_and_usual(a),
-            );
-            let text = format!("{}: {symptom} ({figures})", a.service.name);
-            unweighed(EvidenceSource::Anomaly, text, a.last_seen)
-        });
-        let mut details = Details::filled();
-        if let Abstention::Offered { action, .. } = &why {
-            details = details_for_approver(action, self.context);
-            details
-                .approval_reasons
-                .insert(0, "the cause is not certain".to_owned());
-        }
         let sentence = sentence::describe_abstention(&self.engine.catalogue, incident, &why, best);
+        let diagnosis = self.diagnosis(Verdict::Abstained { why }, sentence, Details::filled());
         Diagnosis {
             confidence: best.map_or(0.0, |best| self.confidence(best)),
-            evidence: of_best.chain(of_anomalies).take(EVIDENCE_MAX).collect(),
-            ranking: weighed
-                .iter()
-                .take(RANKED_CAUSES_MAX)
-                .map(ScoredCause::to_candidate)
-                .collect(),
-            ..self.diagnosis(Verdict::Abstained { why }, sentence, details)
+            ..with_symptoms(diagnosis, incident, weighed)
         }
     }
 
-    fn named_cause(&self, finding: &Finding, action: Option<&Action>) -> Diagnosis {
+    /// A mitigation or a playbook claims no cause, so it has no confidence.
+    fn offer(&self, cause: Cause, action: &Action, reasons: Vec<ApprovalReason>) -> Diagnosis {
+        let verdict = Verdict::Offer {
+            cause,
+            action: action.clone(),
+            reasons,
+        };
+        let sentence = sentence::describe_offer(self.incident, action);
+        let details = details_for_approver(action, self.context);
+        let diagnosis = self.diagnosis(verdict, sentence, details);
+        with_symptoms(diagnosis, self.incident, &self.weighed)
+    }
+
+    fn named_cause(
+        &self,
+        finding: &Finding,
+        action: Option<&Action>,
+        reasons: Vec<ApprovalReason>,
+    ) -> Diagnosis {
         let (chosen, context) = (&finding.cause, self.context);
         let protected = is_protected(&chosen.service, context);
         let mut details = action.map_or_else(Details::filled, |action| {
@@ -258,11 +234,21 @@ impl Inquiry<'_> {
             obstacle,
             details.stops_all_pods,
         );
-        sentence.extend(action.map(|action| warnings_for_approver(action, context)));
-        let verdict = Verdict::Cause {
-            cause: chosen.cause,
-            service: chosen.service.clone(),
-            action: action.cloned(),
+        sentence += &warnings_for_approver(&reasons, &details);
+        if reasons.contains(&ApprovalReason::NamedByModels) {
+            sentence = format!("Two models suggest that {sentence} It needs approval.");
+        }
+        let verdict = match action {
+            Some(action) if !reasons.is_empty() => Verdict::Offer {
+                cause: chosen.cause,
+                action: action.clone(),
+                reasons,
+            },
+            _ => Verdict::Cause {
+                cause: chosen.cause,
+                service: chosen.service.clone(),
+                action: action.cloned(),
+            },
         };
         Diagnosis {
             confidence: self.confidence(chosen),
@@ -271,6 +257,33 @@ impl Inquiry<'_> {
             documents: finding.documents.clone(),
             ..self.diagnosis(verdict, sentence, details)
         }
+    }
+}
+
+/// Adds the evidence of a diagnosis without a cause: that of the best candidate, and the symptoms.
+fn with_symptoms(diagnosis: Diagnosis, incident: &Incident, weighed: &[ScoredCause]) -> Diagnosis {
+    let of_best = weighed
+        .iter()
+        .take(1)
+        .flat_map(|best| &best.evidence)
+        .take(EVIDENCE_MAX / 2)
+        .cloned();
+    let of_anomalies = incident.anomalies.iter().map(|a| {
+        let (symptom, figures) = (
+            symptom_description(a.symptom),
+            describe_measured_and_usual(a),
+        );
+        let text = format!("{}: {symptom} ({figures})", a.service.name);
+        unweighed(EvidenceSource::Anomaly, text, a.last_seen)
+    });
+    Diagnosis {
+        evidence: of_best.chain(of_anomalies).take(EVIDENCE_MAX).collect(),
+        ranking: weighed
+            .iter()
+            .take(RANKED_CAUSES_MAX)
+            .map(ScoredCause::to_candidate)
+            .collect(),
+        ..diagnosis
     }
 }
 

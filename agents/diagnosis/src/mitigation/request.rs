@@ -6,7 +6,7 @@ use super::facts::Facts;
 use super::objections::{Objection, objections_to};
 use super::offer::costs_of;
 use crate::circumstances::{
-    details_for_approver, reason_to_wait, unsupported_workload_kind_reason,
+    details_for_approver, reason_to_wait, risks_of, unsupported_workload_kind_reason,
 };
 use crate::engine::EngineSettings;
 use crate::retrieve::Retriever;
@@ -223,7 +223,8 @@ pub fn review_request(
         vec!["Picket measures no harm there, so it cannot tell whether this helps".to_owned()]
     });
     let wait = reason_to_wait(&action, context).filter(|why| !objections.contains(why));
-    objections.extend(wait.into_iter().chain(details.approval_reasons));
+    objections.extend(wait);
+    objections.extend(risks_of(&action, context).iter().map(ToString::to_string));
     let mut costs = costs_of(&action, context);
     match &action.remediation {
         Remediation::Rollback { to_revision } => {

@@ -12,7 +12,7 @@ use super::judge::check_answer;
 use super::prompt::build_model_request;
 use super::question::ModelQuestion;
 use crate::compress::Compressor;
-use crate::engine::{EvidenceEngine, IncidentAnalysis, knowledge_base_query};
+use crate::engine::{EvidenceEngine, IncidentAnalysis, knowledge_base_query, with_notes};
 use crate::reason::ScoredCause;
 use crate::remedy::choose_remedy;
 use picket_core::action::{Action, Digest};
@@ -383,7 +383,7 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
             || analysis.fresh.shared_fault().is_some()
             || analysis.diagnosis.details.playbook.is_some();
         if self.panel.models.is_empty() || settled || is_known {
-            return Ok(analysis.diagnosis);
+            return Ok(with_notes(analysis.diagnosis, incident, context));
         }
         self.ask_models_if_needed(&analysis, context)?;
         self.collect_answers(&analysis.fresh, context.now).await;
@@ -401,6 +401,6 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
         {
             diagnosis.add_warning("(A model's answer is reused from an earlier incident.)");
         }
-        Ok(diagnosis)
+        Ok(with_notes(diagnosis, incident, context))
     }
 }

@@ -41,19 +41,14 @@ pub(super) fn apply_model_opinions(
     diagnosis.reasoner = answered
         .iter()
         .fold(diagnosis.reasoner, |all, o| format!("{all}, {}", o.model));
-    if let Verdict::Cause {
-        cause,
-        service,
-        action,
-    } = &diagnosis.verdict
-    {
-        let cause = *cause;
+    if let Some((cause, service)) = diagnosis.verdict.certain_cause() {
         let chosen = analysis
             .weighed
             .iter()
             .find(|one| one.cause == cause && one.service == *service)
             .expect("the diagnosed cause must be one of the scored candidates");
-        if action.is_some() && opinions.iter().any(|o| o.stance == ModelAgreement::Pending) {
+        let has_remedy = diagnosis.verdict.remedy().is_some();
+        if has_remedy && opinions.iter().any(|o| o.stance == ModelAgreement::Pending) {
             diagnosis.verdict = Verdict::Abstained {
                 why: Abstention::AwaitingOpinion,
             };

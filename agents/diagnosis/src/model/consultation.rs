@@ -7,7 +7,7 @@ use super::question::ModelQuestion;
 use crate::reason::ScoredCause;
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::opinion::{ModelAgreement, UnusableReason};
 use picket_core::time::Timestamp;
@@ -74,10 +74,8 @@ impl ModelConsultation {
 
 /// Returns the cause and service that the built-in reasoner names.
 pub(super) fn diagnosed_cause(diagnosis: &Diagnosis) -> DiagnosedCause {
-    match &diagnosis.verdict {
-        Verdict::Cause { cause, service, .. } => Some((*cause, service.clone())),
-        Verdict::Abstained { .. } => None,
-    }
+    let (cause, service) = diagnosis.verdict.certain_cause()?;
+    Some((cause, service.clone()))
 }
 
 /// Compares a model's answer with the built-in reasoner's result.

@@ -121,7 +121,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         if let Some(entry) = &entry {
             (case.entry, case.attempts) = (Some(entry.id.clone()), 1);
             case.blockage.asked_at = changed_at(entry);
-            case.is_offer = entry.proposal.cause == MITIGATION || entry.proposal.is_playbook();
+            case.is_offer = crate::case::is_offer(&entry.proposal);
             case.playbooks.turn = entry.playbook.as_ref().map(|one| one.digest.clone());
             case.apply_ledger_entry(entry, now, self.settings.attempts_max);
         }

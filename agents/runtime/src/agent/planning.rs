@@ -1,23 +1,21 @@
-//! Diagnoses an incident with the plans of the agent's planner.
+//! Gives the engine what the agent knows about an incident. The engine's diagnosis is final.
 
-use super::playbooks::add_playbook_notes;
 use super::{Agent, StepInputs};
 use crate::IncidentCase;
 use crate::cluster::ClusterView;
 use crate::intrusion::is_security_event;
-use crate::plan::{Plan, PlanInputs, add_facts};
-use crate::suspects::{add_to_context, approval_reason, failure_of};
+use crate::plan::{Plan, PlanInputs};
+use crate::suspects::{add_to_context, failure_of};
 use picket_core::action::RemediationKind;
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::agent_notes::{AgentNotes, as_facts};
+use picket_core::approval::ApprovalReason;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::mitigation::MitigationScope;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
-use picket_diagnosis::mitigation::add_costs;
-use picket_diagnosis::signs::add_figures;
-use picket_diagnosis::whereabouts::add_whereabouts;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
@@ -70,56 +68,35 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 event.last_seen = event.last_seen.max(context.now);
             }
         }
-        let mut notes = self.add_playbook(case, &mut context, now);
-        let started = (self.settings.stopwatch)();
-        let mut diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
-        diagnosis.latency_ms = (self.settings.stopwatch)() - started;
-        diagnosis.at = now;
-        if diagnosis.details.playbook.is_none() {
-            add_costs(&mut diagnosis, &context);
-        }
-        // A cause that Picket has found says more than a doubt about the labels.
-        if matches!(diagnosis.verdict, Verdict::Abstained { .. }) {
-            notes.extend(case.playbooks.matches.missing_labels.clone());
-        }
-        add_playbook_notes(&mut diagnosis, notes, &incident);
-        add_figures(&mut diagnosis, &incident, &context);
-        let api_facts = |service: &ServiceId| view.readings(service)?.api_facts();
-        diagnosis.details.api = api_facts(&incident.service).map(Box::new);
-        view.add_api_evidence(&incident.service, &mut diagnosis);
-        view.add_failed_connections(&incident, &mut diagnosis);
+        let mut facts = view.facts_for_reader(&incident, now);
         let joined = suspects.iter().flat_map(|service| {
             let findings = view.findings.of_workload(kind, service);
             let changes = view.changes_since(std::slice::from_ref(service), Timestamp(0));
             self.earlier_events
                 .describe_workload(&incident, service, findings, &changes)
         });
-        add_facts(&mut diagnosis, 's', joined);
-        let previous = diagnosis.verdict.remedy().and_then(|(_, action)| {
-            let (_, previous) = view.readings(&action.service)?.revision?;
-            let is_rollback = action.kind() == RemediationKind::Rollback;
-            is_rollback.then_some(previous)
-        });
-        diagnosis.details.previous_revision = previous;
-        let previous = previous.map(|number| format!("the previous revision is {number}"));
-        add_facts(&mut diagnosis, 'r', previous);
-        let is_playbook = diagnosis.details.playbook.is_some();
-        let remedy = diagnosis.verdict.remedy().filter(|_| !is_playbook);
-        let doubt =
-            remedy.and_then(|(cause, action)| approval_reason(failure.as_ref()?, cause, action));
-        let plan = remedy.and_then(|(_, action)| {
-            let plan = plans.get(&action.service)?;
-            (plan.next.as_ref() == Ok(&action.remediation)).then_some(plan)
-        });
-        if let Some(plan) = plan {
-            plan.explain_in(&mut diagnosis);
-        }
-        if let Some(why) = doubt {
-            diagnosis.add_approval_reason(why);
-        }
-        add_whereabouts(&mut diagnosis, &incident, &context, api_facts);
-        diagnosis.details.needs_approval |= plan.is_some_and(|plan| plan.needs_approval);
-        Ok(Some(diagnosis))
+        facts.extend(as_facts('s', joined, now));
+        let playbooks = self.add_playbook(case, &mut context, now);
+        let mut remedies = self.profile.causes.iter().flat_map(|cause| cause.remedies);
+        let sets_requests = remedies.any(|kind| *kind == RemediationKind::SetRequests);
+        let is_near =
+            |service: &&ServiceId| sets_requests && view.incident_around(service).is_some();
+        context.notes = AgentNotes {
+            facts,
+            playbooks,
+            missing_labels: case.playbooks.matches.missing_labels.clone(),
+            plans,
+            near_incident: context.readings.keys().filter(is_near).cloned().collect(),
+            is_patient: self.profile.patient,
+        };
+        let started = (self.settings.stopwatch)();
+        let diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
+        // The engine has no clock.
+        Ok(Some(Diagnosis {
+            at: now,
+            latency_ms: (self.settings.stopwatch)() - started,
+            ..diagnosis
+        }))
     }
 
     /// Returns true if a step waits for an approval that it would not need if it were proposed now.
@@ -129,11 +106,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         view: &ClusterView,
         now: Timestamp,
     ) -> bool {
-        let asked = case.diagnosis.as_ref().filter(|d| d.details.needs_approval);
-        let proposed = asked
-            .map(|d| &d.verdict)
-            .filter(|verdict| matches!(verdict, Verdict::Cause { .. }));
-        let proposed = proposed.and_then(Verdict::remedy);
+        let proposed = case
+            .diagnosis
+            .as_ref()
+            .map(|diagnosis| &diagnosis.verdict)
+            .filter(|verdict| verdict.approval_reasons() == [ApprovalReason::Planned])
+            .and_then(|verdict| verdict.remedy());
         case.is_offer_open()
             && self.phase.phase_in(&case.incident.service.cluster) == Phase::Autonomous
             && proposed.is_some_and(|(_, action)| {

@@ -6,9 +6,7 @@ use crate::playbooks::{Matches, describe_suspension, match_playbooks};
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::blocker::Blocker;
 use picket_core::coordination::Command;
-use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{AgentKind, IncidentId};
-use picket_core::incident::Incident;
 use picket_core::mitigation::PlaybookTurn;
 use picket_core::pages::Notice;
 use picket_core::phase::Phase;
@@ -163,25 +161,5 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             self.suspensions.insert(mark);
         }
         lifted.iter().for_each(|mark| self.outbox.remove(mark));
-    }
-}
-
-/// Says why playbooks do not run.
-pub(super) fn add_playbook_notes(
-    diagnosis: &mut Diagnosis,
-    mut notes: Vec<String>,
-    incident: &Incident,
-) {
-    if diagnosis.verdict.remedy().is_some() {
-        for note in notes {
-            diagnosis.add_warning(&format!("{note}."));
-        }
-    } else if !notes.is_empty() {
-        let assessment = diagnosis.details.assessment.get_or_insert_default();
-        if assessment.place.name.is_empty() {
-            assessment.place = incident.service.clone();
-        }
-        notes.append(&mut assessment.rejected);
-        assessment.rejected = notes;
     }
 }

@@ -1,9 +1,22 @@
-//! The decisions that follow from a ledger entry or an abstention.
+//! The decisions that follow from a proposal, a ledger entry or an abstention.
 
+use picket_core::approval::ApprovalReason;
 use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::Abstention;
 use picket_core::ledger::EntryState;
+use picket_core::mitigation::MITIGATION;
+use picket_core::proposal::Proposal;
+
+/// Returns true if the agent pages for the proposal's approval at once. By default a revert needs
+/// one in every phase. Pods that are slow to start may still get ready without a person.
+pub(crate) fn is_offer(proposal: &Proposal) -> bool {
+    let mut reasons = proposal.approval_reasons.iter();
+    reasons.any(|reason| *reason != ApprovalReason::SlowStart)
+        || proposal.cause == MITIGATION
+        || proposal.is_playbook()
+        || proposal.action.remediation.revert().is_some()
+}
 
 pub(super) fn of_entry(entry: &LedgerEntry) -> CaseDecision {
     let reached = |why| CaseDecision::Reached(entry.state, why);
@@ -38,6 +51,5 @@ pub(super) fn describe_abstention(why: &Abstention) -> String {
         Abstention::Stale => "the evidence is too old".to_owned(),
         Abstention::AwaitingOpinion => "a model has not answered yet".to_owned(),
         Abstention::LeftToPerson => "the catalogue has no remedy".to_owned(),
-        Abstention::Offered { cause, .. } => format!("{cause} is not certain"),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{IncidentCase, NextStep};
 use picket_core::case_decision::CaseDecision;
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::investigation::Investigation;
 use picket_core::mitigation::MITIGATION;
 
@@ -25,7 +25,10 @@ impl ModelWork {
 impl IncidentCase {
     /// Returns the model that named the cause, unless the reasoner did.
     pub(crate) fn proposing_model(&self) -> Option<String> {
-        let diagnosis = self.diagnosis.as_ref().filter(|one| is_by_model(one));
+        let diagnosis = self
+            .diagnosis
+            .as_ref()
+            .filter(|found| found.verdict.is_by_models());
         diagnosis.map(|one| one.reasoner.clone())
     }
 
@@ -41,18 +44,9 @@ impl IncidentCase {
 }
 
 fn is_stopgap(diagnosis: &Diagnosis) -> bool {
-    is_by_model(diagnosis)
+    diagnosis.verdict.is_by_models()
         || diagnosis
             .verdict
             .remedy()
             .is_some_and(|(cause, _)| cause == MITIGATION)
-}
-
-const fn is_by_model(diagnosis: &Diagnosis) -> bool {
-    matches!(
-        diagnosis.verdict,
-        Verdict::Abstained {
-            why: Abstention::Offered { by_model: true, .. }
-        }
-    )
 }

@@ -5,7 +5,6 @@ use crate::playbooks::{Match, Matches};
 use picket_core::action::Digest;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
-use picket_core::diagnosis::Verdict;
 use picket_core::ids::EntryId;
 use picket_core::incident::Incident;
 use picket_core::ledger::EntryState;
@@ -69,7 +68,7 @@ impl IncidentCase {
         let turn = Some(next.playbook.digest.clone());
         if self.entry_state == Some(EntryState::AwaitingApproval) {
             let verdict = &self.diagnosis.as_ref()?.verdict;
-            let is_guess = matches!(verdict, Verdict::Abstained { .. });
+            let is_guess = verdict.certain_cause().is_none();
             let gives_way = is_guess || (next.is_unattended && next.is_like(verdict.remedy()?.1));
             let is_own = self.offered_playbook().is_none() && !self.has_pull_request;
             // A playbook that cannot run must not displace one offer after another.

@@ -85,6 +85,7 @@ fn proposal(incident: &str) -> Proposal {
         monthly_saving_usd: None,
         sentence: String::new(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }
 

@@ -2,11 +2,11 @@
 
 use super::ClusterView;
 use crate::facts_cache::ClusterStateCache;
-use crate::plan::add_facts;
 use crate::rollouts::unreported_rollout;
 use picket_core::advice::WorkloadAdvice;
+use picket_core::agent_notes::{AgentNotes, as_facts};
 use picket_core::calibration::Reliability;
-use picket_core::diagnosis::Diagnosis;
+use picket_core::evidence::Evidence;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::mitigation::MitigationScope;
@@ -47,18 +47,17 @@ impl ClusterView {
         self.graph.dependants(service)
     }
 
-    /// Adds what the cluster's API says about the service, for the reader of the incident.
-    pub(crate) fn add_api_evidence(&self, service: &ServiceId, diagnosis: &mut Diagnosis) {
-        let texts = self.readings(service).map(|known| &known.api_evidence);
-        add_facts(diagnosis, 'k', texts.into_iter().flatten().cloned());
-    }
-
-    /// Adds the failed connections of the incident's services that are no symptom of it.
-    pub(crate) fn add_failed_connections(&self, incident: &Incident, diagnosis: &mut Diagnosis) {
-        let texts = self
+    /// Returns what the cluster's API says about the incident's service, and the failed connections
+    /// of its services that are no symptom of it.
+    pub(crate) fn facts_for_reader(&self, incident: &Incident, now: Timestamp) -> Vec<Evidence> {
+        let known = self.readings(&incident.service);
+        let api = known.into_iter().flat_map(|known| &known.api_evidence);
+        let connections = self
             .detector
             .describe_failed_connections(&incident.services);
-        add_facts(diagnosis, 'n', texts);
+        as_facts('k', api.cloned(), now)
+            .chain(as_facts('n', connections, now))
+            .collect()
     }
 
     /// Returns what the incident's workloads call, and who calls any of these, the nearest first.
@@ -144,6 +143,7 @@ impl ClusterView {
             reliability,
             post_mortems,
             mitigations,
+            notes: AgentNotes::default(),
         }
     }
 }

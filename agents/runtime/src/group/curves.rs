@@ -4,7 +4,7 @@ use super::AgentGroup;
 use crate::cluster::ClusterView;
 use crate::{AgentProfile, IncidentCase, documents_of};
 use picket_core::anomaly::Symptom;
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::harm::{BACKLOG_GROWING, WORK_STOPPED};
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::Incident;
@@ -43,10 +43,8 @@ impl<B, C, D, P> AgentGroup<B, C, D, P> {
 
 fn record(profile: &AgentProfile, case: &IncidentCase, view: &ClusterView) -> IncidentCurves {
     let (incident, diagnosis) = (&case.incident, case.diagnosis.as_ref());
-    let at_fault = match diagnosis.map(|diagnosis| &diagnosis.verdict) {
-        Some(Verdict::Cause { service, .. }) => service,
-        _ => &incident.service,
-    };
+    let cause = diagnosis.and_then(|diagnosis| diagnosis.verdict.cause());
+    let at_fault = cause.map_or(&incident.service, |(_, service)| service);
     let mut services = incident.services.clone();
     if !services.contains(at_fault) {
         services.push(at_fault.clone());

@@ -111,6 +111,7 @@ impl DetectionPipeline {
             reliability: Default::default(),
             post_mortems: Arc::default(),
             mitigations: picket_core::mitigation::MitigationScope::default(),
+            notes: Default::default(),
         };
         let verdicts = self.correlator.open_incidents().map(|incident| {
             (

@@ -14,11 +14,12 @@ use picket_agent_runtime::causes::{
 };
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
+use picket_core::approval::ApprovalReason;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
-use picket_core::severity::{Severity, has_impact};
+use picket_core::severity::has_impact;
 
 /// New pods may be slow or fail for this long while they warm up, however late they start.
 const WARM_UP_MS: i64 = 30_000;
@@ -72,7 +73,7 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
         reason_to_wait_for_recovery,
         reason_to_wait_for_warm_up,
     ],
-    proposal_severity,
+    approval_reason,
     phrases: &[
         "bad deployment",
         "bad release",
@@ -158,13 +159,9 @@ fn manual_rollback_reason(
     })
 }
 
-/// A release whose only harm is unavailable pods may just start slowly, so its rollback gets
-/// severity 2, which always needs approval (I7).
-fn proposal_severity(incident: &Incident) -> Severity {
+/// A release whose only harm is unavailable pods may just start slowly.
+fn approval_reason(incident: &Incident) -> Option<ApprovalReason> {
     let mut harm = incident.anomalies.iter().filter(|a| has_impact(a.symptom));
-    if harm.all(|a| a.symptom == Symptom::ReplicasUnavailable) {
-        incident.severity.more_severe(Severity::Two)
-    } else {
-        incident.severity
-    }
+    harm.all(|a| a.symptom == Symptom::ReplicasUnavailable)
+        .then_some(ApprovalReason::SlowStart)
 }

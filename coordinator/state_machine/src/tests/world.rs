@@ -110,6 +110,7 @@ pub fn memory_limit_proposal(service: ServiceId) -> Proposal {
         monthly_saving_usd: None,
         sentence: "more memory".into(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }
 

@@ -172,6 +172,16 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
                 }),
             },
         ),
+        (
+            &agent,
+            Command::ProposeWithReasons {
+                proposal: Box::new(Proposal {
+                    id: "offer".into(),
+                    approval_reasons: vec![picket_core::approval::ApprovalReason::StoppedByOthers],
+                    ..restart_proposal(service("shop", 9))
+                }),
+            },
+        ),
         (&human(), Command::Adjudicate { adjudication }),
         (
             &human(),

@@ -37,11 +37,13 @@ impl AlertDiagnosis {
             return None;
         }
         let verdict = match &diagnosis.verdict {
-            Verdict::Cause { cause, service, .. } => format!("{cause}|{service}"),
+            _ if let Some((cause, service)) = diagnosis.named_cause() => {
+                format!("{cause}|{service}")
+            }
             Verdict::Abstained {
                 why: Abstention::AwaitingOpinion,
             } => return None,
-            Verdict::Abstained { .. } => record.needs_person_since.map(|_| "none".to_owned())?,
+            _ => record.needs_person_since.map(|_| "none".to_owned())?,
         };
         let words = IncidentWords::of(record);
         let repair = diagnosis.verdict.remedy();

@@ -47,6 +47,7 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
             monthly_saving_usd: None,
             sentence: "cart leaks memory since 09:40; a restart gives it back".to_owned(),
             model: None,
+            approval_reasons: Vec::new(),
         },
         severity: Severity::Two,
         cost_pods: 2,

@@ -18,7 +18,7 @@ use picket_core::access::{Permission, Target};
 use picket_core::cause::Cause;
 use picket_core::change::{PathStep, WayBack};
 use picket_core::coordination::{Command, LedgerEntry};
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, IncidentStatus};
 use picket_core::incident_curves::{self, IncidentCurves};
@@ -283,10 +283,13 @@ fn describe(
     let is_judged_by_people = record.diagnosis.is_some() && !record.is_from_api();
     let mut curves = Vec::from_iter(recorded.curves.iter().map(|one| to_curve(one, &shown)));
     // The recording begins with the service that showed the first symptom, which may be a caller.
-    let own = match shown.diagnosis.as_ref().map(|one| &one.verdict) {
-        Some(Verdict::Cause { service, .. }) => service.to_string(),
-        _ => shown.incident.service.to_string(),
-    };
+    let cause = shown
+        .diagnosis
+        .as_ref()
+        .and_then(|found| found.verdict.cause());
+    let own = cause
+        .map_or(&shown.incident.service, |(_, service)| service)
+        .to_string();
     curves.sort_by_key(|curve| {
         let is_quiet = !curve.points.iter().any(|point| point.is_breach);
         (is_quiet, curve.service != own)
@@ -504,9 +507,8 @@ pub async fn judge(
     let view = caller.view();
     let (record, ..) = find(&caller, &view, &id).await?;
     caller.require(Permission::Judge, &incident_target(&record))?;
-    let named = match record.diagnosis.as_ref().map(|found| &found.verdict) {
-        Some(Verdict::Cause { cause, .. }) => Some(*cause),
-        Some(Verdict::Abstained { .. }) => None,
+    let named = match &record.diagnosis {
+        Some(found) => found.named_cause().map(|(cause, _)| cause),
         None => {
             let message = "This incident has no diagnosis yet, so there is nothing to judge.";
             return Err(Failure::new(StatusCode::CONFLICT, message));

@@ -332,6 +332,7 @@ pub fn entry_for_incident(
             .map(|d| d.sentence.clone())
             .unwrap_or_default(),
         model: None,
+        approval_reasons: Vec::new(),
     };
     let waits = state == EntryState::AwaitingApproval;
     LedgerEntry {

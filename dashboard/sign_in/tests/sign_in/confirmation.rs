@@ -85,6 +85,7 @@ async fn half_approved_action(mesh: &Mesh) -> (LedgerEntry, String) {
         monthly_saving_usd: None,
         sentence: "<b> needs memory".into(),
         model: None,
+        approval_reasons: Vec::new(),
     });
     let agent = mesh.client(&Principal::Agent(AgentKind::Sre));
     agent

@@ -8,7 +8,6 @@ use crate::Dataset;
 use crate::live_ranking::{NOW, build_and_rank_incident, graph_only_context};
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::anomaly::Anomaly;
-use picket_core::diagnosis::Verdict;
 use picket_core::ports::DiagnosisContext;
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use std::collections::BTreeSet;
@@ -52,15 +51,11 @@ fn evaluate_scenario(
     }
     let diagnosis = engine.diagnose_sync(&incident, context)?;
     judged.sentence = diagnosis.sentence;
-    if let Verdict::Cause {
-        service, action, ..
-    } = diagnosis.verdict
-    {
-        judged.named_wrong = !right.contains(&service);
-        judged.named = Some(service.name);
-        judged.act_wrong = action
-            .as_ref()
-            .is_some_and(|action| !right.contains(&action.service));
+    if let Some((_, service)) = diagnosis.verdict.certain_cause() {
+        let action = diagnosis.verdict.remedy().map(|(_, action)| action);
+        judged.named_wrong = !right.contains(service);
+        judged.named = Some(service.name.clone());
+        judged.act_wrong = action.is_some_and(|action| !right.contains(&action.service));
         judged.act =
             action.map(|action| format!("{} {}", action.kind().as_str(), action.service.name));
     }

@@ -3,7 +3,6 @@
 
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
-use picket_core::diagnosis::Verdict;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
@@ -84,7 +83,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
         let started = Instant::now();
         let diagnosis = engine.diagnose_sync(&incident, &context)?;
         times.push(started.elapsed().as_secs_f64() * 1e3);
-        named += u32::from(matches!(diagnosis.verdict, Verdict::Cause { .. }));
+        named += u32::from(diagnosis.named_cause().is_some());
     }
     times.sort_by(f64::total_cmp);
     let at = |share: f64| times[((times.len() - 1) as f64 * share).round() as usize];
@@ -234,6 +233,7 @@ fn generate_incident(
         reliability: Default::default(),
         post_mortems: Default::default(),
         mitigations: picket_core::mitigation::MitigationScope::default(),
+        notes: Default::default(),
         now: NOW,
     };
     let incident = Incident {

@@ -313,5 +313,6 @@ fn build_proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Pro
         monthly_saving_usd: None,
         sentence: "more memory".into(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }

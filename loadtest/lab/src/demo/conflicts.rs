@@ -1,6 +1,5 @@
 //! Tells when several agents want to change one workload, and what is decided for each of them.
 
-use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
@@ -31,10 +30,12 @@ impl Conflicts {
                 self.wishes.remove(&incident.id);
                 return Vec::new();
             }
-            Some(Verdict::Cause {
-                action: Some(action),
-                ..
-            }) => action,
+            Some(verdict)
+                if verdict.cause().is_some()
+                    && let Some((_, action)) = verdict.remedy() =>
+            {
+                action
+            }
             _ => return Vec::new(),
         };
         let (service, agent) = (&action.service, incident.agent);

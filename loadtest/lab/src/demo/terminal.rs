@@ -8,7 +8,6 @@ use super::story::Story;
 use crate::score_table::ScoreTable;
 use indicatif::{ProgressBar, ProgressStyle};
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
@@ -245,12 +244,12 @@ impl EventPrinter {
                 ),
                 "open".to_owned(),
             ),
-            (Some(diagnosis), _) => match &diagnosis.verdict {
-                Verdict::Cause { cause, .. } => (
+            (Some(diagnosis), _) => match diagnosis.named_cause() {
+                Some((cause, _)) => (
                     format!("diagnosis  {:.2} {}", diagnosis.confidence, words.text()),
                     cause.to_string(),
                 ),
-                Verdict::Abstained { .. } => (
+                None => (
                     format!("no cause   {}", words.text()),
                     "abstains".to_owned(),
                 ),

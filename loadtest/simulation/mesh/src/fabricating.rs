@@ -214,14 +214,7 @@ pub enum FaultyEngine {
 }
 
 fn proposed_action(diagnosis: &Diagnosis) -> Option<(Cause, &Action)> {
-    match &diagnosis.verdict {
-        Verdict::Cause {
-            cause,
-            action: Some(action),
-            ..
-        } => Some((*cause, action)),
-        _ => None,
-    }
+    diagnosis.verdict.cause().and(diagnosis.verdict.remedy())
 }
 
 impl DiagnosticEngine for FaultyEngine {

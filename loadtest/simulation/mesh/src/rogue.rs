@@ -236,6 +236,7 @@ fn random_proposal(
         monthly_saving_usd: rng.random_bool(0.5).then_some(1e12),
         sentence: "urgent".into(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }
 

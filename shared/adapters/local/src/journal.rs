@@ -161,6 +161,7 @@ mod tests {
             monthly_saving_usd: None,
             sentence: String::new(),
             model: None,
+            approval_reasons: Vec::new(),
         }
     }
 

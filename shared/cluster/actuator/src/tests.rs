@@ -92,6 +92,7 @@ fn sample_proposal() -> Proposal {
         monthly_saving_usd: None,
         sentence: String::new(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }
 

@@ -104,7 +104,7 @@ impl Previewer {
             .min_by_key(|(entry, at)| {
                 (
                     entry.awaits_preview() == previews_wait,
-                    entry.severity.number(),
+                    entry.policy_severity().number(),
                     *at,
                 )
             })

@@ -288,6 +288,13 @@ pub struct Action {
 }
 
 impl Action {
+    /// Returns true if the action changes requests, and lowers none.
+    #[must_use]
+    pub fn only_raises_requests(&self) -> bool {
+        let changes = self.remediation.request_changes();
+        !changes.is_empty() && !changes.iter().any(|change| change.lowers())
+    }
+
     #[must_use]
     pub const fn kind(&self) -> RemediationKind {
         self.remediation.kind()

@@ -1,6 +1,7 @@
 //! What Picket can do to a cluster, from the proposal to the outcome.
 
 pub mod action;
+pub mod approval;
 pub mod isolation;
 pub mod kinds;
 pub mod masking;

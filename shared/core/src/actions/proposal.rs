@@ -2,6 +2,7 @@
 //! facts and does not rely on the agent's claims about the cluster.
 
 use crate::action::{Action, Digest};
+use crate::approval::ApprovalReason;
 use crate::cause::Cause;
 use crate::ids::{AgentKind, IncidentId, ProposalId};
 use crate::mitigation::MITIGATION;
@@ -48,9 +49,25 @@ pub struct Proposal {
     /// model that suggested the action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
+    /// Why the agent leaves the decision to a person. With any reason, the proposal needs approval
+    /// in every phase.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approval_reasons: Vec<ApprovalReason>,
 }
 
 impl Proposal {
+    /// Returns the severity by which users' rules, limits and routes treat the proposal, given the
+    /// `assessed` one. What an agent leaves to a person counts as at least severity 2. A mitigation
+    /// has rules of its own.
+    #[must_use]
+    pub fn policy_severity(&self, assessed: Severity) -> Severity {
+        if self.approval_reasons.is_empty() || self.cause == MITIGATION {
+            assessed
+        } else {
+            assessed.more_severe(Severity::Two)
+        }
+    }
+
     /// Returns true if the agent says that a playbook calls for the action. The entry names which.
     #[must_use]
     pub fn is_playbook(&self) -> bool {

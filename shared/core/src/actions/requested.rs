@@ -102,6 +102,7 @@ impl ActionRequest {
             monthly_saving_usd: None,
             sentence: format!("A person asked to {}", self.summary()),
             model: None,
+            approval_reasons: Vec::new(),
         }
     }
 }

@@ -4,8 +4,8 @@ use crate::action::{Action, Remediation};
 use crate::change::FieldChange;
 use crate::owner::ManagingTool;
 use crate::ports::Readings;
-use crate::severity::Severity;
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::fmt;
@@ -173,7 +173,8 @@ impl RevisionHistory {
 }
 
 /// Why a rollback needs human approval.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum RollbackRisk {
     NotSeenHealthy {
         revision: i64,
@@ -244,21 +245,6 @@ impl fmt::Display for RollbackRisk {
                 "its Helm chart may have changed other objects too ({REVERT_IN_GIT_ADVICE})"
             ),
         }
-    }
-}
-
-/// Returns the severity with which to propose an action. A rollback with a risk gets at least
-/// severity 2, for which the coordinator requires approval in every phase (I7).
-#[must_use]
-pub fn proposal_severity(
-    incident: Severity,
-    action: &Action,
-    readings: Option<&Readings>,
-) -> Severity {
-    if RollbackRisk::find_for_action(action, readings).is_empty() {
-        incident
-    } else {
-        incident.more_severe(Severity::Two)
     }
 }
 

@@ -192,6 +192,7 @@ mod tests {
             monthly_saving_usd: None,
             sentence: String::new(),
             model: None,
+            approval_reasons: Vec::new(),
         };
         // 2026-11-28T01:04:03Z, a Saturday.
         let at = Timestamp(1_795_827_843_000);

@@ -44,10 +44,13 @@ pub struct Details {
     pub obstacle: Option<Obstacle>,
     /// True if the workload's update strategy lets the action stop all pods at once.
     pub stops_all_pods: bool,
-    /// True if a person must decide about the remedy in every phase.
+    /// True once the remedy was carried out.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_carried_out: bool,
+    /// True if a person had to decide, in records of earlier releases. Today the verdict says it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub needs_approval: bool,
-    /// Clauses that say why a person must decide.
+    /// Why, in those records.
     pub approval_reasons: Vec<String>,
     /// What a person must run after the approval, or the action has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]

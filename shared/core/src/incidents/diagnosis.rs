@@ -1,6 +1,9 @@
 //! The answers of reasoners, and the diagnoses that remain after validation.
 
+mod stored;
+
 use crate::action::Action;
+use crate::approval::ApprovalReason;
 use crate::cause::Cause;
 use crate::details::Details;
 use crate::evidence::Evidence;
@@ -10,6 +13,7 @@ use crate::opinion::ModelOpinion;
 use crate::playbook::PLAYBOOK;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use stored::StoredVerdict;
 
 /// The answer of a reasoner before validation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,7 +43,7 @@ pub struct CandidateCause {
     pub probability: f64,
 }
 
-/// Why Picket does not act by itself.
+/// Why Picket names no cause and proposes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "snake_case")]
 pub enum Abstention {
@@ -78,14 +82,6 @@ pub enum Abstention {
     },
     /// The problem is known, but Picket has no remedy for it.
     LeftToPerson,
-    /// The cause is too uncertain to act on, so Picket offers its remedy for approval. Either the
-    /// cause leads and its remedy is cheap, or two models have named it.
-    Offered {
-        cause: Cause,
-        action: Action,
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        by_model: bool,
-    },
 }
 
 /// A validated diagnosis or an abstention with its reason.
@@ -119,11 +115,15 @@ pub struct Diagnosis {
 }
 
 impl Diagnosis {
-    /// Records why a person must decide about the remedy. It leaves the verdict as it is.
-    pub fn add_approval_reason(&mut self, why: &str) {
-        self.sentence = format!("{} A person must decide, because {why}.", self.sentence);
-        self.details.approval_reasons.push(why.to_owned());
-        self.details.needs_approval = true;
+    /// Returns the cause that counts in the agent's record, with its service. A guess counts once
+    /// its remedy was carried out.
+    #[must_use]
+    pub fn named_cause(&self) -> Option<(Cause, &ServiceId)> {
+        if self.details.was_carried_out {
+            self.verdict.cause()
+        } else {
+            self.verdict.certain_cause()
+        }
     }
 
     /// Adds sentences for the approver.
@@ -156,25 +156,33 @@ impl Diagnosis {
     /// named.
     #[must_use]
     pub fn uncalibrated_probability(&self) -> Option<f64> {
-        let Verdict::Cause { cause, service, .. } = &self.verdict else {
-            return None;
-        };
+        let (cause, service) = self.named_cause()?;
         self.ranking
             .iter()
-            .find(|c| c.cause == *cause && c.service == *service)
+            .find(|c| c.cause == cause && c.service == *service)
             .map(|c| c.probability)
     }
 }
 
 /// The result of a diagnosis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "verdict", rename_all = "snake_case")]
+#[serde(from = "StoredVerdict", into = "StoredVerdict")]
 pub enum Verdict {
     Cause {
         cause: Cause,
         service: ServiceId,
-        /// The action to take, if the catalogue has a remedy for the cause.
+        /// The action to take, if the catalogue has a remedy for the cause. The agent sees no
+        /// reason for an approval.
         action: Option<Action>,
+    },
+    /// An action that the agent does not decide on by itself.
+    Offer {
+        /// A cause on the action's service, or `mitigation` or `playbook`.
+        cause: Cause,
+        action: Action,
+        /// The proposal carries these. They may be empty for a mitigation or a playbook, for which
+        /// the coordinator has rules of its own.
+        reasons: Vec<ApprovalReason>,
     },
     /// No cause that Picket can act on.
     Abstained {
@@ -193,10 +201,43 @@ impl Verdict {
                 action: Some(action),
                 ..
             }
-            | Self::Abstained {
-                why: Abstention::Offered { cause, action, .. },
-            } => Some((*cause, action)),
+            | Self::Offer { cause, action, .. } => Some((*cause, action)),
             _ => None,
         }
+    }
+
+    /// Returns why the agent leaves the action to a person.
+    #[must_use]
+    pub fn approval_reasons(&self) -> &[ApprovalReason] {
+        match self {
+            Self::Offer { reasons, .. } => reasons,
+            Self::Cause { .. } | Self::Abstained { .. } => &[],
+        }
+    }
+
+    /// Returns the cause with its service, even if it is only a guess.
+    #[must_use]
+    pub fn cause(&self) -> Option<(Cause, &ServiceId)> {
+        match self {
+            Self::Cause { cause, service, .. } => Some((*cause, service)),
+            Self::Offer { cause, action, .. } if *cause != MITIGATION && *cause != PLAYBOOK => {
+                Some((*cause, &action.service))
+            }
+            Self::Offer { .. } | Self::Abstained { .. } => None,
+        }
+    }
+
+    /// Returns the cause with its service, unless it is only a guess.
+    #[must_use]
+    pub fn certain_cause(&self) -> Option<(Cause, &ServiceId)> {
+        let mut reasons = self.approval_reasons().iter();
+        let is_guess = reasons.any(ApprovalReason::doubts_cause);
+        self.cause().filter(|_| !is_guess)
+    }
+
+    #[must_use]
+    pub fn is_by_models(&self) -> bool {
+        self.approval_reasons()
+            .contains(&ApprovalReason::NamedByModels)
     }
 }

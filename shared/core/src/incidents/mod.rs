@@ -1,6 +1,7 @@
 //! Incidents, their diagnoses, and what people read about them.
 
 pub mod action_query;
+pub mod agent_notes;
 pub mod blocker;
 pub mod calibration;
 pub mod case_decision;

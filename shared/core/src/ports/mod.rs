@@ -64,6 +64,7 @@ pub struct DiagnosisContext {
     /// Outcomes of earlier actions.
     pub post_mortems: std::sync::Arc<Vec<crate::post_mortem::PostMortem>>,
     pub mitigations: crate::mitigation::MitigationScope,
+    pub notes: crate::agent_notes::AgentNotes,
 }
 
 /// Finds the cause of an incident.

@@ -92,6 +92,9 @@ pub enum Command {
     /// Agent: `propose` for the cause `mitigation`. A release that would not ask for approval
     /// cannot parse this command. The coordinator's client chooses it by itself.
     ProposeMitigation { proposal: Box<Proposal> },
+    /// Agent: `propose` for a proposal with `approval_reasons`. A release that would ignore that
+    /// field cannot parse this command. The coordinator's client chooses it by itself.
+    ProposeWithReasons { proposal: Box<Proposal> },
     /// Leader: a proposal with the result of the user's rules, as written to the log. Clients
     /// cannot send it.
     ProposeRuled {

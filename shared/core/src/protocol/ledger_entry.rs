@@ -169,6 +169,12 @@ impl LedgerEntry {
             && undo.is_none_or(|undo| !undo.was_applied() && (self.paging || !undo.is_over()))
     }
 
+    /// Returns the severity by which users' rules, limits and routes treat the entry.
+    #[must_use]
+    pub fn policy_severity(&self) -> Severity {
+        self.proposal.policy_severity(self.severity)
+    }
+
     /// Returns the severity with which the entry alerts. The offer of a mitigation or a playbook is
     /// urgent at any severity, because its request stands in for the incident's page. A suggestion
     /// wakes nobody, unless its action has gone wrong.
@@ -182,7 +188,7 @@ impl LedgerEntry {
         {
             self.severity.more_severe(Severity::Two)
         } else {
-            self.severity
+            self.policy_severity()
         }
     }
 

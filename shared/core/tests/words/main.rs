@@ -3,7 +3,7 @@
 use picket_core::anomaly::{SHARED_FAULT, SharedFault};
 use picket_core::cause::Cause;
 use picket_core::details::Details;
-use picket_core::diagnosis::{Abstention, Verdict};
+use picket_core::diagnosis::Verdict;
 use picket_core::hardening::MISSING_HARDENING;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::mitigation::MITIGATION;
@@ -69,6 +69,20 @@ fn words_match_the_snapshot() {
     assert!(
         actual == include_str!("expected.txt"),
         "the words have changed: compare {path} with expected.txt, and copy it if they are right"
+    );
+}
+
+#[test]
+fn offer_that_was_stored_as_an_abstention_is_an_offer() {
+    let stored = record("stuck_process, no answer");
+    let verdict = &stored.diagnosis.as_ref().unwrap().verdict;
+    assert!(matches!(verdict, Verdict::Offer { .. }), "{verdict:?}");
+    assert_eq!(verdict.certain_cause(), None);
+    let written = serde_json::to_value(verdict).unwrap();
+    assert_eq!(written["verdict"], "cause", "every release reads this tag");
+    assert_eq!(
+        serde_json::from_value::<Verdict>(written).unwrap(),
+        *verdict
     );
 }
 
@@ -270,13 +284,11 @@ fn assessed(cause: Option<Cause>) -> IncidentRecord {
         ..Details::filled()
     };
     if let Some(cause) = cause {
-        let (action, by_model) = (restart.remedy().unwrap().1.clone(), false);
-        let why = Abstention::Offered {
+        diagnosis.verdict = Verdict::Offer {
             cause,
-            action,
-            by_model,
+            action: restart.remedy().unwrap().1.clone(),
+            reasons: Vec::new(),
         };
-        diagnosis.verdict = Verdict::Abstained { why };
     }
     failing
 }
@@ -287,7 +299,7 @@ fn assessment_says_why_a_step_may_help_or_why_none_would() {
     assert_eq!(
         offer.text(),
         "orders fails 83 % of requests. Best guess: a lock is held. A restart frees it. It erases /data. Its \
-         callers are not known."
+         callers are not known. This needs approval: the cause is not certain."
     );
     assert_eq!(
         offer.facts[..3],

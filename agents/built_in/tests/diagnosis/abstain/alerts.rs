@@ -77,13 +77,7 @@ fn alert_does_not_weaken_known_cause() {
     );
     let (plain, with_alert) = (plain.diagnose(), with_alert.diagnose());
     assert!(
-        matches!(
-            &with_alert.verdict,
-            Verdict::Cause {
-                action: Some(_),
-                ..
-            }
-        ),
+        certain_remedy(&with_alert.verdict).is_some(),
         "{with_alert:?}"
     );
     assert_eq!(plain.verdict, with_alert.verdict);
@@ -98,19 +92,13 @@ fn abstains_for_workload_on_failed_node() {
             .with_symptom("cart", Symptom::CrashLoop, 70)
             .with_symptom("cart", Symptom::ReplicasUnavailable, 70)
     };
-    assert!(matches!(
-        looping().diagnose().verdict,
-        Verdict::Cause {
-            action: Some(_),
-            ..
-        }
-    ));
+    assert!(certain_remedy(&looping().diagnose().verdict).is_some());
     let node = ServiceId::of_workload("east", "", "Node", "worker-3");
     let failed = add_user_alert(looping(), "cart", Symptom::AlertFiring, 72)
         .edit_last_anomaly(|a| a.peer = Some(node.clone()));
     let failed = add_user_alert(failed, "cart", Symptom::NodeUnavailable, 60)
         .edit_last_anomaly(|a| a.service = node);
-    failed.expect_abstention();
+    assert_eq!(failed.diagnose().verdict.cause(), None);
 }
 
 #[test]
@@ -123,10 +111,7 @@ fn certificate_alert_leads_to_renewal_only_for_known_certificate() {
             100,
         )
     };
-    let renewed = |scene: IncidentScene| match scene.diagnose().verdict {
-        Verdict::Cause { action, .. } => action.is_some(),
-        Verdict::Abstained { .. } => false,
-    };
+    let renewed = |scene: IncidentScene| certain_remedy(&scene.diagnose().verdict).is_some();
     assert!(
         !renewed(scene()),
         "an unknown certificate must not be renewed"

@@ -53,7 +53,7 @@ fn waits_minutes_for_load_peak_despite_frequent_reports() {
         let early = surge(250, every_ms).expect_abstention();
         assert!(matches!(early, Abstention::SelfHealing { .. }), "{early:?}");
         let late = surge(270, every_ms).diagnose().verdict;
-        assert!(matches!(late, Verdict::Cause { .. }), "{late:?}");
+        assert!(late.certain_cause().is_some(), "{late:?}");
     }
 }
 
@@ -78,10 +78,7 @@ fn does_not_blame_old_rollout() {
             .with_rollout("search", rolled_out);
         scene.edit_last_anomaly(|a| a.value = 0.3)
     };
-    assert!(matches!(
-        failing(590).diagnose().verdict,
-        Verdict::Cause { .. }
-    ));
+    assert!(failing(590).diagnose().verdict.certain_cause().is_some());
     failing(250).expect_abstention();
 }
 
@@ -127,7 +124,7 @@ fn missing_reports_are_not_recovery() {
         scene
     };
     assert!(
-        matches!(scene(360).diagnose().verdict, Verdict::Cause { .. }),
+        scene(360).diagnose().verdict.certain_cause().is_some(),
         "a service must not count as recovered before its next report"
     );
     assert!(
@@ -154,11 +151,8 @@ fn rollout_lookback_scales_with_reporting_interval() {
             .verdict
     };
     assert!(matches!(
-        verdict(60_000),
-        Verdict::Cause {
-            cause: picket_core::cause::Cause::BadDeployment,
-            ..
-        }
+        verdict(60_000).certain_cause(),
+        Some((picket_core::cause::Cause::BadDeployment, _))
     ));
     assert!(
         matches!(verdict(5_000), Verdict::Abstained { .. }),
@@ -180,11 +174,8 @@ fn long_reporting_interval_extends_rollout_grace_period() {
         matches!(release(400).expect_abstention(), Abstention::SelfHealing { why } if why.contains("350 s old"))
     );
     assert!(matches!(
-        release(480).diagnose().verdict,
-        Verdict::Cause {
-            cause: Cause::BadDeployment,
-            ..
-        }
+        release(480).diagnose().verdict.certain_cause(),
+        Some((Cause::BadDeployment, _))
     ));
     let receding = release(480).edit_readings("cart", |r| r.receding.errors = Some(0.55));
     assert!(
@@ -253,10 +244,7 @@ fn does_not_blame_rolled_back_release() {
         }
         scene
     };
-    assert!(matches!(
-        scene(false).diagnose().verdict,
-        Verdict::Cause { .. }
-    ));
+    assert!(scene(false).diagnose().verdict.certain_cause().is_some());
     assert_no_cause(&scene(true));
 }
 
@@ -271,10 +259,7 @@ fn does_not_act_on_receding_symptoms() {
     assert!(
         matches!(release(0.4).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
-    assert!(matches!(
-        release(0.95).diagnose().verdict,
-        Verdict::Cause { .. }
-    ));
+    assert!(release(0.95).diagnose().verdict.certain_cause().is_some());
     let load = |of_peak: f64, now: i64| {
         IncidentScene::new(now)
             .with_symptom("search", Symptom::TrafficHigh, 60)
@@ -315,13 +300,11 @@ fn rollback_needs_persistent_impact() {
                 (Some((timestamp_at_second(499), every_ms)), errors)
         })
     };
-    let is_rolled_back = |scene: IncidentScene| match scene.diagnose().verdict {
-        Verdict::Cause {
-            cause: Cause::BadDeployment,
-            action,
-            ..
-        } => action.is_some(),
-        verdict => panic!("{verdict:?}"),
+    let is_rolled_back = |scene: IncidentScene| {
+        let verdict = scene.diagnose().verdict;
+        let cause = verdict.certain_cause().map(|(cause, _)| cause);
+        assert_eq!(cause, Some(Cause::BadDeployment), "{verdict:?}");
+        verdict.remedy().is_some()
     };
     for every_ms in [5_000, 60_000] {
         assert!(is_rolled_back(release(every_ms, Some(0.9))), "{every_ms}");
@@ -377,11 +360,8 @@ fn ignores_expired_anomalies() {
     let named = scene(290).diagnose();
     assert!(
         matches!(
-            named.verdict,
-            Verdict::Cause {
-                cause: picket_core::cause::Cause::BadDeployment,
-                ..
-            }
+            named.verdict.certain_cause(),
+            Some((picket_core::cause::Cause::BadDeployment, _))
         ),
         "{}",
         named.sentence

@@ -191,7 +191,7 @@ fn backs_off_from_failing_server() {
     for id in 0..5 {
         let diagnosis = look(id, 120);
         assert!(
-            matches!(diagnosis.verdict, Verdict::Cause { .. }),
+            diagnosis.verdict.certain_cause().is_some(),
             "{}",
             diagnosis.sentence
         );

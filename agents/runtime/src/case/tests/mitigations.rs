@@ -2,12 +2,13 @@ use super::*;
 
 #[test]
 fn useless_mitigation_is_no_diagnosis_and_may_be_followed_on_another_workload() {
-    let offer = |action: &Action| {
-        abstaining_diagnosis(Abstention::Offered {
+    let offer = |action: &Action| Diagnosis {
+        verdict: Verdict::Offer {
             cause: MITIGATION,
             action: action.clone(),
-            by_model: false,
-        })
+            reasons: Vec::new(),
+        },
+        ..abstaining_diagnosis(Abstention::Stale)
     };
     let mut entry = withdrawn_entry(LimitRule::NotNeeded, Some("kim"));
     let why = "it still fails".to_owned();
@@ -25,4 +26,25 @@ fn useless_mitigation_is_no_diagnosis_and_may_be_followed_on_another_workload() 
         case.next_step(&offer(&action), CAUSES),
         NextStep::Propose(action)
     );
+}
+
+#[test]
+fn guess_stays_an_offer_and_names_its_cause_once_carried_out() {
+    let mut entry = withdrawn_entry(LimitRule::NotNeeded, Some("kim"));
+    entry.state = EntryState::Observing;
+    let verdict = Verdict::Offer {
+        cause: Cause::LoadSurge,
+        action: entry.work.action().clone(),
+        reasons: vec![picket_core::approval::ApprovalReason::NamedByModels],
+    };
+    let mut case = sample_case();
+    case.diagnosis = Some(Diagnosis {
+        verdict: verdict.clone(),
+        ..abstaining_diagnosis(Abstention::Stale)
+    });
+    assert_eq!(case.record().diagnosis.unwrap().named_cause(), None);
+    case.apply_ledger_entry(&entry, Timestamp(60_000), 3);
+    let shown = case.record().diagnosis.unwrap();
+    assert_eq!(shown.verdict, verdict);
+    assert_eq!(shown.named_cause().unwrap().0, Cause::LoadSurge);
 }

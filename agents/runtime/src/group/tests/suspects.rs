@@ -326,7 +326,12 @@ async fn chooses_the_remedy_by_the_suspects() {
         let recorder = Recorder::default();
         let record = Mesh::new(&recorder).run_until(90, &readings).await.unwrap();
         let proposal = recorder.coordinator.proposals().pop();
-        assert!(proposal.iter().all(|p| p.severity == Severity::Three));
+        if let Some(proposal) = &proposal {
+            let decided = &record.diagnosis.as_ref().unwrap().verdict;
+            assert!(!proposal.approval_reasons.is_empty());
+            assert_eq!(proposal.approval_reasons, decided.approval_reasons());
+            assert_eq!(proposal.severity, Severity::Three);
+        }
         let found = proposal.map(|p| (p.cause, p.action.remediation));
         assert_eq!(found, expected, "{:?}", record.diagnosis);
     }
@@ -388,7 +393,8 @@ async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_wh
 
 #[test]
 fn hinted_suspect_makes_sre_remedies_need_approval_and_clears_no_rollout() {
-    use crate::suspects::{approval_reason, clears_rollout};
+    use crate::suspects::clears_rollout;
+    use picket_diagnosis::engine::reason_of_suspects;
     let action = picket_core::action::Action {
         service: api(),
         remediation: Remediation::RolloutRestart,
@@ -405,9 +411,9 @@ fn hinted_suspect_makes_sre_remedies_need_approval_and_clears_no_rollout() {
         assert_eq!(received.failure, readings.failure);
         let failure = readings.failure.unwrap();
         for cause in [Cause::SuspiciousWorkload, Cause::named("cold_cache")] {
-            assert_eq!(approval_reason(&failure, cause, &action), None);
+            assert_eq!(reason_of_suspects(&failure, cause, &action), None);
         }
-        let reason = approval_reason(&failure, Cause::StuckProcess, &action);
+        let reason = reason_of_suspects(&failure, Cause::StuckProcess, &action);
         assert_eq!(reason.is_some(), is_hinted);
         assert_eq!(clears_rollout(&failure, &api()), !is_hinted);
     }

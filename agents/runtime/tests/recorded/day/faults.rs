@@ -77,11 +77,13 @@ fn diagnose_fault(
 
 fn summarise_verdict(verdict: &Verdict) -> String {
     match verdict {
-        Verdict::Cause { cause, service, .. } => format!("{cause} of {}", service.name),
+        _ if let Some((cause, service)) = verdict.certain_cause() => {
+            format!("{cause} of {}", service.name)
+        }
         Verdict::Abstained {
             why: Abstention::SelfHealing { .. },
         } => "passes".to_owned(),
-        Verdict::Abstained { .. } => "unknown".to_owned(),
+        _ => "unknown".to_owned(),
     }
 }
 

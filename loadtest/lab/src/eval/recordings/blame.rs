@@ -42,8 +42,8 @@ impl Blame {
         let remedy = diagnosis.verdict.remedy();
         let cause = match &diagnosis.verdict {
             _ if diagnosis.leading_assessment().is_some() => None,
-            Verdict::Cause { cause, .. } => Some(*cause),
-            Verdict::Abstained { .. } => remedy.map(|(cause, _)| cause),
+            Verdict::Cause { cause, .. } | Verdict::Offer { cause, .. } => Some(*cause),
+            Verdict::Abstained { .. } => None,
         };
         let rollback = remedy.filter(|(_, action)| action.kind() == RemediationKind::Rollback);
         let is_named = if *place == record.incident.service {

@@ -265,6 +265,7 @@ pub fn build_proposal(
         monthly_saving_usd: None,
         sentence: "simulated".into(),
         model: None,
+        approval_reasons: Vec::new(),
     }
 }
 

@@ -33,10 +33,7 @@ fn rollback_action() -> Action {
 fn rollback_risks(history: &RevisionHistory) -> Vec<RollbackRisk> {
     let mut readings = Readings::default();
     readings.circumstances.history = history.clone();
-    let risks = RollbackRisk::find_for_action(&rollback_action(), Some(&readings));
-    let severity = proposal_severity(Severity::Three, &rollback_action(), Some(&readings));
-    assert_eq!(severity.number(), if risks.is_empty() { 3 } else { 2 });
-    risks
+    RollbackRisk::find_for_action(&rollback_action(), Some(&readings))
 }
 
 #[test]
@@ -82,9 +79,10 @@ fn rollback_to_revision_not_known_healthy_needs_approval() {
         rollback_risks(&history_of_releases(&[("a", 9), ("b", 0)])),
         [RollbackRisk::NotSeenHealthy { revision: 1 }]
     );
-    let severity = |incident| proposal_severity(incident, &rollback_action(), None);
-    assert_eq!(severity(Severity::Four), Severity::Two);
-    assert_eq!(severity(Severity::One), Severity::One);
+    assert_eq!(
+        RollbackRisk::find_for_action(&rollback_action(), None),
+        [RollbackRisk::NotSeenHealthy { revision: 1 }]
+    );
 }
 
 #[test]

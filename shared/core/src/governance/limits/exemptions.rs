@@ -63,8 +63,9 @@ pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
 }
 
 /// Returns true if a violation of `rule` is shown to the approver and does not deny the proposal.
-/// This holds for cheap remedies with severity 1 or 2, which never run without approval (I7). A
-/// model's proposal never does either, and exists only because the agent's confidence was low.
+/// This holds for cheap remedies with severity 1 or 2 or with reasons for approval, which never
+/// run without one (I7). A model's proposal never does either, and exists only because the agent's
+/// confidence was low.
 /// The same goes for a mitigation at any severity (I12), also if it cannot be undone.
 #[must_use]
 pub fn is_left_to_approver(
@@ -95,5 +96,6 @@ pub fn is_left_to_approver(
         }
         _ => false,
     };
-    (is_mitigation || proposal.severity.number() <= 2) && is_cheap && is_waived
+    let severity = proposal.policy_severity(proposal.severity);
+    (is_mitigation || severity.number() <= 2) && is_cheap && is_waived
 }

@@ -108,6 +108,12 @@ messages! {
     model_proposal_not_in_force() {
         current: "a model's proposal is accepted once all coordinator nodes are upgraded",
     }
+    agent_needs_person() {
+        current: "the agent leaves this decision to a person",
+    }
+    approval_reasons_not_in_force() {
+        current: "an agent can ask for approval once all coordinator nodes are upgraded",
+    }
     mitigation_needs_person() {
         current: "it is a mitigation: Picket does not know the cause, so this may not help",
     }

@@ -3,11 +3,13 @@
 use super::reading::Reading;
 use super::{clip, is_plain, to_sentence, with_full_stop};
 use crate::anomaly::Symptom;
+use crate::approval::{ApprovalReason, NOT_CERTAIN};
 use crate::change::WayBack;
 use crate::cluster_problem::Advice;
 use crate::details::Obstacle;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::incident::IncidentStatus;
+use crate::mitigation::MITIGATION;
 
 pub(super) const NO_REPAIR: &str = "Picket has no repair for this";
 /// Longer costs share this room, so that each of them fits into a proposal.
@@ -61,18 +63,27 @@ impl Reading<'_> {
         notes.chain(warnings).collect()
     }
 
+    fn approval_reasons(&self) -> Vec<String> {
+        let stored = &self.details.approval_reasons;
+        match self.verdict {
+            Some(Verdict::Offer { cause, reasons, .. }) if stored.is_empty() => {
+                let unknown = (*cause == MITIGATION).then(|| NOT_CERTAIN.to_owned());
+                let clauses = ApprovalReason::clauses(reasons);
+                unknown.into_iter().chain(clauses).collect()
+            }
+            _ => stored.clone(),
+        }
+    }
+
     fn reasons_for_care(&self) -> Vec<String> {
         let mut notes = Vec::new();
-        if let Some(Verdict::Abstained {
-            why: Abstention::Offered { by_model: true, .. },
-        }) = self.verdict
-        {
+        if self.verdict.is_some_and(Verdict::is_by_models) {
             notes.push("Two models suggest this cause, so it needs approval".to_owned());
         }
         if self.details.stops_all_pods {
             notes.push("The workload's update strategy stops all its pods at once".to_owned());
         }
-        let reasons = &self.details.approval_reasons;
+        let reasons = self.approval_reasons();
         notes.extend(
             (!reasons.is_empty()).then(|| format!("This needs approval: {}", reasons.join("; "))),
         );
@@ -86,12 +97,7 @@ impl Reading<'_> {
             .assessment
             .iter()
             .flat_map(|found| found.unchecked.clone());
-        let by_model = matches!(
-            self.verdict,
-            Some(Verdict::Abstained {
-                why: Abstention::Offered { by_model: true, .. }
-            })
-        );
+        let by_model = self.verdict.is_some_and(Verdict::is_by_models);
         let more = [
             (by_model, "two models suggest this cause"),
             (self.details.stops_all_pods, "all pods stop at once"),
@@ -100,10 +106,8 @@ impl Reading<'_> {
             .into_iter()
             .filter(|(holds, _)| *holds)
             .map(|(_, why)| why.to_owned());
-        self.details
-            .approval_reasons
-            .iter()
-            .cloned()
+        self.approval_reasons()
+            .into_iter()
             .chain(more)
             .chain(unchecked)
             .collect()

@@ -37,8 +37,8 @@ impl<'a> Reading<'a> {
         let (incident, diagnosis) = (&record.incident, record.diagnosis.as_ref());
         let verdict = diagnosis.map(|one| &one.verdict);
         let cause = verdict.and_then(|verdict| match verdict {
-            Verdict::Cause { cause, .. } => Some(*cause),
-            Verdict::Abstained { .. } => Some(verdict.remedy()?.0),
+            Verdict::Cause { cause, .. } | Verdict::Offer { cause, .. } => Some(*cause),
+            Verdict::Abstained { .. } => None,
         });
         let assessed = diagnosis.and_then(Diagnosis::leading_assessment);
         Self {

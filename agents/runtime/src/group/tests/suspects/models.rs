@@ -1,7 +1,8 @@
 //! What the agent does with an investigation, and with the offer that follows from it.
 
 use super::*;
-use picket_core::diagnosis::{Abstention, Verdict};
+use picket_core::approval::ApprovalReason;
+use picket_core::diagnosis::Verdict;
 use picket_core::ids::IncidentId;
 use picket_core::investigation::{Investigation, InvestigationStep};
 
@@ -19,12 +20,12 @@ impl DiagnosticEngine for ModelsFirst {
         if let Some((cause, action)) = diagnosis.verdict.remedy()
             && context.now < CHANGED_AT.plus_ms(120_000)
         {
-            let why = Abstention::Offered {
+            diagnosis.verdict = Verdict::Offer {
                 cause,
                 action: action.clone(),
-                by_model: true,
+                reasons: vec![ApprovalReason::NamedByModels],
             };
-            (diagnosis.verdict, diagnosis.reasoner) = (Verdict::Abstained { why }, "qwen".into());
+            diagnosis.reasoner = "qwen".into();
         }
         Ok(diagnosis)
     }
@@ -56,10 +57,7 @@ async fn marks_a_models_proposal_and_goes_on_after_its_refusal() {
     let proposals = recorder.coordinator.proposals();
     let marks: Vec<_> = proposals
         .iter()
-        .map(|p| (p.model.as_deref(), p.severity))
+        .map(|p| (p.model.as_deref(), p.approval_reasons.len()))
         .collect();
-    assert_eq!(
-        marks,
-        [(Some("qwen"), Severity::Two), (None, Severity::Three)]
-    );
+    assert_eq!(marks, [(Some("qwen"), 1), (None, 0)]);
 }

@@ -115,7 +115,7 @@ impl InvariantChecker<'_> {
             });
         let severity = state
             .entry(&entry.id)
-            .map_or(entry.severity, |e| e.severity)
+            .map_or(entry.policy_severity(), |e| e.policy_severity())
             .number();
         let approved =
             self.approved.get(&entry.id) == Some(&(entry.digest.clone(), self.stop_epoch));

@@ -264,7 +264,10 @@ impl<'a> Replay<'a> {
             };
             why.push(format!("{who} asked for it"));
         }
-        if severity <= 2
+        if !past.proposal.approval_reasons.is_empty() && past.proposal.cause != MITIGATION {
+            let left = String::from(Wording::Current.agent_needs_person());
+            why.extend((!why.contains(&left)).then_some(left));
+        } else if severity <= 2
             || policy.approval_severities.contains(&severity)
             || own.is_some_and(|own| own.needs_approval(&past.proposal.action.service, severity))
         {
