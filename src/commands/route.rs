@@ -256,7 +256,7 @@ async fn read_workloads(
     all.extend(
         names
             .map(|names| names.workload)
-            .filter(|one| matches!(one.kind(), Some("CronJob" | "Job"))),
+            .filter(|workload| matches!(workload.kind(), Some("CronJob" | "Job"))),
     );
     let records = topics::INCIDENT.all().read(&bus).await?;
     let open = Vec::from_iter(records.filter(|record| {

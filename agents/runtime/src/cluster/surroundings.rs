@@ -108,8 +108,8 @@ impl ClusterView {
         let stalled = self.detector.stalled_workloads(now);
         let is_down = |one: &ServiceId| lost_pods.contains_key(one) || stalled.contains_key(one);
         let suspects = services.iter().chain(stalled.keys());
-        let victims = suspects.filter(|one| {
-            self.readings(one)
+        let victims = suspects.filter(|suspect| {
+            self.readings(suspect)
                 .is_some_and(|known| may_be_victim(known, is_down))
         });
         Surroundings {

@@ -83,7 +83,7 @@ impl Surroundings {
         let harmed = (incident.anomalies.iter()).filter(|one| one.confirmed_harm().is_some());
         // The observer lists only workloads that are broken.
         let broken = incident.services.iter().filter(|_| record.is_from_api());
-        let harmed = harmed.map(|one| &one.service).chain(broken);
+        let harmed = harmed.map(|anomaly| &anomaly.service).chain(broken);
         let affected = harmed.chain(retold.iter().copied());
         (parties.affected).extend(affected.filter(|one| !one.namespace.is_empty()).cloned());
 

@@ -86,7 +86,9 @@ pub(super) fn page_for_problem(
         has_recovered: false,
         is_about_action: false,
         context: PageContext {
-            causes: victims.chain(blamed.map(|one| one.cause_key())).collect(),
+            causes: victims
+                .chain(blamed.map(|cause| cause.cause_key()))
+                .collect(),
             worsened_at: is_graver.then_some(now).or(shown.worsened_at),
             cut_off_at,
             is_masked: true,
@@ -177,7 +179,9 @@ pub(super) fn incident_for_problem(
                 .chain(&problem.affected)
                 .cloned()
                 .collect(),
-            severity: known.map_or(severity, |one| one.incident.severity.more_severe(severity)),
+            severity: known.map_or(severity, |record| {
+                record.incident.severity.more_severe(severity)
+            }),
             opened_at,
             onset: known.map_or(problem.since, |known| known.incident.onset),
             updated_at: known.map_or(now, |known| known.incident.updated_at),

@@ -221,8 +221,8 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
             let victims = incident
                 .services
                 .iter()
-                .filter(|one| **one != incident.service);
-            blamed.extend(victims.map(|one| (one.clone(), incident.service.clone())));
+                .filter(|victim| **victim != incident.service);
+            blamed.extend(victims.map(|victim| (victim.clone(), incident.service.clone())));
         }
         for record in incidents
             .values()

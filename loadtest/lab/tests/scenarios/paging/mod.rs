@@ -75,19 +75,23 @@ fn violations(night: &Night, outcome: &Outcome) -> Vec<String> {
         let mut repairs = outcome.repairs.iter();
         let repair = repairs.find(|(name, _)| *name == fault.workload.name);
         let ends_at = repair.map_or(fault.ends, |(_, at)| *at);
-        for receiver in outcome.receivers.iter().filter(|one| one.gets(fault)) {
+        for receiver in outcome
+            .receivers
+            .iter()
+            .filter(|receiver| receiver.gets(fault))
+        {
             let (name, due_at) = (receiver.plan.name, due_at(fault, receiver, night));
             let heard = Vec::from_iter(receiver.heard_of(fault));
             let all = receiver.heard();
-            let of_cause = all.iter().filter(|one| is_victim_of(&one.workload));
+            let of_cause = all.iter().filter(|message| is_victim_of(&message.workload));
             let is_reached = (heard.iter().chain(of_cause))
-                .any(|one| one.at <= due_at && one.severity >= fault.severity());
+                .any(|message| message.at <= due_at && message.severity >= fault.severity());
             if !is_reached && !has_true_reason && due_at < ends_at {
                 found.push(format!(
                     "{name} lacks {fault:?} by {due_at} s: {heard:?}, {reasons:?}"
                 ));
             }
-            let pages = Vec::from_iter(heard.iter().filter(|one| one.is_page));
+            let pages = Vec::from_iter(heard.iter().filter(|message| message.is_page));
             let is_repeated = !pages.is_sorted_by(|a, b| a.severity < b.severity);
             if is_repeated || (has_true_reason && !pages.is_empty()) {
                 found.push(format!("{name} has too many pages of {fault:?}: {pages:?}"));
@@ -101,8 +105,8 @@ fn violations(night: &Night, outcome: &Outcome) -> Vec<String> {
         let needless = receiver
             .heard()
             .into_iter()
-            .find(|one| is_harmless(&one.workload.name));
-        found.extend(needless.map(|one| format!("{} got {one:?}", receiver.plan.name)));
+            .find(|message| is_harmless(&message.workload.name));
+        found.extend(needless.map(|message| format!("{} got {message:?}", receiver.plan.name)));
     }
     found
 }

@@ -165,12 +165,13 @@ fn crash_loops_and_hangs_that_begin_at_once_keep_their_incidents() {
                 .around
                 .clues
                 .keys()
-                .filter(|one| hangs && one.name.starts_with("app"));
+                .filter(|service| hangs && service.name.starts_with("app"));
             cluster.around.stalled = apps.map(|app| (app.clone(), at_second(0))).collect();
             cluster.run(30..45);
             let open = cluster.fixture.open_incidents().into_iter();
-            let own =
-                open.filter(|one| one.service.name.starts_with("app") && one.services.len() == 1);
+            let own = open.filter(|incident| {
+                incident.service.name.starts_with("app") && incident.services.len() == 1
+            });
             assert_eq!(
                 own.count(),
                 7,
