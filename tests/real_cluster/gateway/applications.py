@@ -31,7 +31,7 @@ CRD_SHA256 = "42f39b81ca59b92c1eb22abe159c413f93549675120a94693dd295a938623978"
 PROXY, GATEWAYS, MAIN_GATEWAY = "traefik", "gateways", "public"
 GOOD_TAG, BAD_TAG = "3.0.4", "3.1.0"
 # The images that have a bad release.
-BUGS = {"storefront": "fails", "ledger": "crashes", "cart": "crashes", "wallet": "crashes", "rates": "crashes"}
+BUGS = {"storefront": "fails", **dict.fromkeys(("ledger", "cart", "wallet", "rates", "reviews"), "crashes")}
 BACKLOG_MAX = 10
 STORE_HOST = "backups.example.com"
 

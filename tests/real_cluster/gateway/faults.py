@@ -86,10 +86,19 @@ def refuse(uploads: float) -> Step[Backup]:
     return lambda backup: setattr(backup, "refusals", uploads)
 
 
+def start_stuck_run(backup: Backup) -> None:
+    """Someone starts a run by hand, with an image that does not exist. The scheduled runs go on."""
+    arguments = "create", "job", "manual", f"--from=cronjob/{backup.name}", "--dry-run=client", "--output=json"
+    job = json.loads(backup.kubectl(*arguments))
+    job["spec"]["template"]["spec"]["containers"][0]["image"] = "busybox:missing"
+    backup.kubernetes.apply([job | {"metadata": job["metadata"] | {"namespace": backup.namespace}}])
+
+
 SEARCH, CARDS, CART, WALLET, RATES = map(Web, ("shop-search", "pay-cards", "shop-cart", "pay-wallet", "pay-rates"))
 LEDGER, CHECKOUT = Ledger("pay-ledger"), applications.WithQueue("shop-checkout")
 PARTNERS = Gateway("partners", Web("shop-feeds"), Web("pay-hooks"))
 INTERNAL = Gateway("backoffice", Web("shop-stock"), RATES)
+ARCHIVE = Backup("shop-archive")
 
 FAILING_CRON_JOB = Case(
     "failing-cronjob",
@@ -99,6 +108,9 @@ FAILING_CRON_JOB = Case(
     places=("backup", "backups"),
     words=("Insufficient Storage",),
     is_broken=lambda backup: backup.last_status != 200,
+)
+FAILING_ARCHIVE = replace(
+    FAILING_CRON_JOB, application=ARCHIVE, right=Remedy(None, "archive", refuse(0)), places=("archive", "backups")
 )
 STOPPED_PROMETHEUS = Case(
     "stopped-prometheus",
@@ -138,10 +150,11 @@ PAGED = (
     at(230, 150, refused_host(CARDS), "after-recovery"),
     at(240, 150, closed_listener(PARTNERS), "after-recovery"),
     at(290, 190, FAILING_CRON_JOB, "after-recovery"),
-    at(695, 195, STOPPED_PROMETHEUS, "after-recovery"),
+    at(695, 195, STOPPED_PROMETHEUS, "after-recovery-during-incident"),
     at(190, 150, missing_backend(CART), "during-incident"),
     at(200, 150, refused_section(WALLET), "during-incident"),
     at(210, 150, moved_listener(INTERNAL), "during-incident"),
+    at(220, 190, FAILING_ARCHIVE, "during-incident"),
 )
 OTHERS = (
     at(0, 120, OPERATOR),
@@ -150,7 +163,9 @@ OTHERS = (
     at(40, 315, stuck_release(CART)),
     at(50, 315, stuck_release(WALLET)),
     at(60, 315, replace(stuck_release(RATES), application=INTERNAL)),
+    at(560, 315, stuck_release(Web("shop-reviews"))),
     at(70, 300, MOVED_ROUTE),
+    at(70, 120, Case("stuck-run", ARCHIVE, start_stuck_run)),
     at(70, 300, Case("single-failed-run", Backup("shop-export"), refuse(1))),
     Case("bystander", Web("shop-help")),
     Case("proxy", applications.TRAEFIK),

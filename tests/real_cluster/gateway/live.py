@@ -183,7 +183,8 @@ class Run:
         for take in self.takes:
             results.append(result := take.result([one for owner, one in calls if owner is take], self.messages))
             places = (name.split("/") for one in self.open_before.get(take, []) for name in one["services"])
-            if take.case.name.endswith("during-incident") and not any(take.is_place_of(p[1], p[-1]) for p in places):
+            is_during = any(take.case.is_cluster_wide or take.is_place_of(p[1], p[-1]) for p in places)
+            if take.case.name.endswith("during-incident") and not is_during:
                 result["problems"].append("its workload had no open incident when it began")
         strays = [f"{one['receiver']} got {one['title']}" for owner, one in calls if not owner]
         results.append({"name": "anything else", "problems": strays, "pages": []})
