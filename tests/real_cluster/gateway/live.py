@@ -132,7 +132,8 @@ class Run:
         # The observer looks for the proxy's metrics when it starts.
         pause(35)
         mesh.start("notifier")
-        mesh.change_policy({}, LIMITS)
+        # A repair would end the incident during which another fault is to begin.
+        mesh.change_policy({"caps": [{"namespace": "shop-reviews", "at_most": "assist"}]}, LIMITS)
         self.journal.say("", f"the mesh is running; the faults begin in {WARM_UP_S} s")
 
     def look(self) -> None:
