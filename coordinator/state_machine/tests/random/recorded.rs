@@ -472,6 +472,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::PLAYBOOKS, 52),
         (RuleLevel::LASTING_APPROVALS, 52),
         (RuleLevel::SUGGESTIONS, 55),
+        (RuleLevel::APPROVAL_REASONS, 57),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -53,6 +53,12 @@ fn play_rare_commands() -> World {
     ] {
         w.send(&human(), from_value(command).unwrap());
     }
+    w.send(&human(), AccessChange::ConfirmRestoredAccess.into());
+    let first = Box::new(demo_settings().safeguards());
+    let mut current = first.clone();
+    current.limits.cooldown_ms *= 2;
+    let configure = Command::Configure { first, current };
+    carry_out(&mut w, &Principal::Node(1), configure);
     w
 }
 
