@@ -39,10 +39,16 @@ fn start_gateway(dir: &Path, nats_url: &str) -> (Supervisor, String) {
     (supervisor, address)
 }
 
+/// Returns text that neither compression nor redaction makes much shorter. Random hex would be masked.
+pub fn random_line(bytes: usize) -> String {
+    let ideograph = |_| rand::random_range('\u{4e00}'..='\u{9fff}');
+    (0..bytes / 3).map(ideograph).collect()
+}
+
 /// Returns a request with random lines of 4 kB.
 pub fn log_request(lines: usize) -> Value {
     let record = |_| {
-        let line = hex::encode(rand::random::<[u8; 2_000]>());
+        let line = random_line(4_000);
         json!({"timeUnixNano": format!("{}000000", wall_clock().0), "body": {"stringValue": line}})
     };
     let service = json!({"key": "service.name", "value": {"stringValue": "web"}});

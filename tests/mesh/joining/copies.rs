@@ -1,6 +1,7 @@
 //! What an observer reads over its link, and what it reads inside its cluster.
 
 use super::{TestHub, observer, within_a_minute};
+use crate::gateways::random_line;
 use crate::run::free_port;
 use picket::roles::hub::link::ClusterBus;
 use picket::setup::wiring::Wiring;
@@ -60,7 +61,7 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
 
     let name = json!({ "key": "service.name", "value": { "stringValue": "cart" } });
     let record = |_| {
-        let line = hex::encode(rand::random::<[u8; RANDOM_BYTES / 10]>());
+        let line = random_line(2 * RANDOM_BYTES / 10);
         json!({ "severityNumber": 17, "body": { "stringValue": line } })
     };
     let records: Vec<_> = (0..10).map(record).collect();

@@ -72,7 +72,7 @@ fn detects_errors_without_severity() {
     assert_eq!(
         errors.collect::<Vec<_>>(),
         [
-            r#"shop/checkout: {"level":"error","ts":"2026-12-18T"#,
+            r#"shop/checkout: {"level":"error", "msg":"payment f"#,
             "shop/checkout: Traceback (most recent call last):",
             "shop/StatefulSet/orders-db: 2026-12-18 00:58:02.311 UTC [71] E",
         ]
