@@ -260,6 +260,18 @@ fn gives_the_answers_of_the_fourth_format() {
     assert_gives_stored_answers(&mut MeshProcesses::unpack("18c3b9c6"), true);
 }
 
+#[test]
+#[ignore = "needs PICKET_DATA, nats-server"]
+fn gives_the_answers_of_the_fifth_format() {
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("5072c64b"), true);
+}
+
+#[test]
+#[ignore = "needs PICKET_DATA, nats-server"]
+fn gives_the_answers_of_the_sixth_format() {
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("4e01707e"), true);
+}
+
 fn assert_gives_stored_answers(mesh: &mut MeshProcesses, had_signed_writes: bool) {
     let folder = mesh.folder.path().to_owned();
     let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
