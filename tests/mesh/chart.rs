@@ -287,7 +287,7 @@ fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
     for file in copies.values().flat_map(|files| files.split(',')) {
         let is_made = folder.path().join(file).exists()
             || list("--random=").any(|one| one == file)
-            || list("--ingest-token=").any(|name| name == file.trim_end_matches(".webhook"));
+            || list("--ingest-token-file=").any(|name| name == file.trim_end_matches(".webhook"));
         assert!(is_made, "nothing makes {file}");
         assert!(
             !file.ends_with(".key") || private_keys.insert(file),

@@ -2,7 +2,7 @@
 {{- $full := include "picket.fullname" . }}
 {{- $components := include "picket.components" . | fromYaml }}
 {{- $secrets := list (printf "%s-keys" $full) }}
-{{- $args := list "pki" "secrets" (first $secrets) "--ingest-token=ingest.token" }}
+{{- $args := list "pki" "secrets" (first $secrets) "--ingest-token-file=ingest.token" }}
 {{- if .Values.join.hub }}
 {{- $args = concat $args (list (printf "--join=%s" .Values.join.hub) (printf "--cluster=%s" .Values.cluster.name)) }}
 {{- else }}
