@@ -219,6 +219,7 @@ impl Task {
             action: named_action(&answer).filter(|_| self.asks_for_action),
             citations: answer.citations,
             command: answer.command.filter(|command| is_plain_command(command)),
+            ..Conclusion::default()
         })
     }
 
@@ -249,6 +250,7 @@ fn named_action(answer: &Answer) -> Option<NamedAction> {
         service: clean(answer.workload.as_ref()?, NAME_CHARS_MAX),
         action: action.to_owned(),
         value: clean(value.unwrap_or_default(), NAME_CHARS_MAX),
+        sized: None,
     })
 }
 

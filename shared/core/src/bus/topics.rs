@@ -86,7 +86,7 @@ topics! {
     TOLD: Told = "told." InCluster, Agent Notifier => Agent Notifier;
     ACTION_QUERY: ActionQuery = "action-query." InCluster, Agent CommandLine Dashboard => Agent;
     ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => Agent CommandLine Dashboard;
-    /// By the incident, if the policy allows suggestions.
+    /// By the incident.
     INVESTIGATION: PublishedInvestigation = "investigation." Other,
         Agent => Agent Dashboard Notifier;
     POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;

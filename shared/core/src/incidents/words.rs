@@ -2,6 +2,7 @@
 //! pages. It is worked out from a record when it is shown, so stored incidents get the same words.
 
 mod advice;
+mod conclusion;
 mod facts;
 mod figures;
 mod harm;
@@ -13,6 +14,7 @@ mod repair;
 mod rules;
 mod title;
 
+pub use conclusion::ConclusionWords;
 pub use facts::describe_evidence;
 pub(crate) use figures::{count, format_size};
 pub use figures::{describe_deviation, format_number};

@@ -216,6 +216,7 @@ pub async fn suggest_if_agreed(
             service,
             action,
             value,
+            ..
         } = named.ok_or_else(|| format!("{} named no action", run.model))?;
         let arguments = &json!({ "service": service, "action": action, "value": value });
         let found = review_named(&Call {
