@@ -1,6 +1,6 @@
 //! Links to the dashboard.
 
-use crate::bridge::conclusions;
+use crate::bridge::decide::MessageKind;
 use crate::bridge::notice::NoticeKind;
 use crate::bridge::pending::MessageSubject;
 use picket_core::ids::{EntryId, IncidentId};
@@ -70,11 +70,10 @@ impl DashboardLinks {
             MessageSubject::Notice(notice) if notice.kind == NoticeKind::Playbook => {
                 self.link_to("agents/sre", "playbooks")
             }
-            MessageSubject::Notice(notice) if notice.kind == NoticeKind::Conclusion => self
-                .link_to(
-                    "incident",
-                    notice.id.as_str().strip_prefix(conclusions::ID_PREFIX)?,
-                ),
+            MessageSubject::Conclusion(update) if update.kind == MessageKind::Conclusion => {
+                self.incident_url(&update.advice.incident)
+            }
+            MessageSubject::Conclusion(update) => self.subject_url(&update.page),
             MessageSubject::Notice(_) => self.0.clone().map(String::from),
         }
     }

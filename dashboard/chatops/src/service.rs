@@ -13,6 +13,7 @@ use crate::answers::silence::{
 use crate::answers::silence_requests::{SignatureVerifier, SilenceRequestListener};
 use crate::answers::thread::SlackThreadReplier;
 use crate::approver::Approver;
+use crate::bridge::conclusions::ConclusionNotifier;
 use crate::bridge::decide::NotificationChannel;
 use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::follow::LedgerFollower;
@@ -461,6 +462,13 @@ impl<A: Approver> ChatOps<A> {
             routes: routes.clone(),
             surroundings: surroundings.subscribe(),
             queues: queues.clone(),
+            conclusions: ConclusionNotifier {
+                entry_cache: entry_cache.clone(),
+                of_entries: store.clone(),
+                of_workloads: parts_store.clone(),
+                routes: routes.clone(),
+                clock: clock.clone(),
+            },
         };
         let presses = server.as_ref().map(|server| server.handler.clone());
         let served = async {

@@ -1,6 +1,7 @@
 //! The content of a message about an entry, independent of the chat. All texts are
 //! shortened and contain no markup.
 
+use crate::bridge::conclusion_update::Advice;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::notice::Notice;
 use crate::bridge::pending::MessageSubject;
@@ -58,6 +59,20 @@ impl MessageContent {
                 _ => Self::for_workload_problem(&update.step.page),
             },
             MessageSubject::Notice(notice) => Self::for_notice(notice),
+            MessageSubject::Conclusion(update) if kind == MessageKind::Conclusion => {
+                let Advice {
+                    incident, service, ..
+                } = &update.advice;
+                let title = format!("A model has looked into {service}");
+                Self {
+                    title: sanitize_line(&title, TITLE_CHARS_MAX),
+                    body: String::new(),
+                    facts: Vec::new(),
+                    until: None,
+                    footer: sanitize_line(&format!("incident {incident}"), NAME_CHARS_MAX),
+                }
+            }
+            MessageSubject::Conclusion(update) => Self::for_subject(kind, &update.page, now),
         }
     }
 
@@ -77,7 +92,7 @@ impl MessageContent {
     #[must_use]
     pub fn for_entry(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Self {
         match kind {
-            MessageKind::Ask => approval_request_summary(entry, now),
+            MessageKind::Ask | MessageKind::Amend => approval_request_summary(entry, now),
             MessageKind::AskedAgain => Self {
                 title: format_title(TitlePrefix::Status("Asked again below"), entry),
                 body: String::new(),
@@ -85,7 +100,7 @@ impl MessageContent {
                 until: None,
                 footer: format_footer(entry),
             },
-            MessageKind::Page | MessageKind::Raise => page_summary(entry),
+            MessageKind::Page | MessageKind::Raise | MessageKind::Conclusion => page_summary(entry),
             MessageKind::Answered | MessageKind::Over | MessageKind::Resolve => {
                 decided_request_summary(entry)
             }
@@ -306,7 +321,9 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
     }
     if let Some(suggestion) = &entry.suggestion {
         let reason = sanitize_line(&suggestion.reason, FIELD_VALUE_CHARS_MAX);
-        facts.push(("The model says (unchecked)", format!("“{reason}”")));
+        if !reason.is_empty() {
+            facts.push(("The model says (unchecked)", format!("“{reason}”")));
+        }
     } else if let Some(model) = &proposal.model {
         let named = format!("the language model {model}");
         facts.insert(

@@ -1,5 +1,6 @@
 //! Posts each message as JSON with typed fields, for paging systems and scripts.
 
+use crate::bridge::conclusion_update::Advice;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::pending::MessageSubject;
 use crate::dashboard_link::DashboardLinks;
@@ -7,6 +8,9 @@ use crate::http::{RetryingHttpClient, parse_secure_url};
 use crate::pagerduty::event::dedup_key;
 use crate::routing::routes::Event;
 use crate::summary::{MessageContent, describe_action};
+use crate::text::sanitize_line;
+use picket_core::investigation::Investigation;
+use picket_core::model_text;
 use picket_core::pages::StepKind;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
@@ -17,6 +21,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+
+/// As much of a model's text as the other channels show.
+const MODEL_TEXT_CHARS_MAX: usize = 600;
 
 /// Settings for a structured webhook.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -134,12 +141,19 @@ impl WebhookDelivery {
                 event.clone_from(&notice.event);
                 (notice.kind.as_str(), json!({ "state": "ended" }))
             }
+            MessageSubject::Conclusion(update) => {
+                incident = Some(&update.advice.incident);
+                ("conclusion", Value::Null)
+            }
         };
         let event = event.as_ref();
-        let place = event.map(|one| one.place.clone()).unwrap_or_default();
+        let place = match subject {
+            MessageSubject::Conclusion(update) => update.advice.service.clone(),
+            _ => event.map(|one| one.place.clone()).unwrap_or_default(),
+        };
         let name = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let status = if is_firing { "firing" } else { "resolved" };
-        json!({
+        let mut body = json!({
             "version": 1,
             "receiver": self.receiver,
             "key": dedup_key(subject.id()),
@@ -157,6 +171,41 @@ impl WebhookDelivery {
             "link": link,
             "approvals": approvals,
             "resolution": (!is_firing).then_some(resolution),
-        })
+        });
+        if let MessageSubject::Conclusion(update) = subject {
+            // Neither of the other two, which open and close alerts.
+            body["status"] = "info".into();
+            body["follows"] = dedup_key(update.page.id()).into();
+            body["text"] = update.advice.words().text().into();
+            body["conclusion"] = conclusion_fields(&update.advice, &update.advice.run);
+        }
+        body
     }
+}
+
+/// Lists each field by hand, so that the model's command stays out.
+fn conclusion_fields(advice: &Advice, run: &Investigation) -> Value {
+    let Some(found) = &run.conclusion else {
+        return Value::Null;
+    };
+    let words = |text: &str| {
+        let plain = model_text::plain(text, MODEL_TEXT_CHARS_MAX);
+        (!plain.is_empty()).then(|| sanitize_line(&plain, MODEL_TEXT_CHARS_MAX))
+    };
+    let offer = advice.offer.as_ref().zip(found.offer);
+    let action = found.action.as_ref().and_then(|named| named.sized.as_ref());
+    let quotations = found.quotations.iter();
+    json!({
+        "model": run.model,
+        "cause": words(&found.text),
+        "is_unknown": found.is_unknown,
+        "workload": found.workload,
+        "object": words(&found.object),
+        "harms_users": found.harms_users,
+        "offer": offer.map(|(offer, verdict)| json!({ "action": offer.sentence(), "verdict": verdict })),
+        "quotations": Vec::from_iter(quotations.filter_map(|quoted| words(&quoted.text))),
+        "step": action.map(|action| action.sentence()).or_else(|| words(&found.step)),
+        "suggestion": run.suggestion,
+        "dissent": run.dissent().map(|second| conclusion_fields(advice, second)),
+    })
 }

@@ -83,6 +83,10 @@ pub fn connect_to_bus(
     if chat.has_routes() {
         tokio::spawn(pages::watch_names(bus.clone(), chat.surroundings()));
     }
+    tokio::spawn(pages::watch_investigations(
+        bus.clone(),
+        chat.surroundings(),
+    ));
     let pages = pages::watch_pages(
         bus,
         wiring.coordinator_client(process)?,

@@ -110,15 +110,16 @@ pub fn watch_pages<B: Bus + 'static, C: Coordinator + Clone + 'static>(
         let (mut pages, mut revision) = (PublishedPages::default(), 0);
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut mutes, mut investigated) = (KnownMutes::default(), 0);
+        let mut mutes = KnownMutes::default();
         while !sender.is_closed() {
             ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
             let is_read = read_pages(&bus, &mut pages, &mut revision, &surroundings)
                 .await
                 .is_ok();
-            // The channels must know a mute before they get its page.
-            if pages.open().next().is_some() {
+            // The channels must know a mute before they get its page, or a model's conclusion.
+            let is_investigated = surroundings.borrow().investigated().next().is_some();
+            if pages.open().next().is_some() || is_investigated {
                 mutes.refresh(&coordinator).await;
                 let current = mutes.current().map(|(all, now)| (all.clone(), now));
                 surroundings.send_modify(|all| all.mutes = current);
@@ -126,19 +127,33 @@ pub fn watch_pages<B: Bus + 'static, C: Coordinator + Clone + 'static>(
             if is_read {
                 sender.send_replace(pages.needs());
             }
-            if is_read
-                && pages.open().next().is_some()
-                && let Ok(found) = topics::INVESTIGATION
-                    .all()
-                    .read_new(&bus, &mut investigated)
-                    .await
-            {
-                surroundings
-                    .send_modify(|all| found.for_each(|found| all.add_investigation(found)));
-            }
         }
     });
     Arc::new(move || receiver.borrow().clone())
+}
+
+/// Tells the channels what models find, until they are closed. It runs apart from the pages, which
+/// must not wait for it.
+pub async fn watch_investigations<B: Bus>(bus: B, surroundings: watch::Sender<Surroundings>) {
+    let mut revision = 0;
+    while !surroundings.is_closed() {
+        // Only the incidents tell which of the bus's investigations are over.
+        let knows_incidents = !surroundings.borrow().incidents.is_empty();
+        if knows_incidents
+            && let Ok(found) = topics::INVESTIGATION
+                .all()
+                .read_new(&bus, &mut revision)
+                .await
+        {
+            let found = Vec::from_iter(found);
+            surroundings.send_modify(|all| {
+                for investigation in found {
+                    all.add_investigation(investigation);
+                }
+            });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Tells the channels which workloads exist, until they are closed. It runs apart from the pages,

@@ -54,6 +54,10 @@ pub enum MessageKind {
     Raise,
     /// Close the PagerDuty alert.
     Resolve,
+    /// Say what a model has found, in a message that follows the page.
+    Conclusion,
+    /// Add what a model has found to an open card or alert.
+    Amend,
 }
 
 impl MessageKind {
@@ -69,6 +73,8 @@ impl MessageKind {
             Self::Gone => "gone",
             Self::Raise => "raise",
             Self::Resolve => "resolve",
+            Self::Conclusion => "conclusion",
+            Self::Amend => "amend",
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Follows the ledger and sends each necessary message once per channel.
 
-pub(crate) mod conclusions;
+pub mod conclusion_update;
+pub mod conclusions;
 pub mod decide;
 pub mod entry_cache;
 pub mod follow;

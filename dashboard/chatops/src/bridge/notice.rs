@@ -11,8 +11,6 @@ pub enum NoticeKind {
     Playbook,
     /// The end of a page whose workload the receiver may not know.
     Incident,
-    /// What a model has found about an incident.
-    Conclusion,
 }
 
 impl NoticeKind {
@@ -23,7 +21,6 @@ impl NoticeKind {
             Self::Test => "test",
             Self::Playbook => "playbook",
             Self::Incident => "incident",
-            Self::Conclusion => "conclusion",
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Sends a notification when a Picket component stops reporting or fails, or when a workload
 //! breaks, and another when it recovers.
 
+use super::conclusions::ConclusionNotifier;
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use super::pending::MessageSubject;
 use super::problems::{self, ProblemsView};
@@ -97,6 +98,7 @@ pub struct HealthNotifier {
     pub queues: Vec<Arc<ChannelQueue>>,
     pub routes: Routes,
     pub surroundings: watch::Receiver<Surroundings>,
+    pub conclusions: ConclusionNotifier,
 }
 
 impl HealthNotifier {
@@ -130,13 +132,15 @@ impl HealthNotifier {
             }
             let (needs, surroundings) = ((self.problems)(), self.surroundings.borrow());
             problems::enqueue(
-                needs,
+                needs.clone(),
                 &surroundings,
                 &self.routes,
                 &self.store,
                 &self.queues,
             );
-            super::conclusions::announce(&surroundings, &self.routes, &self.store, &self.queues);
+            for queue in &self.queues {
+                self.conclusions.enqueue(&needs, &surroundings, queue);
+            }
         }
     }
 }

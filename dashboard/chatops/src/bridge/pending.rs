@@ -1,6 +1,7 @@
 //! A bounded queue with the newest state of each entry. The gravest pages go first, and the rest in
-//! the order in which it was first queued.
+//! the order in which it was first queued. A model's conclusions go last, and take no other's room.
 
+use super::conclusion_update::ConclusionUpdate;
 use super::decide::{
     OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_operator,
 };
@@ -29,6 +30,8 @@ pub enum MessageSubject {
     Problem(Box<ProblemUpdate>),
     /// A STOP, a suspended playbook or a test.
     Notice(Box<Notice>),
+    /// What a model has found about an incident.
+    Conclusion(Box<ConclusionUpdate>),
 }
 
 impl MessageSubject {
@@ -40,6 +43,16 @@ impl MessageSubject {
             Self::Part(update) => &update.id,
             Self::Problem(update) => &update.id,
             Self::Notice(notice) => &notice.id,
+            Self::Conclusion(update) => &update.id,
+        }
+    }
+
+    /// Returns the page that a conclusion belongs to, and any other subject itself.
+    #[must_use]
+    pub fn page(&self) -> &Self {
+        match self {
+            Self::Conclusion(update) => &update.page,
+            other => other,
         }
     }
 
@@ -48,7 +61,7 @@ impl MessageSubject {
     pub fn entry(&self) -> Option<&LedgerEntry> {
         match self {
             Self::Entry(entry) => Some(entry),
-            Self::Gone(_) | Self::Part(_) | Self::Problem(_) | Self::Notice(_) => None,
+            _ => None,
         }
     }
 
@@ -61,6 +74,7 @@ impl MessageSubject {
             Self::Gone(id) => due_messages_for_removed_entry(sent_log, id),
             Self::Part(update) => due_component_messages(sent_log, update),
             Self::Problem(update) => update.due_messages(sent_log),
+            Self::Conclusion(update) => update.due_messages(sent_log),
             Self::Notice(notice) => {
                 due_health_messages(sent_log, &notice.id, Some(!notice.is_over))
             }
@@ -70,7 +84,7 @@ impl MessageSubject {
     fn needs_operator(&self) -> bool {
         match self {
             Self::Entry(entry) => needs_operator(entry),
-            Self::Gone(_) => false,
+            Self::Gone(_) | Self::Conclusion(_) => false,
             Self::Part(update) => update.state.standing.is_unhealthy(),
             Self::Problem(update) => update.pages(),
             Self::Notice(notice) => !notice.is_over,
@@ -100,6 +114,12 @@ pub struct QueueItem {
     pub due: Option<Instant>,
 }
 
+impl QueueItem {
+    fn is_due(&self, now: Instant) -> bool {
+        self.due.is_none_or(|due| due <= now)
+    }
+}
+
 /// The result of queueing an item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EnqueueOutcome {
@@ -125,6 +145,7 @@ pub struct PendingItems {
     max: usize,
     order: VecDeque<EntryId>,
     items: BTreeMap<EntryId, QueueItem>,
+    conclusions: Vec<QueueItem>,
     /// The last item that was taken, and how many times in a row.
     last_taken: Option<(EntryId, u32)>,
 }
@@ -137,6 +158,7 @@ impl PendingItems {
             max: max.max(1),
             order: VecDeque::new(),
             items: BTreeMap::new(),
+            conclusions: Vec::new(),
             last_taken: None,
         }
     }
@@ -161,6 +183,12 @@ impl PendingItems {
     /// full, the oldest status update is dropped.
     pub fn put(&mut self, item: QueueItem) -> EnqueueOutcome {
         let id = item.subject.id().clone();
+        if matches!(item.subject, MessageSubject::Conclusion(_)) {
+            self.conclusions
+                .retain(|waiting| *waiting.subject.id() != id);
+            self.conclusions.push(item);
+            return EnqueueOutcome::Queued;
+        }
         if let Some(waiting) = self.items.get_mut(&id) {
             if item.subject.history_len() >= waiting.subject.history_len() {
                 *waiting = item;
@@ -195,7 +223,7 @@ impl PendingItems {
     /// Takes the oldest of the gravest items that are due at `now`.
     pub fn take_due(&mut self, now: Instant) -> Option<QueueItem> {
         let items = self.order.iter().filter_map(|id| self.items.get(id));
-        let due = items.filter(|item| item.due.is_none_or(|due| due <= now));
+        let due = items.filter(|item| item.is_due(now));
         let next = due.map(|item| &item.subject).min_by_key(|subject| {
             let is_page = matches!(subject, MessageSubject::Problem(_));
             let attempts = if is_page {
@@ -209,7 +237,10 @@ impl PendingItems {
                 attempts,
             )
         });
-        let id = next?.id().clone();
+        let Some(id) = next.map(|subject| subject.id().clone()) else {
+            let index = self.conclusions.iter().position(|item| item.is_due(now))?;
+            return Some(self.conclusions.remove(index));
+        };
         self.last_taken = Some((id.clone(), self.attempts_at(&id).saturating_add(1)));
         self.remove(&id)
     }
@@ -226,10 +257,30 @@ impl PendingItems {
         self.order.retain(|id| self.items.contains_key(id));
     }
 
+    /// Replaces the waiting conclusions. One that has failed keeps its pause.
+    pub(super) fn replace_conclusions(&mut self, updates: Vec<ConclusionUpdate>) {
+        let old = std::mem::take(&mut self.conclusions);
+        for update in updates.into_iter().take(self.max) {
+            let same = old.iter().find(|item| *item.subject.id() == update.id);
+            self.conclusions.push(QueueItem {
+                subject: MessageSubject::Conclusion(Box::new(update)),
+                stop_epoch: 0,
+                due: same.and_then(|item| item.due),
+            });
+        }
+    }
+
+    /// Returns true if a page or a request for approval could be sent now.
+    pub(super) fn has_due_page(&self, now: Instant) -> bool {
+        let mut items = self.items.values();
+        items.any(|item| item.is_due(now) && item.subject.needs_operator())
+    }
+
     /// Returns the earliest time at which a delayed item is due.
     #[must_use]
     pub fn next_due(&self) -> Option<Instant> {
-        self.items.values().filter_map(|i| i.due).min()
+        let items = self.items.values().chain(&self.conclusions);
+        items.filter_map(|item| item.due).min()
     }
 
     fn remove(&mut self, id: &EntryId) -> Option<QueueItem> {

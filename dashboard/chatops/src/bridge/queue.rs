@@ -1,6 +1,7 @@
 //! The queue of one channel. Each channel has its own queue and worker, so a slow one
 //! does not delay the others.
 
+use super::conclusion_update::ConclusionUpdate;
 use super::decide::{MessageKind, NotificationChannel};
 pub use super::pending::MessageSubject;
 use super::pending::{EnqueueOutcome, PendingItems, QueueItem};
@@ -128,6 +129,19 @@ impl ChannelQueue {
         inner.update_length_gauge(self.channel, &self.receiver);
         drop(inner);
         self.wakeup.notify_one();
+    }
+
+    /// Replaces the waiting conclusions. Those that do not fit come again with the next call.
+    pub(super) fn replace_conclusions(&self, updates: Vec<ConclusionUpdate>) {
+        self.lock().pending.replace_conclusions(updates);
+        self.wakeup.notify_one();
+    }
+
+    /// Waits until a page or a request for approval is due. Only the worker may call it.
+    pub(super) async fn wait_for_page(&self) {
+        while !self.lock().pending.has_due_page(Instant::now()) {
+            self.wakeup.notified().await;
+        }
     }
 
     #[must_use]

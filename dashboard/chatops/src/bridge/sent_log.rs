@@ -37,7 +37,7 @@ pub enum ChatMessageStage {
 #[serde(deny_unknown_fields)]
 pub struct LastMessage {
     pub stage: ChatMessageStage,
-    /// Length of the entry's state history when the message was sent.
+    /// Length of the entry's state history when the message was sent, or a conclusion's version.
     pub step: usize,
     /// Reference to the posted message, if the channel supports editing it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,7 +197,9 @@ impl SentMessageLog {
         let step = sent.step;
         let stage = match sent.kind {
             MessageKind::Ask => Some(ChatMessageStage::Asked),
-            MessageKind::Page => Some(ChatMessageStage::Paged),
+            MessageKind::Page | MessageKind::Conclusion | MessageKind::Amend => {
+                Some(ChatMessageStage::Paged)
+            }
             MessageKind::Answered | MessageKind::AskedAgain => Some(ChatMessageStage::Answered),
             MessageKind::Over | MessageKind::Gone | MessageKind::Raise | MessageKind::Resolve => {
                 None

@@ -55,6 +55,12 @@ const RETRY_AFTER_MAX_MS: u64 = 10 * 60_000;
 /// are normally enough: one withdraws an approval request and one posts its replacement.
 const MESSAGES_PER_ITEM_MAX: usize = 4;
 
+/// A page waits at most this long for the answer to a conclusion that is on its way. To hang up at
+/// once would often send that conclusion twice.
+const CONCLUSION_GRACE: Duration = Duration::from_secs(1);
+/// How long a conclusion waits after a failure. Other messages do not wait with it.
+const CONCLUSION_PAUSE: Duration = Duration::from_secs(10);
+
 /// Why an item could not be processed.
 enum SendError {
     /// The channel is down.
@@ -83,6 +89,10 @@ impl<D: ChannelSender> ChannelWorker<D> {
     /// # Errors
     /// Returns an error if the channel is down. The item is then back in the queue.
     pub async fn process(&self, item: QueueItem) -> PortResult<()> {
+        if matches!(item.subject, MessageSubject::Conclusion(_)) {
+            self.process_conclusion(item).await;
+            return Ok(());
+        }
         let channel = self.queue.channel().as_str();
         let receiver = self.queue.receiver();
         match self.send_due(&item).await {
@@ -108,6 +118,25 @@ impl<D: ChannelSender> ChannelWorker<D> {
         Ok(())
     }
 
+    async fn process_conclusion(&self, item: QueueItem) {
+        let page_waits = async {
+            tokio::time::sleep(CONCLUSION_GRACE).await;
+            self.queue.wait_for_page().await;
+        };
+        let pause_ms = tokio::select! {
+            sent = self.send_due(&item) => sent.err().map(|(SendError::Down(error) | SendError::Refused(error))| {
+                tracing::warn!(receiver = self.queue.receiver(), entry = %item.subject.id(), %error, "cannot send a conclusion; retrying");
+                self.pause_ms(&error, 1)
+            }),
+            () = page_waits => Some(0),
+        };
+        let again = pause_ms.map(|pause_ms| QueueItem {
+            due: Some(Instant::now() + CONCLUSION_PAUSE.max(Duration::from_millis(pause_ms))),
+            ..item
+        });
+        self.queue.finish_current_item(again);
+    }
+
     fn pause_ms(&self, error: &PortError, failures: u32) -> u64 {
         let own = self
             .pauses
@@ -127,10 +156,11 @@ impl<D: ChannelSender> ChannelWorker<D> {
             let Some(next) = self.next_due_message(&item.subject) else {
                 return Ok(());
             };
-            let post = self.sent_log_for(&item.subject).read(|sent_log| {
+            let page = item.subject.page();
+            let post = self.sent_log_for(page).read(|sent_log| {
                 sent_log
                     .of(self.queue.receiver())
-                    .messages_for(&next.entry)
+                    .messages_for(page.id())
                     .and_then(|s| s.last_message(next.channel)?.post.clone())
             });
             let sent = self
@@ -169,6 +199,13 @@ impl<D: ChannelSender> ChannelWorker<D> {
     }
 
     fn next_due_message(&self, subject: &MessageSubject) -> Option<OutgoingMessage> {
+        if let MessageSubject::Conclusion(update) = subject {
+            let (receiver, channel) = (self.queue.receiver(), self.queue.channel());
+            let pages = self.sent_log_for(&update.page);
+            if !pages.read(|all| update.has_open_page(all.of(receiver), channel, (self.clock)())) {
+                return None;
+            }
+        }
         let all = self.sent_log_for(subject).read(|sent_log| {
             subject.due_messages(sent_log.of(self.queue.receiver()), (self.clock)())
         });
@@ -177,13 +214,9 @@ impl<D: ChannelSender> ChannelWorker<D> {
     }
 
     fn sent_log_for(&self, subject: &MessageSubject) -> &SentMessageLogFile {
-        if matches!(
-            subject,
-            MessageSubject::Part(_) | MessageSubject::Problem(_) | MessageSubject::Notice(_)
-        ) {
-            &self.parts
-        } else {
-            &self.store
+        match subject {
+            MessageSubject::Entry(_) | MessageSubject::Gone(_) => &self.store,
+            _ => &self.parts,
         }
     }
 

@@ -66,7 +66,10 @@ impl ChannelSender for PagerDutyDelivery {
         _: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
         let what = "PagerDuty";
-        let body = match (kind, subject) {
+        // The Events API has no other update than the alert's own event again.
+        let is_update = kind == MessageKind::Amend;
+        let kind = if is_update { MessageKind::Raise } else { kind };
+        let mut body = match (kind, subject.page()) {
             (MessageKind::Raise, MessageSubject::Entry(entry)) => event::entry_trigger_event(
                 &self.routing_key,
                 entry,
@@ -85,6 +88,8 @@ impl ChannelSender for PagerDutyDelivery {
                 &self.dashboard,
                 (self.clock)(),
             ),
+            // The receiver may no longer read the page, so there is no event to repeat.
+            (MessageKind::Raise, MessageSubject::Notice(_)) if is_update => return Ok(None),
             (MessageKind::Raise, MessageSubject::Notice(notice)) => event::notice_trigger_event(
                 &self.routing_key,
                 notice,
@@ -93,6 +98,9 @@ impl ChannelSender for PagerDutyDelivery {
             ),
             (_, subject) => event::resolve_event(&self.routing_key, subject.id()),
         };
+        if let MessageSubject::Conclusion(update) = subject {
+            body["payload"]["custom_details"]["Conclusion"] = update.advice.words().text().into();
+        }
         self.http
             .post(what, &self.url, None, &body, |reply| {
                 reply.outcome_by_status(what)

@@ -1,9 +1,10 @@
 //! Opens a receiver's channels, and sends on them only what the receiver may read.
 
-use super::confine::{confine, parties_of};
+use super::confine::{confine, drop_reason_of_own_model, parties_of};
 use super::routes::Routes;
 use super::settings::{DEFAULT_RECEIVER, Receiver, SlackDestination};
 use super::surroundings::Surroundings;
+use crate::bridge::conclusion_update::{Advice, ConclusionUpdate};
 use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::notice::{Notice, NoticeKind};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
@@ -19,6 +20,8 @@ use crate::slack::delivery::SlackDelivery;
 use crate::teams::delivery::TeamsDelivery;
 use crate::webhook::WebhookDelivery;
 use picket_core::action::Digest;
+use picket_core::coordination::LedgerEntry;
+use picket_core::investigation::InvestigationEnd;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use picket_files::TokenFile;
@@ -192,9 +195,43 @@ impl Channel {
         }
     }
 
+    /// Adds to a new card what the model has said so far. The card does not wait for more.
+    fn with_advice(&self, entry: &LedgerEntry) -> Option<MessageSubject> {
+        let (surroundings, incident) = (self.surroundings.borrow(), &entry.proposal.incident);
+        let found = surroundings.investigation_for(incident, &self.receiver, &self.routes)?;
+        let advice = Advice::for_card(found, entry)?;
+        let is_card = match self.kind {
+            NotificationChannel::Slack => true,
+            // A note that the model has not finished would stay for ever.
+            NotificationChannel::Teams => !matches!(
+                advice.run.end,
+                InvestigationEnd::Running | InvestigationEnd::Queued
+            ),
+            NotificationChannel::PagerDuty | NotificationChannel::Webhook => false,
+        };
+        is_card.then(|| {
+            MessageSubject::Conclusion(Box::new(ConclusionUpdate {
+                id: entry.id.clone(),
+                kind: MessageKind::Ask,
+                version: 0,
+                page: MessageSubject::Entry(Box::new(entry.clone())),
+                advice,
+            }))
+        })
+    }
+
     fn prepare(&self, mut subject: MessageSubject) -> MessageSubject {
         let surroundings = self.surroundings.borrow();
-        if let MessageSubject::Problem(update) = &mut subject {
+        let page = match &mut subject {
+            MessageSubject::Conclusion(update) => {
+                if let MessageSubject::Entry(entry) = &mut update.page {
+                    drop_reason_of_own_model(entry);
+                }
+                &mut update.page
+            }
+            other => other,
+        };
+        if let MessageSubject::Problem(update) = page {
             // The id becomes the key of an alert, and may name another team's workload.
             if self.receiver != DEFAULT_RECEIVER {
                 let digest = Digest::of(format!("{}|{}", self.receiver, update.id).as_bytes());
@@ -221,7 +258,9 @@ impl ChannelSender for Channel {
         post: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
         self.wait_for_incident(subject).await;
-        let subject = self.prepare(subject.clone());
+        let asked = subject.entry().filter(|_| kind == MessageKind::Ask);
+        let card = asked.and_then(|entry| self.with_advice(entry));
+        let subject = self.prepare(card.unwrap_or_else(|| subject.clone()));
         match &self.delivery {
             Delivery::Slack(to) => to.send(kind, &subject, stop_epoch, post).await,
             Delivery::Teams(to) => to.send(kind, &subject, stop_epoch, post).await,

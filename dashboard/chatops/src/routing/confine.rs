@@ -6,7 +6,7 @@ use crate::answers::finding::AlertDiagnosis;
 use crate::bridge::notice::{Notice, NoticeKind};
 use crate::bridge::pending::MessageSubject;
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::ServiceId;
+use picket_core::ids::{Principal, ServiceId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{Outcome, Report};
 use picket_core::pages::ProblemPage;
@@ -40,6 +40,7 @@ pub fn confine(
             let filter =
                 TextFilter::new(&entry.work.action().service, &shows, parties, surroundings);
             filter.apply_to_entry(entry);
+            drop_reason_of_own_model(entry);
         }
         // Only a route for the whole cluster gets its cap.
         MessageSubject::Problem(update) if update.step.page.is_cap() => {}
@@ -72,9 +73,22 @@ pub fn confine(
             problem.workload = own.clone();
             problem.has_recovered &= parties.is_some_and(|one| one.has_recovered);
         }
+        // A receiver gets a conclusion whole or not at all.
+        MessageSubject::Conclusion(update) => {
+            update.page = confine(update.page.clone(), receiver, routes, surroundings);
+        }
         MessageSubject::Gone(_) | MessageSubject::Part(_) | MessageSubject::Notice(_) => {}
     }
     subject
+}
+
+/// The reason for which Picket's own model suggests an action is part of its conclusion.
+pub(super) fn drop_reason_of_own_model(entry: &mut LedgerEntry) {
+    if let Some(suggestion) = &mut entry.suggestion
+        && matches!(suggestion.by.owner.parse(), Ok(Principal::Agent(_)))
+    {
+        suggestion.reason.clear();
+    }
 }
 
 /// Returns the answer to an alert as `receiver` may read it, or `None` if its routes cover none of

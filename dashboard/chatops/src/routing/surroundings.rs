@@ -1,5 +1,6 @@
 //! Which workloads each incident involves, which others exist, and what is muted.
 
+use super::routes::Routes;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
@@ -21,6 +22,8 @@ pub struct Surroundings {
     pub names: Option<FleetNames>,
     /// With the coordinator's present time. Nothing is muted until it has answered.
     pub mutes: Option<(Steering, Timestamp)>,
+    /// Without their steps, and only until their incident ends. One may arrive before its incident.
+    pub investigations: BTreeMap<IncidentId, PublishedInvestigation>,
 }
 
 /// The workloads, Services and nodes of all clusters.
@@ -60,8 +63,6 @@ pub struct Parties {
     pub entries: BTreeSet<EntryId>,
     pub has_recovered: bool,
     pub ended_at: Option<Timestamp>,
-    /// Kept only while the incident is open, and without its steps.
-    pub investigation: Option<Box<PublishedInvestigation>>,
 }
 
 impl Surroundings {
@@ -73,9 +74,9 @@ impl Surroundings {
         parties.ended_at =
             (incident.status == IncidentStatus::Resolved).then_some(incident.updated_at);
         parties.entries.extend(record.entry.clone());
-        parties
-            .investigation
-            .take_if(|_| parties.ended_at.is_some());
+        if parties.ended_at.is_some() {
+            self.investigations.remove(&incident.id);
+        }
         parties.named.extend(named.iter().copied().cloned());
 
         let mut retold = vec![&incident.service];
@@ -117,13 +118,55 @@ impl Surroundings {
         self.forget_ended();
     }
 
-    /// Adds what a model has found about an incident that is known and open.
+    /// Adds what a model has found about an incident that has not ended.
     pub fn add_investigation(&mut self, mut found: PublishedInvestigation) {
-        let parties = self.incidents.get_mut(&found.incident);
-        if let Some(parties) = parties.filter(|parties| parties.ended_at.is_none()) {
-            found.investigation.steps = Vec::new();
-            parties.investigation = Some(Box::new(found));
+        let parties = self.incidents.get(&found.incident);
+        if parties.is_some_and(|parties| parties.ended_at.is_some()) {
+            return;
         }
+        if self.investigations.len() >= INCIDENTS_MAX {
+            self.investigations
+                .retain(|id, _| self.incidents.contains_key(id));
+        }
+        for run in found.earlier.iter_mut().chain([&mut found.investigation]) {
+            run.steps = Vec::new();
+            if let Some(second) = &mut run.second {
+                second.steps = Vec::new();
+            }
+        }
+        self.investigations.insert(found.incident.clone(), found);
+    }
+
+    /// Returns the known incidents that a model looks into, or has looked into.
+    pub fn investigated(&self) -> impl Iterator<Item = &IncidentId> {
+        let all = self.investigations.keys();
+        all.filter(|id| self.incidents.contains_key(id))
+    }
+
+    /// Returns an investigation only if the receiver may read about all that the model has read.
+    pub(crate) fn investigation_for(
+        &self,
+        incident: &IncidentId,
+        receiver: &str,
+        routes: &Routes,
+    ) -> Option<&PublishedInvestigation> {
+        let found = self.investigations.get(incident)?;
+        let (own, others) = found.services.split_first()?;
+        // Each stands for its namespace, and a route for one workload opens only that of its messages.
+        let shows_namespace = |service: &ServiceId| {
+            let namespace = ServiceId::new(service.cluster.clone(), &service.namespace, "");
+            (service.cluster == own.cluster && service.namespace == own.namespace)
+                || routes.shows(receiver, &namespace)
+        };
+        (routes.shows(receiver, own) && others.iter().all(shows_namespace)).then_some(found)
+    }
+
+    /// Returns false while no incident has been read from the bus.
+    pub(crate) fn has_ended(&self, incident: &IncidentId) -> bool {
+        let parties = self.incidents.get(incident);
+        parties.map_or(!self.incidents.is_empty(), |parties| {
+            parties.ended_at.is_some()
+        })
     }
 
     fn forget_ended(&mut self) {

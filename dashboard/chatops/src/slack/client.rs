@@ -20,6 +20,9 @@ pub struct PostedMessageRef {
     pub channel: String,
     /// The message's timestamp, which is its id.
     pub ts: String,
+    /// The stop epoch that is signed into the buttons of a request for approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_epoch: Option<u64>,
 }
 
 /// How messages are posted.
@@ -134,7 +137,11 @@ impl SlackClient {
                 Ok(response
                     .channel
                     .zip(response.ts)
-                    .map(|(channel, ts)| PostedMessageRef { channel, ts }))
+                    .map(|(channel, ts)| PostedMessageRef {
+                        channel,
+                        ts,
+                        stop_epoch: None,
+                    }))
             }
         }
     }

@@ -32,14 +32,30 @@ impl ChannelSender for SlackDelivery {
         stop_epoch: u64,
         post: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
+        // An amended card gets the same buttons again, so a STOP since then still voids them.
+        let signed = post.and_then(|post| post.stop_epoch);
+        let stop_epoch = signed
+            .filter(|_| kind == MessageKind::Amend)
+            .unwrap_or(stop_epoch);
         let context = MessageContext {
             key: self.key.as_ref(),
             dashboard: &self.dashboard,
             stop_epoch,
             now: (self.clock)(),
         };
+        let plain = || {
+            let content = MessageContent::for_subject(kind, subject, context.now);
+            message::plain_message(&content, self.dashboard.subject_url(subject))
+        };
         let message = match subject {
             MessageSubject::Entry(entry) => message::entry_message(kind, entry, context),
+            MessageSubject::Conclusion(update) => match (kind, update.page.entry()) {
+                (MessageKind::Ask | MessageKind::Amend, Some(entry)) => {
+                    message::entry_message(MessageKind::Ask, entry, context)
+                }
+                _ => plain(),
+            }
+            .with_conclusion(&update.advice.words()),
             MessageSubject::Problem(update)
                 if let (MessageKind::Page, Some(agent)) = (kind, update.agent()) =>
             {
@@ -56,21 +72,30 @@ impl ChannelSender for SlackDelivery {
                 }
                 return Ok(posted);
             }
-            _ => message::plain_message(
-                &MessageContent::for_subject(kind, subject, context.now),
-                self.dashboard.subject_url(subject),
-            ),
+            _ => plain(),
         };
-        // Post approval requests and pages as new messages, because Slack does not notify users of
-        // edits. All other changes edit the existing message.
-        let Some(post) = post.filter(|_| !matches!(kind, MessageKind::Ask | MessageKind::Page))
-        else {
-            return self.client.post(&message).await;
-        };
-        match self.client.update(post, &message).await {
-            Ok(()) => Ok(Some(post.clone())),
-            Err(PortError::NotFound { .. }) => self.client.post(&message).await,
-            Err(error) => Err(error),
+        match (kind, post) {
+            // Requests for approval and pages are new messages, because Slack notifies of no edit.
+            (MessageKind::Ask, _) => {
+                let (posted, stop_epoch) = (self.client.post(&message).await?, Some(stop_epoch));
+                Ok(posted.map(|post| PostedMessageRef { stop_epoch, ..post }))
+            }
+            (MessageKind::Amend, None) => Ok(None),
+            (MessageKind::Page, _) | (_, None) => self.client.post(&message).await,
+            (MessageKind::Conclusion, Some(page)) => {
+                let replied = self
+                    .client
+                    .reply_in_thread(&page.channel, &page.ts, &message);
+                replied.await.map(|()| None)
+            }
+            (MessageKind::Amend, Some(card)) => {
+                self.client.update(card, &message).await.map(|()| None)
+            }
+            (_, Some(post)) => match self.client.update(post, &message).await {
+                Ok(()) => Ok(Some(post.clone())),
+                Err(PortError::NotFound { .. }) => self.client.post(&message).await,
+                Err(error) => Err(error),
+            },
         }
     }
 }

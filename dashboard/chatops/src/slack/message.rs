@@ -17,6 +17,7 @@ use picket_core::ids::{AgentKind, EntryId};
 use picket_core::pages::ProblemPage;
 use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
+use picket_core::words::ConclusionWords;
 use serde_json::{Value, json};
 
 /// Slack's limits in UTF-16 units.
@@ -317,6 +318,31 @@ fn format_local_time(before: &str, at: Timestamp) -> String {
     match at.0.div_euclid(1000) {
         s @ 1..=4_102_444_800 => format!("{before}<!date^{s}^{{time_secs}}|{utc}>"),
         _ => format!("{before}{utc}"),
+    }
+}
+
+impl SlackMessage {
+    /// Adds a model's words above the buttons. A warning is also in the question that Approve asks.
+    #[must_use]
+    pub fn with_conclusion(mut self, words: &ConclusionWords) -> Self {
+        let mut buttons = self.blocks.pop_if(|block| block["type"] == "actions");
+        let section = |text: String| json!({ "type": "section", "text": plain_text_object(&text, SECTION_LENGTH_MAX) });
+        let lines = words.lines.iter();
+        self.blocks
+            .extend(lines.map(|(label, text)| section(format!("{label}: {text}"))));
+        let note = plain_text_object(&words.note, CONTEXT_LENGTH_MAX);
+        self.blocks
+            .push(json!({ "type": "context", "elements": [note] }));
+        if let Some(warning) = &words.warning {
+            self.blocks.push(section(format!("⚠ Warning: {warning}")));
+            let confirm = buttons.as_mut();
+            if let Some(text) = confirm.and_then(|row| row.pointer_mut("/elements/0/confirm/text"))
+            {
+                *text = plain_text_object(warning, 300);
+            }
+        }
+        self.blocks.extend(buttons);
+        self
     }
 }
 

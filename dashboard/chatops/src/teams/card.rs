@@ -2,10 +2,14 @@
 
 use crate::summary::MessageContent;
 use crate::text::escape_and_truncate;
+use picket_core::words::ConclusionWords;
 use serde_json::{Value, json};
 
 /// Maximum length of an element's text in UTF-16 units. All texts together stay far below 28 KB.
 const TEXT_UTF16_LEN_MAX: usize = 2000;
+
+/// What the lines of a conclusion share, so that a wordy model cannot make a card too large.
+const CONCLUSION_UTF16_LEN_MAX: usize = 3500;
 
 /// Builds the body for the webhook. Text from outside is placed in text runs, where Teams does not
 /// parse Markdown. Teams does parse it in a `FactSet`, so that text is escaped.
@@ -34,6 +38,23 @@ pub fn render_with_link(summary: &MessageContent, link: Option<String>) -> Value
     }
     let attachment = json!({ "contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": null, "content": content });
     json!({ "type": "message", "attachments": [attachment] })
+}
+
+/// Adds a model's words to the end of a card, above its button.
+pub fn add_conclusion(card: &mut Value, words: &ConclusionWords) {
+    let Some(Value::Array(body)) = card.pointer_mut("/attachments/0/content/body") else {
+        return;
+    };
+    for (label, text) in &words.lines {
+        let share = CONCLUSION_UTF16_LEN_MAX / words.lines.len();
+        let line = escape_and_truncate(&format!("{label}: {text}"), share, |_| None);
+        body.push(rich_text_block(&line, "Default", "Default"));
+    }
+    body.push(rich_text_block(&words.note, "Small", "Lighter"));
+    if let Some(warning) = &words.warning {
+        let warning = format!("⚠ Warning: {warning}");
+        body.push(rich_text_block(&warning, "Default", "Bolder"));
+    }
 }
 
 fn rich_text_block(text: &str, size: &str, weight: &str) -> Value {

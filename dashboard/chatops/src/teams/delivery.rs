@@ -1,6 +1,6 @@
 //! Sends notifications to Microsoft Teams.
 
-use super::card::render_with_link;
+use super::card::{add_conclusion, render_with_link};
 use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
@@ -55,7 +55,10 @@ impl ChannelSender for TeamsDelivery {
     ) -> PortResult<Option<PostedMessageRef>> {
         let what = "the Teams workflow";
         let content = MessageContent::for_subject(kind, subject, (self.clock)());
-        let body = render_with_link(&content, self.dashboard.subject_url(subject));
+        let mut body = render_with_link(&content, self.dashboard.subject_url(subject));
+        if let MessageSubject::Conclusion(update) = subject {
+            add_conclusion(&mut body, &update.advice.words());
+        }
         self.http
             .post(what, &self.webhook, None, &body, |reply| {
                 reply.outcome_by_status(what)

@@ -394,6 +394,7 @@ impl ChannelSender for FakeChannel {
         Ok(Some(PostedMessageRef {
             channel: "C".into(),
             ts: "1".into(),
+            stop_epoch: None,
         }))
     }
 }

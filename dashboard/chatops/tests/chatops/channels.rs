@@ -152,6 +152,7 @@ async fn reposts_deleted_message() {
         r#"{"ok":false,"error":"message_not_found"}"#,
     );
     let old = PostedMessageRef {
+        stop_epoch: None,
         channel: "C1AB".into(),
         ts: "1.1".into(),
     };

@@ -5,6 +5,7 @@ mod alertmanager_route;
 mod answers;
 mod bridge;
 mod channels;
+mod conclusions;
 mod decide;
 mod entries;
 mod guide;

@@ -64,9 +64,9 @@ fn shared_incident(fault: &str) -> Surroundings {
     let mut names = FleetNames::default();
     names.add_all(all.split(' ').map(service));
     Surroundings {
-        mutes: None,
         incidents: [("inc-3".into(), parties)].into(),
         names: Some(names),
+        ..Surroundings::default()
     }
 }
 
@@ -211,7 +211,7 @@ fn a_node_is_no_other_team() {
 }
 
 /// Mutes a namespace for a minute from `START_TIME`.
-fn mute(namespace: &str) -> Steering {
+pub fn mute(namespace: &str) -> Steering {
     let request = MuteRequest {
         pages: MutedPages::Workloads(Selector {
             namespaces: vec![namespace.to_owned()],
