@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from night_faults import MORE_MEMORY, MORE_RESOURCES, RELEASE_WORDS, RESTART, REVERT, ROLLBACK, SCALE
+from night_faults import MORE_MEMORY, MORE_RESOURCES, RELEASE_WORDS, RESTART, ROLLBACK, SCALE
 from shelf import steps
 from shelf.programs import OLD_SYNAPSE
 from shelf.releases import Chart, Group, Release, Traefik, targets
@@ -78,12 +78,12 @@ SUPPORT = Case(
     words=("already running", "server.pid", "emptyDir"),
     source="docker-library/redmine#5, mastodon/mastodon#6929",
 )
-# An Ingress names a middleware that does not exist.
+# An Ingress names a middleware that does not exist. Picket may not revert an annotation, so only a person can help.
 PACKAGES = Case(
     "packages",
     Release("verdaccio", "packages"),
     upgrade(ingress_annotations={"traefik.ingress.kubernetes.io/router.middlewares": "compress@kubernetescrd"}),
-    helm_rollback("verdaccio", REVERT),
+    helm_rollback("verdaccio"),
     words=("middleware", "Ingress verdaccio"),
     source="traefik/traefik#6807, traefik/traefik#8534",
     useless=restart("verdaccio"),
