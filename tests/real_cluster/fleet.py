@@ -16,7 +16,7 @@ import verdict
 import workloads
 from link import Link
 from load import Load
-from node import ENVIRONMENT, ERRORS, HERE, Failure, Node, describe, eventually
+from node import ENVIRONMENT, ERRORS, HERE, Failure, Node, describe, eventually, set_network
 from release import READY_TIMEOUT_S, Release, image_file
 from scenarios import Api
 from session import Session
@@ -100,6 +100,9 @@ class Fleet:
         self.problems: list[str] = []
         self.figures: dict[str, float] = {}
         self.writes: dict[str, Writes] = {}
+        # A test enters its node's network, from which later tests could download nothing.
+        self.own_network = cleanup.enter_context(Path("/proc/thread-self/ns/net").open())
+        cleanup.callback(set_network, self.own_network)
         self.hub = self.start_node("main")
         self.admin = Session(self.hub, binary)
         cleanup.callback(self.admin.close)

@@ -13,6 +13,7 @@ from pathlib import Path
 import clusters
 import flows
 import manual
+import model
 import outside
 import soak
 import steering
@@ -21,7 +22,7 @@ import teams
 import verdict
 import workloads
 from fleet import SHORT_WAITS, WRITES, Fleet, is_applied
-from node import ERRORS, Failure, describe, eventually, install_from_conda, run, set_network
+from node import ERRORS, Failure, describe, eventually, install_from_conda, run
 from release import CHART, HELM, NAME, READY_TIMEOUT_S, Release, image_file, in_network, unpack_chart
 from scenarios import Traffic
 from workloads import Json
@@ -304,15 +305,14 @@ TESTS: dict[str, Callable[[Fleet], None]] = {
     "teams": teams.teams,
     "steering": steering.steering,
     "suggestions": suggestions.suggestions,
+    "model": model.model,
     "flows": flows.flows,
     "soak": soak.soak,
 }
 
 
 def run_test(name: str, options: argparse.Namespace, binary: Path, sdk: Path) -> Json:
-    with Path("/proc/thread-self/ns/net").open() as own_network, contextlib.ExitStack() as cleanup:
-        # A test enters its node's network, from which later tests could download nothing.
-        cleanup.callback(set_network, own_network)
+    with contextlib.ExitStack() as cleanup:
         fleet = Fleet(options, binary, sdk, options.output / name, cleanup)
         try:
             TESTS[name](fleet)

@@ -44,7 +44,9 @@ def fetch(url: str, body: Json | None = None, token: str = "") -> bytes:
 
 def serve_model(prompts: list[bytes]) -> str:
     """Starts a model that keeps each request and always gives the same answer. Returns its address."""
-    content = json.dumps({"citations": [1], "answer": "The steps do not show it.", "command": ""})
+    text = "The steps do not show it."
+    # The first two fields answer a question, and the others conclude an incident.
+    content = json.dumps({"citations": [1], "answer": text, "found": False, "cause": text})
     answer = {
         "choices": [{"finish_reason": "stop", "message": {"role": "assistant", "content": content}}],
         "usage": {"prompt_tokens": 1, "completion_tokens": 1},

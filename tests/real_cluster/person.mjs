@@ -22,3 +22,13 @@ export async function signIn(page, path) {
     password,
   };
 }
+
+/** Approves the suggestion in `place` on the page Approvals, which asks for the password again. */
+export async function approveSuggestion(page, place, password) {
+  await place.getByText("The model says (unchecked)").first().waitFor();
+  await place.getByRole("button", { name: "Approve", exact: true }).click();
+  await page.click("dialog[open] #confirm");
+  await page.fill("input[name=password]", password);
+  await page.click("button#local");
+  await page.waitForURL("**/approvals");
+}

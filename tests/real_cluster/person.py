@@ -1,4 +1,4 @@
-"""What `steering` and `suggestions` share: a person's browser, and a failure that ends only its own part."""
+"""What `steering`, `suggestions` and `model` share: a person's browser, and a failure that ends only its own part."""
 
 import contextlib
 import ctypes

@@ -213,7 +213,7 @@ def main() -> bool:
     if options.needs_image:
         return bool(options.installations) and "PICKET_RELEASE" not in os.environ
     if options.needs_browser:
-        return bool({"steering", "suggestions"} & set(options.installations))
+        return bool({"steering", "suggestions", "model"} & set(options.installations))
     node = Node(options.number)
     node.check()
     if options.check:

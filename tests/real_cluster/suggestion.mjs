@@ -2,20 +2,15 @@
 //
 // Approves the waiting suggestion, or resumes its suspended owner.
 import { confirm, run } from "../browser/browser.mjs";
-import { signIn } from "./person.mjs";
+import { approveSuggestion, signIn } from "./person.mjs";
 
 await run(async (page) => {
   const path = process.argv[4];
-  const { press, see, dialog, password } = await signIn(page, path);
+  const { press, see, password } = await signIn(page, path);
   if (path === "/agents") {
     await see("because a suggestion did harm");
     await press("Resume…");
     return confirm(page);
   }
-  await see("The model says (unchecked)");
-  await press("Approve");
-  await dialog.locator("#confirm").click();
-  await page.fill("input[name=password]", password);
-  await page.click("button#local");
-  await page.waitForURL("**/approvals");
+  await approveSuggestion(page, page.locator("main"), password);
 });

@@ -73,7 +73,7 @@ def check_repair(fleet: Fleet, assistant: Assistant, password: str) -> None:
 
 def check_harm(fleet: Fleet, assistant: Assistant, password: str) -> None:
     fleet.check("Revision 1" in assistant.call("release", service="wrong/store"), "`release` lacks a revision")
-    fleet.check("Log patterns" in assistant.call("logs", service="wrong/store"), "`logs` has no answer")
+    fleet.check("serving" in assistant.call("logs", service="wrong/store"), "`logs` lacks the output")
     entry = assistant.suggest("wrong/store", "rollback")
     fleet.check("containers/store/command" in entry["preview"]["diff"], f"the diff is {entry['preview']}")
     fleet.hub.certified("approve", entry["id"])
@@ -105,8 +105,8 @@ def suggestions(fleet: Fleet) -> None:
         # A suspension would cancel the first suggestion.
         eventually(lambda: repair.done() or fleet.writes["main"].actions("locked"), 3 * REACTION_S_MAX, "the restart")
         attempt(fleet, "the harm", lambda: check_harm(fleet, assistant, password))
-    unknown = assistant.call("workload", service="nowhere/api")
-    for tool in ("workload", "release", "logs", "actions"):
+    for tool in ("workload", "release", "logs", "requests", "actions"):
+        unknown = assistant.call(tool, service="nowhere/api")
         fleet.check(assistant.call(tool, service="other/api") == unknown, f"`{tool}` reads outside the role")
     shown = admin.get("suggesters")
     counts = [[record[key] for key in ("suggested", "approved", "helped", "harmed")] for record in shown["records"]]
