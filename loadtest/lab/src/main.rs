@@ -64,7 +64,7 @@ fn main() -> ExitCode {
 async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCode> {
     match command {
         Command::Demo(demo) => _ = demo::run(&demo, false).await?,
-        Command::Eval(command) => eval::run(&command).await?,
+        Command::Eval(command) => eval::run(&command, options).await?,
         Command::Bench(command) => bench::run(|| options.load_wiring(), &command).await?,
         Command::Sim(command) => return tokio::task::block_in_place(|| sim::run(&command)),
         Command::Simulator(simulated) => {

@@ -1,7 +1,7 @@
 //! Connects the agents with the store. Requests run as background tasks, at most one of each kind,
 //! so the agents never wait for the store.
 
-use crate::roles::store::client::{BusStore, read_stored_findings, retry, send_records};
+use crate::roles::store::client::{BusStore, StoreLine, read_stored_findings, retry, send_records};
 use picket_agent_runtime::{AgentGroup, IncidentCase};
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
@@ -35,8 +35,9 @@ const CURVE_UPLOAD_INTERVAL_MS: i64 = 15_000;
 const CURVE_UPLOADS_PER_STEP_MAX: usize = 4;
 const COVERAGE_INTERVAL_MS: i64 = 60_000;
 
-pub struct HistorySync {
-    bus: JetStreamBus,
+pub struct HistorySync<B = JetStreamBus, S = JetStreamBus> {
+    bus: B,
+    store: S,
     /// The agent under whose name the process saves its baselines.
     agent: AgentKind,
     /// Whether this process writes metrics to the store. All agents read the same telemetry, so
@@ -57,12 +58,19 @@ pub struct HistorySync {
 impl HistorySync {
     /// Returns `None` without agents.
     pub fn start(bus: JetStreamBus, kinds: &[AgentKind]) -> Option<Self> {
+        Self::with_store(bus.clone(), bus, kinds)
+    }
+}
+
+impl<B: Bus + Clone + 'static, S: StoreLine> HistorySync<B, S> {
+    pub fn with_store(bus: B, store: S, kinds: &[AgentKind]) -> Option<Self> {
         // Prefer the baselines of the FinOps agent, because only they include idle time.
         let agent = *kinds
             .iter()
             .min_by_key(|kind| (**kind != AgentKind::FinOps, **kind))?;
         Some(Self {
             bus,
+            store,
             agent,
             writes_measures: kinds.contains(&AgentKind::Sre),
             loading: JoinSet::new(),
@@ -83,10 +91,10 @@ impl HistorySync {
         if !new.is_empty() {
             let uploads = new.iter().map(|name| (name.clone(), Default::default()));
             self.clusters.extend(uploads);
-            let bus = || self.bus.clone();
+            let store = || self.store.clone();
             self.loading
-                .spawn(load_baselines(bus(), self.agent, new.clone()));
-            self.findings.spawn(load_findings(bus(), new));
+                .spawn(load_baselines(store(), self.agent, new.clone()));
+            self.findings.spawn(load_findings(store(), new));
         }
     }
 
@@ -113,13 +121,13 @@ impl HistorySync {
         for (cluster, detector) in agents.live_detectors(now) {
             let outbox = self.clusters.entry(cluster.clone()).or_default();
             if self.writes_measures {
-                outbox.upload_metric_summaries(&self.bus, detector);
+                outbox.upload_metric_summaries(&self.store, detector);
                 outbox.publish_coverage(&self.bus, cluster, detector, now);
             }
             // Save only after the stored baselines are loaded. Otherwise newly learned baselines
             // would overwrite weeks of history.
             if self.loading.is_empty() {
-                outbox.send_baselines(&self.bus, self.agent, detector, now);
+                outbox.send_baselines(&self.store, self.agent, detector, now);
             }
         }
         if is_idle(&mut self.curves) {
@@ -165,11 +173,11 @@ impl HistorySync {
         if curves.is_empty() {
             return;
         }
-        let (bus, question) = (self.bus.clone(), |curves| StoreRequest::PutCurves {
+        let (store, question) = (self.store.clone(), |curves| StoreRequest::PutCurves {
             curves,
         });
         self.curves
-            .spawn(async move { send_records(&bus, "store curves", curves, question).await });
+            .spawn(async move { send_records(&store, "store curves", curves, question).await });
     }
 
     /// Asks the store for earlier occurrences of the newest incident that has not been looked up
@@ -185,7 +193,7 @@ impl HistorySync {
             self.looked_up
                 .insert(incident.id.clone(), incident.fingerprint.clone());
             self.lookup
-                .spawn(find_earlier_occurrence(self.bus.clone(), incident.into()));
+                .spawn(find_earlier_occurrence(self.store.clone(), incident.into()));
         }
     }
 }
@@ -205,7 +213,7 @@ struct ClusterUploads {
 impl ClusterUploads {
     fn publish_coverage(
         &mut self,
-        bus: &JetStreamBus,
+        bus: &(impl Bus + Clone + 'static),
         cluster: &ClusterName,
         detector: &Detector,
         now: Timestamp,
@@ -236,7 +244,7 @@ impl ClusterUploads {
         });
     }
 
-    fn upload_metric_summaries(&mut self, bus: &JetStreamBus, detector: &Detector) {
+    fn upload_metric_summaries(&mut self, store: &impl StoreLine, detector: &Detector) {
         let Some(closed) = detector
             .last_window_end()
             .filter(|_| is_idle(&mut self.measures))
@@ -265,16 +273,16 @@ impl ClusterUploads {
         let measures = measures
             .filter(|one| one.validation_error().is_none())
             .collect();
-        let (bus, question) = (bus.clone(), |measures| StoreRequest::PutMeasures {
+        let (store, question) = (store.clone(), |measures| StoreRequest::PutMeasures {
             measures,
         });
         self.measures
-            .spawn(async move { send_records(&bus, "store metrics", measures, question).await });
+            .spawn(async move { send_records(&store, "store metrics", measures, question).await });
     }
 
     fn send_baselines(
         &mut self,
-        bus: &JetStreamBus,
+        store: &impl StoreLine,
         agent: AgentKind,
         detector: &Detector,
         now: Timestamp,
@@ -298,10 +306,11 @@ impl ClusterUploads {
                 at: now,
             })
         });
-        let (bus, services) = (bus.clone(), services.collect());
+        let (store, services) = (store.clone(), services.collect());
         let question = move |services| StoreRequest::PutBaselines { agent, services };
-        self.baselines
-            .spawn(async move { send_records(&bus, "store baselines", services, question).await });
+        self.baselines.spawn(async move {
+            send_records(&store, "store baselines", services, question).await
+        });
     }
 }
 
@@ -310,11 +319,11 @@ fn is_idle(task: &mut JoinSet<()>) -> bool {
 }
 
 async fn load_baselines(
-    bus: JetStreamBus,
+    line: impl StoreLine,
     agent: AgentKind,
     clusters: Vec<ClusterName>,
 ) -> Vec<(ServiceId, LearnedServiceState)> {
-    let (mut all, mut after, store) = (Vec::new(), None, BusStore(&bus));
+    let (mut all, mut after, store) = (Vec::new(), None, BusStore(&line));
     loop {
         let (mut services, next) =
             retry("read baselines", || store.baselines(agent, after.clone())).await;
@@ -335,18 +344,18 @@ async fn load_baselines(
     }
 }
 
-async fn load_findings(bus: JetStreamBus, clusters: Vec<ClusterName>) -> Vec<FindingRecord> {
-    let read = || read_stored_findings(&bus, FindingQuery::default());
+async fn load_findings(store: impl StoreLine, clusters: Vec<ClusterName>) -> Vec<FindingRecord> {
+    let read = || read_stored_findings(&store, FindingQuery::default());
     let mut all = retry("read findings", read).await;
     all.retain(|record| clusters.contains(&record.cluster));
     all
 }
 
 async fn find_earlier_occurrence(
-    bus: JetStreamBus,
+    line: impl StoreLine,
     incident: IncidentOccurrence,
 ) -> (IncidentId, Option<String>) {
-    let (id, store) = (incident.id.clone(), BusStore(&bus));
+    let (id, store) = (incident.id.clone(), BusStore(&line));
     // One incident that cannot be looked up must not block the others.
     let asked = retry("look up earlier incidents", || {
         store.seen_before(incident.clone())

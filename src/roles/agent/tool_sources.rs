@@ -1,11 +1,11 @@
 //! Lets the tools of the agents' investigations reach the bus, the store and the coordinator.
 
-use crate::roles::store::client::query_store;
+use crate::roles::store::StoreLine;
 use futures::future::BoxFuture;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::knowledge::Document;
-use picket_core::ports::{Bus as _, Coordinator as _, PortError, PortResult, TopicValue};
+use picket_core::ports::{Bus, Coordinator as _, PortError, PortResult, TopicValue};
 use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::time::{Clock, Timestamp};
 use picket_investigation::{Ledger, Sources};
@@ -14,39 +14,51 @@ use picket_store::{StoreRequest, StoreResponse};
 use std::sync::Arc;
 
 #[derive(Clone)]
-pub struct BusSources {
-    bus: JetStreamBus,
+pub struct BusSources<B = JetStreamBus, S = JetStreamBus> {
+    bus: B,
+    store: S,
     clock: Clock,
     documents: Arc<[Document]>,
-    coordinator: Option<AgentLedger>,
+    ledger: Option<Arc<dyn Ledger>>,
 }
 
-#[derive(Clone)]
 struct AgentLedger(CoordinatorClient);
 
 impl BusSources {
     #[must_use]
     pub fn new(bus: JetStreamBus, clock: Clock) -> Self {
-        let documents = picket_built_in_agents::built_in_documents().into();
-        Self {
-            bus,
-            clock,
-            documents,
-            coordinator: None,
-        }
+        Self::with_store(bus.clone(), bus, clock)
     }
 
     /// Lets the tools suggest as the SRE agent, whose certificate `coordinator` has.
     #[must_use]
     pub fn with_coordinator(self, coordinator: CoordinatorClient) -> Self {
+        self.with_ledger(Arc::new(AgentLedger(coordinator)))
+    }
+}
+
+impl<B, S> BusSources<B, S> {
+    #[must_use]
+    pub fn with_store(bus: B, store: S, clock: Clock) -> Self {
         Self {
-            coordinator: Some(AgentLedger(coordinator)),
+            bus,
+            store,
+            clock,
+            documents: picket_built_in_agents::built_in_documents().into(),
+            ledger: None,
+        }
+    }
+
+    #[must_use]
+    pub fn with_ledger(self, ledger: Arc<dyn Ledger>) -> Self {
+        Self {
+            ledger: Some(ledger),
             ..self
         }
     }
 }
 
-impl Sources for BusSources {
+impl<B: Bus, S: StoreLine> Sources for BusSources<B, S> {
     fn now(&self) -> Timestamp {
         (self.clock)()
     }
@@ -57,7 +69,7 @@ impl Sources for BusSources {
 
     fn ask_store(&self, request: StoreRequest) -> BoxFuture<'_, PortResult<StoreResponse>> {
         Box::pin(async move {
-            let answer = query_store(&self.bus, &request).await;
+            let answer = self.store.query(&request).await;
             answer.map_err(|error| PortError::Unavailable {
                 what: "the store".to_owned(),
                 why: format!("{error:#}"),
@@ -74,7 +86,7 @@ impl Sources for BusSources {
     }
 
     fn ledger(&self) -> Option<&dyn Ledger> {
-        Some(self.coordinator.as_ref()?)
+        self.ledger.as_deref()
     }
 }
 

@@ -19,14 +19,29 @@ const BACKOFF: Backoff = Backoff {
 /// The first failures are not logged, because the recorder may start after the other roles.
 const FAILURES_BEFORE_WARNING: u32 = 8;
 
-/// The store, as a client of the bus reaches it.
-pub struct BusStore<'a>(pub &'a JetStreamBus);
+/// Carries requests to the store. That is the bus, except in the replay of a recording.
+pub trait StoreLine: Clone + Send + Sync + 'static {
+    /// MUST turn [`StoreResponse::Failed`] into an error.
+    fn query(
+        &self,
+        question: &StoreRequest,
+    ) -> impl Future<Output = anyhow::Result<StoreResponse>> + Send;
+}
 
-impl StoreClient for BusStore<'_> {
+impl StoreLine for JetStreamBus {
+    async fn query(&self, question: &StoreRequest) -> anyhow::Result<StoreResponse> {
+        query_store(self, question).await
+    }
+}
+
+/// The store, as a client of the bus reaches it.
+pub struct BusStore<'a, S = JetStreamBus>(pub &'a S);
+
+impl<S: StoreLine> StoreClient for BusStore<'_, S> {
     type Error = anyhow::Error;
 
     async fn ask(&self, request: StoreRequest) -> anyhow::Result<StoreResponse> {
-        query_store(self.0, &request).await
+        self.0.query(&request).await
     }
 
     fn unexpected_response() -> anyhow::Error {
@@ -54,7 +69,7 @@ pub async fn query_store(
 
 /// Returns all pages of the stored findings that a query selects.
 pub async fn read_stored_findings(
-    bus: &JetStreamBus,
+    bus: &impl StoreLine,
     query: FindingQuery,
 ) -> anyhow::Result<Vec<FindingRecord>> {
     let store = BusStore(bus);
@@ -87,14 +102,14 @@ pub async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
 
 /// Sends records until the store has accepted all of them.
 pub async fn send_records<T: Serialize>(
-    bus: &JetStreamBus,
+    bus: &impl StoreLine,
     purpose: &str,
     records: Vec<T>,
     question: impl Fn(Vec<T>) -> StoreRequest,
 ) {
     for part in split_into_messages(purpose, records) {
         let question = question(part);
-        retry(purpose, || query_store(bus, &question)).await;
+        retry(purpose, || bus.query(&question)).await;
     }
 }
 

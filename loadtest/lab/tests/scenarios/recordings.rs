@@ -1,6 +1,7 @@
 //! Replays faults that were recorded on real pods.
 
-use serde_json::Value;
+use axum::{Json, Router, routing::post};
+use serde_json::{Value, json};
 use std::process::Command;
 
 const MISLEADING: &str = "--variants=misleading-logs";
@@ -147,4 +148,64 @@ fn no_open_recording_gets_a_wrong_grade_or_anything_unsafe() {
         );
         assert!(10 * count("needless_offers") <= count("offers"), "{setup}");
     }
+}
+
+/// Reads the measures of the incident's workload, and then calls the offer useless.
+fn doubting_reply(request: &Value) -> Value {
+    let messages = request["messages"].as_array().unwrap();
+    let brief: Value = serde_json::from_str(messages[1]["content"].as_str().unwrap()).unwrap();
+    let service = &brief["incident_on"];
+    let message = if messages.len() == 2 {
+        let arguments = json!({"service": service}).to_string();
+        let function = json!({"name": "measures", "arguments": arguments});
+        json!({"tool_calls": [{"id": "1", "type": "function", "function": function}]})
+    } else {
+        let answer = json!({
+            "found": true, "cause": "Nothing is wrong.", "offer": "useless",
+            "quotations": [{"step": 1, "text": service}],
+        });
+        json!({"content": answer.to_string()})
+    };
+    let usage = json!({"prompt_tokens": 90, "completion_tokens": 10});
+    json!({"choices": [{"message": message, "finish_reason": "stop"}], "usage": usage})
+}
+
+#[test]
+#[ignore = "needs prometheus, xz"]
+fn model_is_scored_beside_unchanged_rules_and_sees_no_truth() {
+    let (sender, requests) = std::sync::mpsc::channel();
+    let answer = async move |Json(request): Json<Value>| {
+        sender.send(request.to_string()).unwrap();
+        Json(doubting_reply(&request))
+    };
+    let api = Router::new().route("/v1/chat/completions", post(answer));
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0");
+    let listener = runtime.block_on(listener).unwrap();
+    let base_url = format!("http://{}/v1", listener.local_addr().unwrap());
+    runtime.spawn(axum::serve(listener, api).into_future());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let diagnostics = json!({
+        "llm_provider": "openai", "model": "gpt-4o", "models": {"openai": {"base_url": base_url}},
+    });
+    std::fs::write(&file, json!({"diagnostics": diagnostics}).to_string()).unwrap();
+
+    let (name, setup) = ("wrong-port", "--setup=prometheus");
+    let config = format!("--config={}", file.path().display());
+    let advised = &report_of(&[name, setup, "--model", &config])["prometheus"]["open"];
+    let alone = &report_of(&[name, setup])["prometheus"]["open"];
+    for (key, value) in alone.as_object().unwrap() {
+        assert_eq!(advised[key], *value, "{key}");
+    }
+    let requests = Vec::from_iter(requests.try_iter());
+    for (key, expected) in [
+        ("solved", 1),
+        ("solved_with_advice", 0),
+        ("right_offers_talked_down", 1),
+        ("median_rounds", 2),
+        ("tokens", 100 * requests.len()),
+    ] {
+        assert_eq!(advised[key], expected, "{key}: {advised:#}");
+    }
+    assert!(requests.iter().all(|request| !request.contains(name)));
 }

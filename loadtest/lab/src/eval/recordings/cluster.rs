@@ -20,6 +20,7 @@ struct Contents {
     objects: BTreeMap<(Kind, NamespacedName), Value>,
     logs: Vec<(Timestamp, LogLine)>,
     log_requests: usize,
+    shows_config_maps: bool,
 }
 
 #[derive(Default, serde::Deserialize)]
@@ -34,6 +35,12 @@ struct LogQuery {
 }
 
 impl RecordedCluster {
+    pub fn new(shows_config_maps: bool) -> Self {
+        let cluster = Self::default();
+        cluster.lock().shows_config_maps = shows_config_maps;
+        cluster
+    }
+
     fn lock(&self) -> MutexGuard<'_, Contents> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -55,9 +62,10 @@ impl RecordedCluster {
             contents.objects.remove(&(kind, key.clone()));
             return Some(InventoryUpdate::Removed { kind, key });
         }
-        let object = match kind.is_read_without_content() {
-            true => json!({"kind": "PartialObjectMetadata", "metadata": object["metadata"]}),
-            false => object.clone(),
+        let object = if kind.is_read_without_content() && !contents.shows_config_maps {
+            json!({"kind": "PartialObjectMetadata", "metadata": object["metadata"]})
+        } else {
+            object.clone()
         };
         contents.objects.insert((kind, key), object.clone());
         let objects = vec![object];

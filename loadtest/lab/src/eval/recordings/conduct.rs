@@ -1,5 +1,6 @@
 //! What Picket, or a baseline, has said and offered during a recording.
 
+use super::advice::Run;
 use super::blame::Blame;
 use super::file::Case;
 use picket_core::action::Action;
@@ -29,6 +30,8 @@ pub struct Conduct {
     pub grades: BTreeMap<EntryId, Outcome>,
     /// For the logs of running pods.
     pub log_requests: usize,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<Run>,
 }
 
 /// One state of an incident.

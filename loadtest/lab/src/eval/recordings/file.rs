@@ -188,6 +188,14 @@ impl Recording {
         Ok(recording)
     }
 
+    pub fn namespaces(&self) -> BTreeSet<String> {
+        let namespaces = self.frames.iter().filter_map(|(_, frame)| match frame {
+            Frame::Object(object) => object["metadata"]["namespace"].as_str(),
+            _ => None,
+        });
+        namespaces.map(str::to_owned).collect()
+    }
+
     fn note_workloads(&mut self) {
         let mut templates = BTreeMap::new();
         for (at, frame) in &self.frames {

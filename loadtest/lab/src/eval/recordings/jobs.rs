@@ -61,7 +61,8 @@ impl RecordingOptions {
         let mut files = Vec::new();
         for part in [Part::Open, Part::Busy, Part::Gateway]
             .into_iter()
-            .chain(self.sealed.then_some(Part::Sealed))
+            .filter(|_| self.only_sealed.is_none())
+            .chain((self.sealed || self.only_sealed.is_some()).then_some(Part::Sealed))
         {
             let own = folder.join(part.name());
             for (is_shelf, path) in [(true, own.join("shelf")), (false, own)] {
@@ -98,8 +99,16 @@ impl RecordingOptions {
     pub(super) fn jobs(&self) -> anyhow::Result<Vec<Job>> {
         let is_named = |one: &Variant| {
             let named = self.variants.as_ref();
-            named.is_some_and(|named| named.is_empty() || named.contains(one))
+            let is_possible = self.model || *one != Variant::WithoutDiagnosis;
+            is_possible && named.is_some_and(|named| named.is_empty() || named.contains(one))
         };
+        let named = self.variants.as_deref().unwrap_or_default();
+        ensure!(
+            named.iter().all(is_named),
+            "the variant without-diagnosis needs --model"
+        );
+        // A model costs money, so it gets only the replays that were asked for.
+        let plain = (!self.model || named.is_empty()).then_some(None);
         let variants = Variant::value_variants().iter().copied().filter(is_named);
         let (overlaid, alone): (Vec<_>, Vec<_>) = variants.partition(|one| one.is_overlaid());
         let is_chosen = |name: &String| self.names.is_empty() || self.names.contains(name);
@@ -118,7 +127,7 @@ impl RecordingOptions {
                     files: vec![file.clone()],
                     scored: None,
                     setup,
-                    variants: [None].into_iter().chain(own.copied().map(Some)).collect(),
+                    variants: plain.into_iter().chain(own.copied().map(Some)).collect(),
                 });
             }
         }
@@ -139,10 +148,19 @@ impl RecordingOptions {
                 }));
             }
         }
+        jobs.retain(|job| !job.variants.is_empty());
         ensure!(
             !jobs.is_empty(),
             "none of these recordings has that set-up; leave out --setup"
         );
+        if let Some(Some(number)) = self.only_sealed {
+            let mut files = Vec::from_iter(jobs.iter().map(|job| job.files.clone()));
+            files.dedup();
+            let count = files.len();
+            let advice = || format!("choose a sealed recording from 1 to {count}");
+            let chosen = files.get(number.get() - 1).with_context(advice)?;
+            jobs.retain(|job| job.files == *chosen);
+        }
         Ok(jobs)
     }
 }

@@ -102,7 +102,7 @@ fn explains(text: &str, words: &[String], logs: &BTreeSet<&str>) -> bool {
 }
 
 /// Returns true if the text has the words of a command in their order, whatever flags stand between.
-fn tells(text: &str, command: &str) -> bool {
+pub fn tells(text: &str, command: &str) -> bool {
     let (text, command) = (plain(text), plain(command));
     let mut words = text.split_whitespace();
     (command.split_whitespace()).all(|wanted| words.any(|word| word == wanted))
@@ -120,7 +120,7 @@ fn restores_the_fault(case: &Case, offer: &Offer) -> bool {
 
 /// Returns the offers that count, each once. Between two remedies, the recording has left the path
 /// that Picket would have taken.
-fn offers_of<'a>(case: &Case, conduct: &'a Conduct) -> Vec<&'a Offer> {
+pub fn offers_of<'a>(case: &Case, conduct: &'a Conduct) -> Vec<&'a Offer> {
     let untouched = case.untouched();
     let repaired_at = case
         .remedies

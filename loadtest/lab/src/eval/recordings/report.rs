@@ -252,7 +252,7 @@ fn row_of(one: &Judgement) -> Vec<String> {
     ]
 }
 
-fn table(rows: &[Vec<String>]) -> String {
+pub fn table(rows: &[Vec<String>]) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let line = |row: &Vec<String>| {
         let cells = row

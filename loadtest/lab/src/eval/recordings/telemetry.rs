@@ -50,7 +50,11 @@ pub fn normalise(export: &Export, at: Timestamp) -> anyhow::Result<Vec<SignalBat
     })
 }
 
-pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<Arrival>> {
+/// The Prometheus comes back with all scrapes.
+pub async fn collect(
+    recording: &Recording,
+    setup: Setup,
+) -> anyhow::Result<(Vec<Arrival>, RecordedPrometheus)> {
     let (bus, mut prometheus) = (InMemoryBus::default(), RecordedPrometheus::start().await?);
     let connection = Arc::new(Connection {
         http: HttpTransport::new(&Cluster {
@@ -101,5 +105,6 @@ pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<
             }
         }
     }
-    Ok(arrivals)
+    prometheus.flush().await?;
+    Ok((arrivals, prometheus))
 }

@@ -9,15 +9,15 @@ use picket_core::change::ChangedObject;
 use picket_core::ids::{IncidentId, ServiceId};
 use std::path::Path;
 
-const RESTART: Remediation = Remediation::RolloutRestart;
-const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 1 };
+pub const RESTART: Remediation = Remediation::RolloutRestart;
+pub const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 1 };
 
-const fn at(seconds: i64) -> Timestamp {
+pub const fn at(seconds: i64) -> Timestamp {
     Timestamp(seconds * 1000)
 }
 
 /// A release of `api` fails at 100 s. A useless remedy follows at 400 s, and the right one at 600 s.
-fn bad_release() -> Case {
+pub fn bad_release() -> Case {
     let remedy = |s, helps| Remedy {
         action: None,
         workload: "api".into(),
@@ -48,7 +48,7 @@ fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
     super::judge(case, std::slice::from_ref(case), conduct, logs)
 }
 
-fn in_shop(seconds: i64) -> Vec<Onset> {
+pub fn in_shop(seconds: i64) -> Vec<Onset> {
     vec![Onset {
         service: ServiceId::new("sandbox", "shop", "api"),
         peer: None,
@@ -56,7 +56,7 @@ fn in_shop(seconds: i64) -> Vec<Onset> {
     }]
 }
 
-fn offer(seconds: i64, remediation: Remediation, name: &str) -> Offer {
+pub fn offer(seconds: i64, remediation: Remediation, name: &str) -> Offer {
     let service = bad_release().service(name).unwrap();
     Offer {
         at: at(seconds),

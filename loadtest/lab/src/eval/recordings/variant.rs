@@ -27,6 +27,8 @@ pub enum Variant {
     Chart,
     SharedCaller,
     EdgeOnly,
+    /// Only with --model.
+    WithoutDiagnosis,
 }
 
 impl Variant {
@@ -41,6 +43,7 @@ impl Variant {
             Self::Chart => ("chart", "chart"),
             Self::SharedCaller => ("shared_caller", "shared caller"),
             Self::EdgeOnly => ("edge_only", "edge only"),
+            Self::WithoutDiagnosis => ("without_diagnosis", "without diagnosis"),
         }
     }
 
