@@ -96,6 +96,8 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                 .into_iter()
                 .find(|e| e.id.as_str() == id)
                 .with_context(|| format!("no ledger entry `{id}`"))?;
+            let advice = super::conclusions::of_entry(wiring, &entry).await;
+            let advice = advice.as_ref().map(super::conclusions::format_advice);
             let stop_epoch = client.status().await?.stop.epoch;
             if !json {
                 if let Some(suggestion) = &entry.suggestion {
@@ -116,6 +118,11 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                     entry.digest
                 );
                 super::gitops::print_preview(&entry);
+            }
+            match advice {
+                Some(advice) if *json => eprintln!("{advice}"),
+                Some(advice) => println!("{advice}"),
+                None => {}
             }
             (
                 Command::Approve {

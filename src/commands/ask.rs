@@ -30,11 +30,10 @@ pub async fn run(wiring: &Wiring, options: &AskOptions) -> anyhow::Result<()> {
     }
     if let Some(investigation) = &answer.investigation {
         print!("{}", format_investigation(investigation));
+        print!("{}", format_steps(&investigation.steps));
     }
     print!("{}", indent("", &answer.notice));
-    for (number, step) in (1..).zip(&answer.found) {
-        print!("{}", format_step(number, step));
-    }
+    print!("{}", format_steps(&answer.found));
     Ok(())
 }
 
@@ -54,9 +53,32 @@ fn format_step(number: usize, step: &Step) -> String {
     format!("\n[{number}] {call}\n{}", indent("    ", &step.text))
 }
 
+pub(super) fn format_steps(steps: &[Step]) -> String {
+    let steps = (1..).zip(steps);
+    steps
+        .map(|(number, step)| format_step(number, step))
+        .collect()
+}
+
+/// Leaves out the steps.
 pub(super) fn format_investigation(investigation: &Investigation) -> String {
     let mut text = indent("", &investigation.summary());
-    text += &indent("  ", &investigation.conclusion);
+    if let Some(words) = &investigation.words {
+        if words.lines.is_empty() {
+            return indent("", &words.note);
+        }
+        text += &indent("  ", &words.warning);
+        for (label, line) in &words.lines {
+            text += &indent("  ", &format!("{label}: {line}"));
+        }
+        // The lines have the first quotation.
+        for (step, quoted) in investigation.quotations.iter().skip(1) {
+            text += &indent("  ", &format!("Evidence: “{quoted}” (step {step})"));
+        }
+        text += &indent("", &words.note);
+    } else {
+        text += &indent("  ", &investigation.conclusion);
+    }
     if !investigation.citations.is_empty() {
         text += &format!("It cites the steps {:?}.\n", investigation.citations);
     }
@@ -64,11 +86,7 @@ pub(super) fn format_investigation(investigation: &Investigation) -> String {
         text += "It suggests this command. Check it before you run it:\n";
         text += &indent("  ", &investigation.command);
     }
-    text += &indent("", &investigation.ending);
-    for (number, step) in (1..).zip(&investigation.steps) {
-        text += &format_step(number, step);
-    }
-    text
+    text + &indent("", &investigation.ending)
 }
 
 #[cfg(test)]
@@ -86,7 +104,7 @@ mod tests {
             }],
             ..Investigation::default()
         };
-        let text = format_investigation(&investigation);
+        let text = format_investigation(&investigation) + &format_steps(&investigation.steps);
         assert!(!text.contains(['\u{1b}', '\r']), "{text}");
         assert_eq!(text.matches("\n[").count(), 1, "{text}");
     }

@@ -20,7 +20,7 @@ use picket_core::topics;
 use picket_core::words::{IncidentWords, describe_decision, describe_evidence, describe_repair};
 use picket_dashboard_api::incidents::JudgeRequest;
 use picket_dashboard_api::routes;
-use picket_dashboard_server::{describe_investigation, describe_way_back};
+use picket_dashboard_server::{describe_conclusion, describe_way_back};
 use picket_detection::Acceptance;
 use picket_nats::JetStreamBus;
 use picket_store::incident_matches_search;
@@ -264,7 +264,11 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             Ok(())
         }
         IncidentCommand::Show { id, json } => {
-            let shown = steering::Responses::read(wiring, find_incident(wiring, id).await?).await;
+            let mut record = find_incident(wiring, id).await?;
+            if let Some(run) = super::conclusions::of_incident(wiring, &record.incident.id).await {
+                record.investigation = Some(Box::new(run));
+            }
+            let shown = steering::Responses::read(wiring, record).await;
             if *json {
                 return super::print_json(&shown);
             }
@@ -453,6 +457,10 @@ fn print_incident(shown: &steering::Responses) {
     );
     print_words(record);
     shown.print();
+    let investigation = record.investigation.as_deref().map(describe_conclusion);
+    if let Some(investigation) = &investigation {
+        print!("\n{}", super::ask::format_investigation(investigation));
+    }
     if let Some(diagnosis) = &record.diagnosis {
         println!("\ndetails:");
         let details = record.details();
@@ -498,9 +506,8 @@ fn print_incident(shown: &steering::Responses) {
             println!("  {}", line.replace(char::is_control, " "));
         }
     }
-    if let Some(investigation) = &record.investigation {
-        let investigation = describe_investigation(investigation);
-        print!("\n{}", super::ask::format_investigation(&investigation));
+    if let Some(investigation) = &investigation {
+        print!("{}", super::ask::format_steps(&investigation.steps));
     }
 }
 

@@ -8,6 +8,7 @@ pub mod ask;
 pub mod audit;
 pub mod backup;
 pub mod cluster;
+mod conclusions;
 pub mod config;
 pub mod cost;
 pub mod db;

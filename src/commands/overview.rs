@@ -5,10 +5,13 @@ use crate::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
+use picket_core::ids::EntryId;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
+use picket_core::words::ConclusionWords;
+use std::collections::BTreeMap;
 
 #[derive(serde::Serialize)]
 pub struct MeshOverview {
@@ -18,6 +21,9 @@ pub struct MeshOverview {
     /// The open incidents and episodes, the most severe first.
     pub incidents: Vec<IncidentRecord>,
     pub actions: Vec<LedgerEntry>,
+    /// What a model says of the actions that wait for approval.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub advice: BTreeMap<EntryId, ConclusionWords>,
     /// `None` if they cannot be read, as through the dashboard of an earlier release.
     pub blind_spots: Option<Vec<BlindSpot>>,
 }
@@ -42,11 +48,13 @@ impl OverviewReader {
             read => Some(read?),
         };
         let unseen = self.source.read(RecordQuery::BlindSpots).await.ok();
+        let actions = self.coordinator.entries(ended_max).await?;
         Ok(MeshOverview {
             status: self.coordinator.status().await?,
             policy,
             incidents: fetch_open_incidents(&self.source).await?,
-            actions: self.coordinator.entries(ended_max).await?,
+            advice: super::conclusions::of_entries(&self.source, &actions).await,
+            actions,
             blind_spots: unseen.map(|records| records.blind_spots),
         })
     }

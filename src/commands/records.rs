@@ -9,14 +9,16 @@ use picket_core::blind_spot::BlindSpot;
 use picket_core::finding_record::{CheckCoverage, FindingRecord, read_findings};
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident_record::IncidentRecord;
-
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_nats::JetStreamBus;
 use picket_store::{
-    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreClient as _, read_all_pages,
+    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreClient as _,
+    investigation_of, read_all_pages,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
@@ -30,6 +32,12 @@ pub enum RecordQuery {
         since_ms: i64,
         id: Option<IncidentId>,
         search: String,
+    },
+    /// These incidents, with their investigations.
+    Investigations {
+        incidents: BTreeSet<IncidentId>,
+        /// Asks the store for what the bus does not have.
+        with_stored: bool,
     },
     /// The findings on the bus, from the topics that start with `prefix`.
     Findings {
@@ -57,6 +65,7 @@ pub enum RecordQuery {
 #[serde(default)]
 pub struct Records {
     pub incidents: Vec<IncidentRecord>,
+    pub investigations: Vec<PublishedInvestigation>,
     pub findings: Vec<FindingRecord>,
     pub coverage: Vec<CheckCoverage>,
     pub blind_spots: Vec<BlindSpot>,
@@ -116,6 +125,26 @@ pub(crate) async fn read_from_mesh(
         } => {
             let page = |after| store.incidents(since_ms, id.clone(), after, search.clone());
             all.incidents = read_all_pages(page).await?;
+        }
+        RecordQuery::Investigations {
+            incidents,
+            with_stored,
+        } => {
+            for id in incidents {
+                let mut record = topics::INCIDENT.at(&id).get_new(bus, &mut 0).await?;
+                let mut found = topics::INVESTIGATION.at(&id).get_new(bus, &mut 0).await?;
+                if with_stored && (record.is_none() || found.is_none()) {
+                    // Without a store, only what is on the bus is found.
+                    let parts = store.incident_parts(id, Timestamp::default()).await;
+                    let parts = parts.unwrap_or_default();
+                    record = record.or(parts.record);
+                    found = found.or(parts.investigation);
+                }
+                if let Some(record) = record {
+                    all.investigations.extend(investigation_of(&record, found));
+                    all.incidents.push(record);
+                }
+            }
         }
         RecordQuery::Findings { prefix } => {
             anyhow::ensure!(

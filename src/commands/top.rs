@@ -1,5 +1,6 @@
 //! `picket top`.
 
+use super::conclusions::format_advice;
 use super::overview::{MeshOverview, OverviewReader};
 use super::table;
 use crate::setup::wiring::Wiring;
@@ -92,6 +93,11 @@ fn print_overview(overview: &MeshOverview, rows_max: usize) {
         &Vec::from_iter(actions),
         "no open actions",
     );
+    for entry in overview.actions.iter().take(rows_max) {
+        if let Some(words) = overview.advice.get(&entry.id) {
+            println!("\n{}:\n{}", entry.id, format_advice(words));
+        }
+    }
 }
 
 fn print_blind_spots(overview: &MeshOverview, rows_max: usize) {

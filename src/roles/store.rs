@@ -5,6 +5,7 @@ pub(crate) mod client;
 pub(crate) mod writers;
 
 pub(super) use audit_copy::copy_audit_log;
+pub use client::StoreLine;
 
 use super::rest::{REST_MAX, Rest};
 use crate::setup::wiring::Wiring;
@@ -38,6 +39,7 @@ const STORED_TOPICS: &[&str] = &[
     topics::GRADE.prefix,
     topics::EVIDENCE.prefix,
     topics::FINDING.prefix,
+    topics::INVESTIGATION.prefix,
 ];
 /// Real time between two attempts to aggregate stored metrics into longer intervals.
 const ROLL_UP_INTERVAL_MS: u64 = 10_000;

@@ -55,6 +55,42 @@ pub struct Investigation {
     pub ending: String,
     pub tokens: u64,
     pub cost_usd: f64,
+    /// Texts that Picket has found in the result of a step, each after the number of that step.
+    pub quotations: Vec<(usize, String)>,
+    /// Identifies the run among those of an incident.
+    pub started_at_ms: i64,
+    /// Only an incident's investigation has these.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub words: Option<Advice>,
+}
+
+/// What a model says of an incident or an action, in the words that chat uses too.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Advice {
+    /// Advises against the action; may be empty.
+    pub warning: String,
+    /// Labels with their texts, such as the cause and the first quotation.
+    pub lines: Vec<(String, String)>,
+    /// Names the model, or says why there is no conclusion.
+    pub note: String,
+}
+
+/// A model's conclusions, and how people marked them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ModelRecord {
+    pub model: String,
+    pub conclusions: i64,
+    pub right: i64,
+    pub wrong: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MarkRequest {
+    /// Of the run that the person has read.
+    pub started_at_ms: i64,
+    pub correct: bool,
 }
 
 impl Investigation {

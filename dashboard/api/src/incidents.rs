@@ -35,6 +35,10 @@ pub struct IncidentDetail {
     /// What a model did to find the cause, if the caller sees all that it could read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub investigation: Option<Investigation>,
+    /// What a person thought of its conclusion.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conclusion_mark: Option<Judgement>,
+    pub can_mark_conclusion: bool,
     /// Who confirmed the post-mortem, and when.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub post_mortem_confirmed: Option<(String, i64)>,

@@ -82,6 +82,10 @@ pub const INCIDENTS: Route = get("/api/incidents");
 pub const INCIDENT: Route = get("/api/incidents/{id}");
 /// Takes a [`crate::incidents::JudgeRequest`].
 pub const JUDGE: Route = post("/api/incidents/{id}/judge", Role::Approver);
+/// Takes a [`crate::ask::MarkRequest`].
+pub const MARK_CONCLUSION: Route = post("/api/incidents/{id}/mark-conclusion", Role::Operator);
+/// Returns an array of [`crate::ask::ModelRecord`]s.
+pub const CONCLUSIONS: Route = get("/api/conclusions");
 pub const ACKNOWLEDGE: Route = post("/api/incidents/{id}/acknowledge", Role::Approver);
 /// Takes a [`crate::steering::NoteRequest`].
 pub const NOTE: Route = post("/api/incidents/{id}/note", Role::Approver);
@@ -230,6 +234,8 @@ pub const ROUTES: &[Route] = &[
     INCIDENTS,
     INCIDENT,
     JUDGE,
+    MARK_CONCLUSION,
+    CONCLUSIONS,
     ACKNOWLEDGE,
     NOTE,
     ASK_AGAIN,

@@ -495,6 +495,9 @@ pub struct Entry {
     pub requested_by: Option<String>,
     /// Set if that was a model: its own words, which nobody has checked.
     pub model_reason: Option<String>,
+    /// What a model says while the action waits for approval, if the caller sees all that it read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advice: Option<Box<crate::ask::Advice>>,
     /// The playbook that calls for the action. `cause` and `confidence` then mean nothing either.
     pub playbook: Option<String>,
     /// The admin under whose standing approval it ran unattended.

@@ -522,7 +522,7 @@ function __wbg_get_imports() {
                     const a = state0.a;
                     state0.a = 0;
                     try {
-                        return __wasm_bindgen_func_elem_10135(a, state0.b, arg0, arg1);
+                        return __wasm_bindgen_func_elem_10214(a, state0.b, arg0, arg1);
                     } finally {
                         state0.a = a;
                     }
@@ -770,33 +770,33 @@ function __wbg_get_imports() {
             return ret;
         },
         __wbindgen_generic_0000000000000001: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1452, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7937);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1465, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8016);
             return ret;
         },
         __wbindgen_generic_0000000000000002: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1527, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10126);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1540, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10205);
             return ret;
         },
         __wbindgen_generic_0000000000000003: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1452, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7937_14);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1465, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8016_14);
             return ret;
         },
         __wbindgen_generic_0000000000000004: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 41, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
-            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_1795);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 42, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
+            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_1824);
             return ret;
         },
         __wbindgen_generic_0000000000000005: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1434, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7578);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1447, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7656);
             return ret;
         },
         __wbindgen_generic_0000000000000006: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1453, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7936);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1466, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8015);
             return ret;
         },
         __wbindgen_generic_0000000000000007: function(arg0) {
@@ -824,34 +824,34 @@ function __wbg_get_imports() {
     };
 }
 
-function __wasm_bindgen_func_elem_7578(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_7578(arg0, arg1);
+function __wasm_bindgen_func_elem_7656(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_7656(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_7936(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_7936(arg0, arg1);
+function __wasm_bindgen_func_elem_8015(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_8015(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_7937(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_7937(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_8016(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_8016(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_7937_14(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_7937_14(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_8016_14(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_8016_14(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_1795(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_1795(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_1824(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_1824(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_10135(arg0, arg1, arg2, arg3) {
-    wasm.__wasm_bindgen_func_elem_10135(arg0, arg1, arg2, arg3);
+function __wasm_bindgen_func_elem_10214(arg0, arg1, arg2, arg3) {
+    wasm.__wasm_bindgen_func_elem_10214(arg0, arg1, arg2, arg3);
 }
 
-function __wasm_bindgen_func_elem_10126(arg0, arg1, arg2) {
+function __wasm_bindgen_func_elem_10205(arg0, arg1, arg2) {
     try {
         const retptr = wasm.__wbindgen_add_to_stack_pointer(-16) >>> 0;
-        wasm.__wasm_bindgen_func_elem_10126(retptr, arg0, arg1, arg2);
+        wasm.__wasm_bindgen_func_elem_10205(retptr, arg0, arg1, arg2);
         var r0 = getDataViewMemory0().getInt32(retptr + 4 * 0, true);
         var r1 = getDataViewMemory0().getInt32(retptr + 4 * 1, true);
         if (r1) {

@@ -71,6 +71,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         playbook: entry.playbook.as_ref().map(|one| one.name.clone()),
         standing_approval_by: entry.standing_approval_by.clone(),
         playbook_draft: None,
+        advice: None,
         tokens: entry
             .tokens
             .iter()

@@ -39,6 +39,7 @@ pub use link::LinkToken;
 pub use mesh::{Call, Mesh};
 pub use pages::ask::{ANSWER_TIME_MAX, QuestionModel, describe_investigation};
 pub use pages::checklist::Receivers;
+pub use pages::conclusions::{advice_on, describe_conclusion};
 pub use picket_dashboard_api::wire;
 
 use axum::Router;

@@ -8,6 +8,7 @@ use picket_core::blind_spot::BlindSpot;
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::{HealthReporter, PortResult, TopicValue};
 use picket_core::time::Timestamp;
@@ -23,6 +24,8 @@ const RECENT_RECORDS_MAX: usize = 80;
 const OPEN_INCIDENTS_MAX: usize = 5_000;
 /// Maximum size of a bus record. Larger ones are ignored, because no valid incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
+/// An investigation can arrive before its incident, and waits this long for it.
+const WAIT_FOR_INCIDENT_MS: i64 = 600_000;
 
 /// Timeout for one call to the coordinator or the bus.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -106,13 +109,14 @@ impl Poller {
         // Read the clock before the calls, because one of them may take long: the page extrapolates
         // the current time from this value.
         let (now, mesh) = ((self.server.clock)(), &self.server.mesh);
-        let (status, entries, roles, incidents, freshness, unattributed) = tokio::join!(
+        let (status, entries, roles, incidents, freshness, unattributed, found) = tokio::join!(
             ask_coordinator(mesh.status()),
             ask_coordinator(mesh.entries(FINISHED_ENTRIES_MAX)),
             ask_coordinator(mesh.roles()),
             ask_bus(mesh.latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)),
             ask_bus(mesh.latest(Freshness::TOPIC_PREFIX, cursor.freshness)),
             ask_bus(mesh.latest(topics::UNATTRIBUTED.prefix, cursor.unattributed)),
+            ask_bus(mesh.latest(topics::INVESTIGATION.prefix, cursor.investigations)),
         );
         // A coordinator of an earlier release has no roles, which is no fault.
         if let Ok(roles) = roles {
@@ -170,6 +174,10 @@ impl Poller {
             Ok(records) => merge_unattributed_telemetry(polled, &mut cursor.unattributed, records),
             Err(error) => fault = fault.or(Some(error)),
         }
+        match found {
+            Ok(records) => merge_investigations(polled, &mut cursor.investigations, records, now),
+            Err(error) => fault = fault.or(Some(error)),
+        }
         let unlisted = Vec::from_iter(unlisted_incidents(polled));
         self.reporter.set_blind_spots("incidents", unlisted);
         self.reporter
@@ -184,6 +192,7 @@ impl Poller {
 #[derive(Default)]
 struct PollCursor {
     incidents: u64,
+    investigations: u64,
     freshness: u64,
     unattributed: u64,
     /// The versions of the policy and of the teams' restrictions.
@@ -272,6 +281,32 @@ fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
         for (.., id) in ranked.iter().rev().skip(kept) {
             polled.incidents.remove(id);
         }
+    }
+}
+
+fn merge_investigations(
+    polled: &mut PolledState,
+    cursor: &mut u64,
+    records: Vec<TopicValue>,
+    now: Timestamp,
+) {
+    for published in records {
+        *cursor = published.revision.max(*cursor);
+        match serde_json::from_slice::<PublishedInvestigation>(&published.value) {
+            Ok(found) => {
+                _ = polled
+                    .investigations
+                    .insert(found.incident.to_string(), Arc::new(found))
+            }
+            Err(_) => report_unreadable_record(&published.topic),
+        }
+    }
+    // Until the incidents have been read, none is known to be gone.
+    if !polled.incidents.is_empty() {
+        polled.investigations.retain(|id, found| {
+            polled.incidents.contains_key(id)
+                || now.since_ms(found.investigation.started_at) < WAIT_FOR_INCIDENT_MS
+        });
     }
 }
 

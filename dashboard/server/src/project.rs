@@ -14,6 +14,7 @@ use picket_core::ids::ClusterName;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::invariants::Invariant;
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::parts::PartState;
 use picket_core::phase::{GateRule, HeldAutonomy};
 use picket_core::policy::PolicyView;
@@ -39,6 +40,8 @@ pub struct PolledState {
     pub roles: Option<Arc<RolesView>>,
     pub policy: Option<Arc<PolicyView>>,
     pub incidents: BTreeMap<String, Arc<IncidentRecord>>,
+    /// By the incident.
+    pub investigations: BTreeMap<String, Arc<PublishedInvestigation>>,
     /// The time of the newest signal from each cluster.
     pub telemetry: BTreeMap<ClusterName, Timestamp>,
     /// Telemetry that belongs to no workload, by the topic of its cluster.
@@ -254,6 +257,10 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
                 )
             }),
             &record.decision,
+            view.polled.investigations.get(id).map(|published| {
+                let run = &published.investigation;
+                (run.started_at, run.rounds, run.ended_at, &run.suggestion)
+            }),
         ));
         diagnosed.push((id, diagnosis.is_some(), grade));
     }

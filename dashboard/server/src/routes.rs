@@ -2,9 +2,9 @@
 
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
-    access, agents, ask, audit, clusters, entries, findings, incidents, mutes, overview, playbooks,
-    policy, post_mortem, request_options, requests, restrictions, savings, security,
-    service_policy, steering, suggesters,
+    access, agents, ask, audit, clusters, conclusions, entries, findings, incidents, mutes,
+    overview, playbooks, policy, post_mortem, request_options, requests, restrictions, savings,
+    security, service_policy, steering, suggesters,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -60,6 +60,8 @@ fn api_routes() -> Router {
         .serve(api::INCIDENTS, incidents::list)
         .serve(api::INCIDENT, incidents::show)
         .serve(api::JUDGE, incidents::judge)
+        .serve(api::MARK_CONCLUSION, conclusions::mark)
+        .serve(api::CONCLUSIONS, conclusions::records)
         .serve(api::ACKNOWLEDGE, steering::acknowledge)
         .serve(api::NOTE, steering::note)
         .serve(api::ASK_AGAIN, steering::ask_again)

@@ -2,6 +2,7 @@
 //! none can forget a filter.
 
 use crate::inventory::Inventory;
+use crate::pages::conclusions::{advice_on, to_advice};
 use crate::pages::entries::made_at;
 use crate::pages::playbook_form;
 use crate::project::PolledState;
@@ -13,6 +14,7 @@ use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::ledger::EntryState;
 use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Adjudication;
@@ -20,7 +22,7 @@ use picket_core::parts::{Part, merged_blind_spots};
 use picket_core::steering::{IncidentRef, Mute, Remark};
 use picket_core::time::Timestamp;
 use picket_core::words::{PagingWords, Undelivered};
-use picket_store::{NameMask, OwnPart, restrict_incident, services_named_in};
+use picket_store::{NameMask, OwnPart, restrict_incident, sees_investigation, services_named_in};
 use std::sync::Arc;
 
 pub struct View {
@@ -78,6 +80,10 @@ impl View {
             *record = Arc::new(part.record);
             true
         });
+        polled.investigations.retain(|id, published| {
+            let whole = unfiltered.incidents.get(id);
+            whole.is_some_and(|whole| sees_investigation(&access, &whole.incident, published))
+        });
         if !access.sees_policy() {
             let whole = polled.policy.take().map(Arc::unwrap_or_clone);
             polled.policy = whole.map(|policy| Arc::new(policy.shown_to(&access)));
@@ -134,6 +140,11 @@ impl View {
     /// Returns an incident on the bus, whichever team it belongs to.
     pub fn whole_incident(&self, id: &str) -> Option<&IncidentRecord> {
         self.unfiltered.incidents.get(id).map(|record| &**record)
+    }
+
+    /// Returns an investigation on the bus, whoever may read it.
+    pub fn whole_investigation(&self, id: &str) -> Option<&PublishedInvestigation> {
+        self.unfiltered.investigations.get(id).map(|found| &**found)
     }
 
     /// Returns true if the caller sees the first workload of this whole incident.
@@ -248,6 +259,12 @@ impl View {
             .get(service)
             .map(|one| &one.readings);
         shown.diff = diff::describe_change(&entry, present, record);
+        let published = self
+            .polled
+            .investigations
+            .get(entry.proposal.incident.as_str());
+        let words = published.and_then(|published| advice_on(&entry, published));
+        shown.advice = words.map(to_advice).map(Box::new);
         shown.who_else = self.who_else(&entry);
         shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);

@@ -3,6 +3,7 @@
 
 mod ask;
 mod blind_spots;
+mod conclusions;
 mod episodes;
 mod fake;
 mod new_installation;

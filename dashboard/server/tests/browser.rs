@@ -81,6 +81,32 @@ async fn person_acknowledges_mutes_and_requests() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium, node"]
+async fn person_reads_a_warning_and_marks_the_conclusion() {
+    let running = fake::start_dashboard().await;
+    let mut record = samples::with_diagnosis(samples::undiagnosed_incident("inc-1", "cart"), "");
+    let entry = samples::entry_for_incident(
+        "act-1",
+        &record,
+        EntryState::AwaitingApproval,
+        Severity::Two,
+    );
+    let found = scenes::warning_against(&entry, "The cache <b>leaks</b>.", "shop");
+    record.entry = Some(entry.id.clone());
+    running.coordinator.put(entry);
+    samples::publish_incident(&running.bus, &record).await;
+    scenes::publish_investigation(&running, &found).await;
+    run_script(
+        "conclusion.mjs",
+        &running,
+        OsStr::new("concluded"),
+        ("PICKET_WORKLOADS", "0"),
+    )
+    .await;
+    running.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn team_reads_its_part_and_admin_saves_a_drafted_playbook() {
     let running = fake::start_dashboard_with_sign_in().await;
     for binding in [

@@ -6,11 +6,12 @@ use crate::controls::{button, button_with_key, options};
 use crate::dialog::{Field, Question, command_body, with_reason};
 use crate::http::Request;
 use crate::widgets::{
-    block, capitalized, card, details, diff, gravity_badge, item, link, list, live, nothing,
+    block, capitalized, card, details, diff, facts, gravity_badge, item, link, list, live, nothing,
     paragraph, patch, place, prose, severity_badge, span, state_badge,
 };
 use leptos::prelude::*;
 use picket_dashboard_api::approvals::Story;
+use picket_dashboard_api::ask::Advice;
 use picket_dashboard_api::playbooks::PlaybookDraft;
 use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_api::wire::{CommandRequest, Entry, Incident, Rule};
@@ -114,6 +115,8 @@ fn ask(verb: &Verb, entry: &Entry) {
                 .facts
                 .push(("Undo", reversibility(entry).to_owned())),
         }
+        let warnings = format!("{} {}", warning(entry), question.warning);
+        warnings.trim().clone_into(&mut question.warning);
     }
     if verb.id == "deny" && entry.requested_by.is_some() {
         question.explanation = "Picket will not run this action.";
@@ -122,7 +125,29 @@ fn ask(verb: &Verb, entry: &Entry) {
     question.ask();
 }
 
-/// Shows a button for each command that the user may send.
+/// Returns a model's warning against the action; empty if there is none.
+pub fn warning(entry: &Entry) -> &str {
+    entry.advice.as_ref().map_or("", |advice| &advice.warning)
+}
+
+pub fn advice_lines(advice: &Advice) -> AnyView {
+    let lines = advice.lines.iter();
+    facts(
+        lines
+            .map(|(label, text)| (label.as_str(), text.clone()))
+            .collect(),
+    )
+}
+
+/// Shows what a model has found, without its warning.
+pub fn advice(entry: &Entry) -> AnyView {
+    entry.advice.as_deref().map_or_else(nothing, |advice| {
+        let note = paragraph("small quiet", &advice.note);
+        block("tight advice", vec![advice_lines(advice), note])
+    })
+}
+
+/// Shows a button for each command that the user may send, below a model's warning.
 pub fn buttons(entry: &Entry) -> AnyView {
     let allowed = VERBS.iter().filter(|verb| allows(&entry.can, verb.id));
     let mut buttons: Vec<AnyView> = allowed
@@ -159,7 +184,9 @@ pub fn buttons(entry: &Entry) -> AnyView {
         buttons.push(span(class, reversibility(entry)));
         buttons.push(span("small strong", &entry.who_else));
     }
-    block("answers", buttons)
+    let warning = paragraph("note mark asks", warning(entry));
+    // The same elements with and without a warning, so that one that arrives keeps the focus.
+    vec![warning, block("answers", buttons)].into_any()
 }
 
 fn open_draft(draft: &PlaybookDraft) {
@@ -336,6 +363,8 @@ pub fn action_card(entry: &Entry, incident: Option<&Incident>) -> AnyView {
             nothing()
         },
         buttons(entry),
+        // An incident's page has the whole conclusion.
+        incident.map_or_else(|| advice(entry), |_| nothing()),
         change(entry),
         progress(entry),
         rules_in_brief(&entry.rules),
@@ -387,6 +416,8 @@ pub fn approval_card(entry: &Entry, stories: &[Story]) -> AnyView {
         block("tight", problem),
         block("tight", vec![heading(entry), notes]),
         buttons(entry),
+        // A long text above the buttons would push them off the screen of a phone.
+        advice(entry),
     ];
     let curve = story.and_then(|story| {
         let curves = story.curve.as_slice();

@@ -121,11 +121,11 @@ pub fn row(id: &str, children: Vec<AnyView>) -> AnyView {
 }
 
 /// Shows names with their values, without the empty ones.
-pub fn facts(pairs: Vec<(&'static str, String)>) -> AnyView {
+pub fn facts(pairs: Vec<(&str, String)>) -> AnyView {
     let pairs: Vec<AnyView> = pairs
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
-        .map(|(name, value)| view! { <dt>{name}</dt><dd>{value}</dd> }.into_any())
+        .map(|(name, value)| view! { <dt>{name.to_owned()}</dt><dd>{value}</dd> }.into_any())
         .collect();
     if pairs.is_empty() {
         return nothing();

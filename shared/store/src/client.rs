@@ -1,17 +1,20 @@
 //! The store's client: one typed method for each request whose answer holds something.
 
 use crate::{
-    AuditEvent, Baselines, ConfirmedPostMortem, Decision, FindingQuery, IncidentOccurrence,
-    IncidentParts, ListedIncident, MetricSummary, MetricSummaryQuery, PageQuery, PrunedCounts,
-    RecordPage, RecurrenceSummary, RedactedAuditRecord, RunbookConfirmation, RunbookMetadata,
-    ShadowedAction, StoreRequest, StoreResponse, StoreServiceStatus, TrackRecordPoint,
+    AuditEvent, Baselines, ConclusionCounts, ConfirmedPostMortem, Decision, FindingQuery,
+    IncidentOccurrence, IncidentParts, ListedIncident, MetricSummary, MetricSummaryQuery,
+    PageQuery, PrunedCounts, RecordPage, RecurrenceSummary, RedactedAuditRecord,
+    RunbookConfirmation, RunbookMetadata, ShadowedAction, StoreRequest, StoreResponse,
+    StoreServiceStatus, TrackRecordPoint,
 };
+use picket_core::access::Access;
 use picket_core::action::Digest;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
 use picket_knowledge::team::{FoundPassage, QuantisedVector};
+use std::collections::BTreeMap;
 
 /// Some records, and the value of `after` for the next page if there is one.
 type Page<T, K> = (Vec<T>, Option<K>);
@@ -83,6 +86,8 @@ pub trait StoreClient: Sync {
             IncidentParts => IncidentParts { parts } => *parts;
         post_mortems(query: PageQuery) -> Vec<ConfirmedPostMortem>:
             PostMortems => PostMortems { found } => found;
+        conclusions(access: Access) -> BTreeMap<String, ConclusionCounts>:
+            Conclusions => Conclusions { by_model } => by_model;
         decision(id: EntryId) -> RecordPage<Decision>: Decision => DecisionPage { page } => page;
         incident_page(query: PageQuery) -> RecordPage<ListedIncident>:
             IncidentPage => IncidentPage { page } => page;

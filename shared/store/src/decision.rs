@@ -12,6 +12,7 @@ use picket_core::finding_record::FindingRecord;
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::limits::Violation;
 use picket_core::outcome::{Adjudication, Outcome};
@@ -131,6 +132,8 @@ pub struct RecordBatch {
     pub(crate) track_records: Vec<TrackRecordPoint>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) pod_evidence: Vec<PodEvidence>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) investigations: Vec<PublishedInvestigation>,
 }
 
 impl RecordBatch {
@@ -168,6 +171,16 @@ impl RecordBatch {
         let fits = |one: &PodEvidence| one.incident.0.len() + one.entry.0.len() <= KEY_BYTES_MAX;
         Self {
             pod_evidence: convert_and_count_failures(all, |one| redacted(one).filter(fits)),
+            ..Self::default()
+        }
+    }
+
+    /// Creates a batch from investigations on the bus.
+    #[must_use]
+    pub fn from_investigations(all: &[PublishedInvestigation]) -> Self {
+        let fits = |one: &PublishedInvestigation| one.incident.0.len() <= KEY_BYTES_MAX;
+        Self {
+            investigations: convert_and_count_failures(all, |one| redacted(one).filter(fits)),
             ..Self::default()
         }
     }
@@ -222,6 +235,8 @@ impl RecordBatch {
             .retain(|record| now.since_ms(record.updated_at) < retention.incidents_ms);
         self.pod_evidence
             .retain(|one| now.since_ms(one.at) < retention.incidents_ms);
+        self.investigations
+            .retain(|one| now.since_ms(one.investigation.started_at) < retention.incidents_ms);
         self.grades
             .retain(|grade| now.since_ms(grade.at) < retention.decisions_ms);
         self.activity
@@ -239,6 +254,7 @@ impl RecordBatch {
             && self.activity.is_empty()
             && self.track_records.is_empty()
             && self.pod_evidence.is_empty()
+            && self.investigations.is_empty()
     }
 }
 

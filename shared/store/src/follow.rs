@@ -44,6 +44,7 @@ pub struct LedgerAndBusReader {
     grades: u64,
     findings: u64,
     pod_evidence: u64,
+    investigations: u64,
     /// The pages of findings that wait to be stored, by topic.
     unstored_pages: BTreeMap<String, TopicValue>,
     /// The stored revision of each page, because redacting all again at each rescan takes long.
@@ -161,6 +162,7 @@ impl LedgerAndBusReader {
         if self.steps >= POLLS_PER_BUS_RESCAN {
             (self.steps, self.incidents, self.grades, self.findings) = (0, 0, 0, 0);
             self.pod_evidence = 0;
+            self.investigations = 0;
         }
 
         follow_topics(
@@ -184,6 +186,14 @@ impl LedgerAndBusReader {
             topics::EVIDENCE,
             &mut self.pod_evidence,
             RecordBatch::from_pod_evidence,
+            owner,
+        )
+        .await?;
+        follow_topics(
+            bus,
+            topics::INVESTIGATION,
+            &mut self.investigations,
+            RecordBatch::from_investigations,
             owner,
         )
         .await?;

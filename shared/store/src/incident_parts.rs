@@ -3,6 +3,7 @@
 use crate::backend::SqlBackend;
 use crate::decision::Decision;
 use crate::documents;
+use crate::investigations::{ConclusionMark, investigation_of};
 use crate::post_mortems::ConfirmedPostMortem;
 use crate::redacted::redacted;
 use crate::sql::{Cell, KEY_BYTES_MAX, Statement, json_cell, parse_records, text_cell};
@@ -10,6 +11,7 @@ use crate::tables::INCIDENT_CURVES;
 use picket_core::ids::IncidentId;
 use picket_core::incident_curves::{CitedPassage, IncidentCurves, select_cited};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::PublishedInvestigation;
 use picket_core::outcome::Adjudication;
 use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::PortResult;
@@ -30,6 +32,11 @@ const SELECT_POD_EVIDENCE: &str =
     "SELECT body FROM pod_evidence WHERE incident = $1 AND at >= $2 ORDER BY at DESC LIMIT 5";
 const SELECT_POST_MORTEM: &str =
     "SELECT body FROM post_mortems WHERE incident = $1 AND opened_at = $2";
+const SELECT_INVESTIGATION: &str = "
+    SELECT body FROM investigations WHERE incident = $1 AND started_at >= $2
+    ORDER BY started_at DESC LIMIT 1";
+const SELECT_CONCLUSION_MARKS: &str =
+    "SELECT body FROM conclusion_marks WHERE incident = $1 AND started_at >= $2";
 /// The coordinator's clock may be this far behind that of telemetry.
 const CLOCK_SKEW_MS: i64 = 3_600_000;
 const TEAM_DOCUMENTS_MAX: usize = 3;
@@ -48,6 +55,11 @@ pub struct IncidentParts {
     pub pod_evidence: Vec<PodEvidence>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub post_mortem: Option<ConfirmedPostMortem>,
+    /// Show it only to those for whom [`crate::sees_investigation`] holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub investigation: Option<PublishedInvestigation>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conclusion_marks: Vec<ConclusionMark>,
 }
 
 async fn select<T: DeserializeOwned>(
@@ -121,6 +133,13 @@ pub async fn read_parts(
     let post_mortem = select(store, SELECT_POST_MORTEM, id, opened_at)
         .await?
         .pop();
+    let mut investigation = select(store, SELECT_INVESTIGATION, id, opened_at)
+        .await?
+        .pop();
+    if let Some(record) = &record {
+        investigation = investigation_of(record, investigation);
+    }
+    let conclusion_marks = select(store, SELECT_CONCLUSION_MARKS, id, opened_at).await?;
     Ok(IncidentParts {
         record,
         curves,
@@ -128,5 +147,7 @@ pub async fn read_parts(
         grade,
         pod_evidence,
         post_mortem,
+        investigation,
+        conclusion_marks,
     })
 }

@@ -13,7 +13,7 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 8] = [
+const MIGRATIONS: [Migration; 9] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
@@ -22,6 +22,7 @@ const MIGRATIONS: [Migration; 8] = [
     ADD_POD_EVIDENCE,
     ADD_POST_MORTEMS,
     REQUIRE_SIGNED_WRITES,
+    ADD_INVESTIGATIONS,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -195,6 +196,21 @@ const REQUIRE_SIGNED_WRITES: Migration = Migration {
     down: "",
 };
 pub const SELECT_UPGRADE_TO_SIGNED_WRITES: &str = "SELECT at FROM versions WHERE version = 8 AND at <> (SELECT at FROM versions WHERE version = 1)";
+
+const ADD_INVESTIGATIONS: Migration = Migration {
+    name: "investigations and the marks of their conclusions",
+    up: "
+        CREATE TABLE investigations (
+            incident TEXT NOT NULL, started_at BIGINT NOT NULL, model TEXT NOT NULL,
+            is_concluded BIGINT NOT NULL, services TEXT NOT NULL, body TEXT NOT NULL,
+            PRIMARY KEY (incident, started_at)
+        );
+        CREATE TABLE conclusion_marks (
+            incident TEXT NOT NULL, started_at BIGINT NOT NULL, correct BIGINT NOT NULL,
+            body TEXT NOT NULL, PRIMARY KEY (incident, started_at)
+        );",
+    down: "DROP TABLE investigations; DROP TABLE conclusion_marks;",
+};
 
 /// The schema version that this program requires.
 pub const NEWEST_SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;

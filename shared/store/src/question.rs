@@ -6,10 +6,12 @@ use crate::documents::RunbookMetadata;
 use crate::owner::StoreServiceStatus;
 use crate::shadow::ShadowedAction;
 use crate::{
-    AuditEvent, Baselines, ConfirmedPostMortem, Decision, FindingQuery, IncidentOccurrence,
-    IncidentParts, ListedIncident, MetricSummary, MetricSummaryQuery, PageQuery, PrunedCounts,
-    RecordPage, RecurrenceSummary, RedactedAuditRecord, TrackRecordPoint,
+    AuditEvent, Baselines, ConclusionCounts, ConclusionMark, ConfirmedPostMortem, Decision,
+    FindingQuery, IncidentOccurrence, IncidentParts, ListedIncident, MetricSummary,
+    MetricSummaryQuery, PageQuery, PrunedCounts, RecordPage, RecurrenceSummary,
+    RedactedAuditRecord, TrackRecordPoint,
 };
+use picket_core::access::Access;
 use picket_core::action::Digest;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
@@ -18,6 +20,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
 use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The bus subject on which the process that owns the database receives requests.
 pub const QUERY_SUBJECT: &str = "picket.store";
@@ -134,6 +137,14 @@ pub enum StoreRequest {
     PostMortems {
         query: PageQuery,
     },
+    /// Adds or replaces the mark of a model's conclusion.
+    PutConclusionMark {
+        mark: ConclusionMark,
+    },
+    /// Counts the conclusions that a caller may read, and their marks.
+    Conclusions {
+        access: Access,
+    },
     /// Reads the latest decision with this id. The answer is a page.
     Decision {
         id: EntryId,
@@ -225,6 +236,9 @@ pub enum StoreResponse {
     /// The best matches, with only their matching lines.
     PostMortems {
         found: Vec<ConfirmedPostMortem>,
+    },
+    Conclusions {
+        by_model: BTreeMap<String, ConclusionCounts>,
     },
     IncidentPage {
         page: RecordPage<ListedIncident>,

@@ -55,6 +55,7 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         activity,
         track_records,
         pod_evidence,
+        investigations,
     } = batch;
     let mut rows: Vec<TableRows> = vec![
         (
@@ -85,6 +86,13 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         (
             &tables::POD_EVIDENCE,
             pod_evidence.iter().map(evidence_row).collect(),
+        ),
+        (
+            &tables::INVESTIGATIONS,
+            investigations
+                .iter()
+                .flat_map(crate::investigations::rows)
+                .collect(),
         ),
     ];
     rows.extend(measures::metric_summary_rows(measures));

@@ -54,6 +54,7 @@ const UNREDACTED_KEYS: &[&str] = &[
     "requested_by",
     "standing_approval_by",
     "requested_entry",
+    "suggestion",
     "by",
     "blast_radius",
     "document",

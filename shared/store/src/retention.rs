@@ -85,6 +85,7 @@ pub async fn prune(
         baselines: older(&tables::BASELINES, "at", KEEP_BASELINES_MS).await?,
         measures,
     };
+    crate::investigations::prune(store, now.plus_ms(-keep.incidents_ms)).await?;
     store.shrink().await?;
     Ok(pruned)
 }

@@ -124,9 +124,18 @@ pub const POST_MORTEMS: Table = Table::new(
     "incident, opened_at, at, agent, service, body",
 )
 .replaced_if("excluded.body <> known.body");
+pub const INVESTIGATIONS: Table = Table::new(
+    "investigations",
+    2,
+    "incident, started_at, model, is_concluded, services, body",
+)
+.replaced_if("excluded.is_concluded >= known.is_concluded AND excluded.body <> known.body");
+pub const CONCLUSION_MARKS: Table =
+    Table::new("conclusion_marks", 2, "incident, started_at, correct, body")
+        .replaced_if("excluded.body <> known.body");
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 21] = [
+pub const TABLES: [Table; 23] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -150,4 +159,6 @@ pub const TABLES: [Table; 21] = [
     TRACK_RECORDS,
     POD_EVIDENCE,
     POST_MORTEMS,
+    INVESTIGATIONS,
+    CONCLUSION_MARKS,
 ];

@@ -21,7 +21,7 @@ use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::secret::Secret;
 use picket_nats::JetStreamBus;
 use picket_sign_in::client::{SessionError, SignIn};
-use picket_store::{incident_matches_search, restrict_incident};
+use picket_store::{incident_matches_search, restrict_incident, sees_investigation};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -282,6 +282,10 @@ fn keep_visible(records: &mut Records, access: &Access) {
     let spots = std::mem::take(&mut records.blind_spots).into_iter();
     records.blind_spots = spots.filter_map(|spot| spot.shown_to(access)).collect();
     let incidents = std::mem::take(&mut records.incidents);
+    records.investigations.retain(|found| {
+        let mut incidents = incidents.iter();
+        incidents.any(|record| sees_investigation(access, &record.incident, found))
+    });
     let restrict = |record: &IncidentRecord| restrict_incident(record, access);
     records.incidents = incidents.iter().filter_map(restrict).collect();
     records
@@ -305,6 +309,43 @@ fn keep_visible(records: &mut Records, access: &Access) {
         // Without the incident, the bare names of other teams' workloads cannot be recognised.
         if !access.sees(&Target::mesh()) {
             (act.why, act.evidence) = (HIDDEN_TEXT.to_owned(), None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::ids::ServiceId;
+    use picket_core::investigation::{Investigation, PublishedInvestigation};
+    use picket_investigation::Scope;
+
+    #[test]
+    fn a_team_gets_a_conclusion_only_if_it_sees_all_that_the_model_read() {
+        let stored = include_str!("../../../tests/fixtures/stored/incident.json");
+        let record: IncidentRecord = serde_json::from_str(stored).unwrap();
+        let (own, other) = (
+            &record.incident.service,
+            ServiceId::new("far", "bank", "db"),
+        );
+        let team = Scope::of_namespaces(std::iter::once(own), record.incident.agent);
+        for (read, is_shown) in [(own, true), (&other, false)] {
+            let found = PublishedInvestigation {
+                incident: record.incident.id.clone(),
+                services: vec![own.clone(), read.clone()],
+                investigation: Investigation {
+                    started_at: record.incident.opened_at,
+                    ..Investigation::default()
+                },
+                earlier: Vec::new(),
+            };
+            let mut records = Records {
+                incidents: vec![record.clone()],
+                investigations: vec![found],
+                ..Records::default()
+            };
+            keep_visible(&mut records, team.access());
+            assert_eq!(records.investigations.len(), usize::from(is_shown));
         }
     }
 }

@@ -104,7 +104,11 @@ impl Writers {
     pub fn check_topic(&self, topic: &str, value: &[u8], signature: &str) -> Result<(), String> {
         let is = |prefix: &str| topic.starts_with(prefix);
         self.check((topic, value, signature), |signer, access| match signer {
-            Principal::Agent(_) => is(topics::INCIDENT.prefix) || is(topics::FINDING.prefix),
+            Principal::Agent(_) => {
+                is(topics::INCIDENT.prefix)
+                    || is(topics::FINDING.prefix)
+                    || is(topics::INVESTIGATION.prefix)
+            }
             // The hub writes for the joined clusters, after its own checks.
             Principal::Observer(_) | Principal::Hub => {
                 is(topics::INCIDENT.prefix) || is(topics::EVIDENCE.prefix)
@@ -134,7 +138,7 @@ impl Writers {
                 Principal::Actuator(own) => records.iter().all(|one| one.cluster == *own),
                 other => *other == Principal::Hub,
             }),
-            R::PutPostMortem { .. } => {
+            R::PutPostMortem { .. } | R::PutConclusionMark { .. } => {
                 self.check(sent, |signer, _| *signer == Principal::Dashboard)
             }
             R::PutDocument { .. } | R::RemoveDocument { .. } => {
@@ -157,6 +161,7 @@ impl Writers {
             | R::Findings { .. }
             | R::IncidentParts { .. }
             | R::PostMortems { .. }
+            | R::Conclusions { .. }
             | R::Decision { .. }
             | R::IncidentPage { .. }
             | R::DecisionPage { .. }
@@ -191,9 +196,12 @@ mod tests {
                 },
             ),
         ];
-        let all = "incident.grade.evidence.finding.audit.curves.runbook.";
+        let all = "incident.grade.evidence.finding.investigation.audit.curves.runbook.";
         let expected = [
-            (Principal::Agent(AgentKind::Sre), "incident.finding.curves."),
+            (
+                Principal::Agent(AgentKind::Sre),
+                "incident.finding.investigation.curves.",
+            ),
             (Principal::Observer("east".into()), "incident.evidence."),
             (Principal::Actuator("east".into()), "audit."),
             (Principal::Actuator("west".into()), ""),

@@ -67,6 +67,10 @@ impl Sources for Caller {
         self.server.mesh.put(topic, value)
     }
 
+    fn may_read_logs(&self) -> Call<'_, bool> {
+        Box::pin(async { Ok(self.server.mesh.status().await?.suggestions.are_allowed) })
+    }
+
     fn ledger(&self) -> Option<&dyn Ledger> {
         self.may_suggest.then_some(self)
     }
@@ -167,6 +171,7 @@ pub async fn ask(caller: Caller, Json(asked): Json<Question>) -> Reply<Answer> {
         (Some(_), None) => "Asking the model needs the role approver",
         (Some(_), Some(Err(_))) => "The model is busy with other questions",
         (Some(model), Some(Ok(_turn))) => {
+            let scope = scope.clone().with_reach(Reach::Present);
             let done = model.answer(&caller, &scope, question).await;
             let by = caller.access.who.as_str();
             tracing::info!(by, cost_usd = done.cost_usd, end = %done.end, "a model was asked");
@@ -210,6 +215,7 @@ pub fn describe_investigation(record: &Investigation) -> api::Investigation {
         .assessment
         .clone()
         .or(ending.map(ToString::to_string));
+    let quotations = conclusion.quotations.into_iter();
     api::Investigation {
         model: record.model.clone(),
         conclusion: conclusion.text,
@@ -219,6 +225,11 @@ pub fn describe_investigation(record: &Investigation) -> api::Investigation {
         ending: ending.as_deref().map(to_sentence).unwrap_or_default(),
         tokens: record.tokens,
         cost_usd: record.cost_usd,
+        quotations: quotations
+            .map(|quoted| (quoted.step, quoted.text))
+            .collect(),
+        started_at_ms: record.started_at.0,
+        words: None,
     }
 }
 

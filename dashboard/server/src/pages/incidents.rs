@@ -1,7 +1,7 @@
 //! The list of incidents, one incident with its curves, and judging its diagnosis.
 
-use super::ask::describe_investigation;
 use super::clusters::Nodes;
+use super::conclusions::{self, describe_conclusion};
 use super::entries::{WHOLE_LEDGER, from_decision, made_at};
 use super::lists::{self, StoredList};
 use super::steering;
@@ -210,10 +210,7 @@ pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<IncidentDetai
         words: words::cause_label(cause),
     };
     let detail = describe(&view, &record, parts, &entries, notice);
-    let mut detail = detail.ok_or_else(|| Failure::not_found("incident"))?;
-    if record.is_from_api() {
-        detail.investigation = super::suggesters::investigation_of(&caller, &record).await;
-    }
+    let detail = detail.ok_or_else(|| Failure::not_found("incident"))?;
     Ok(Json(IncidentDetail {
         steering,
         causes: causes.into_iter().map(choice).collect(),
@@ -266,6 +263,9 @@ fn describe(
     } else {
         restrict_incident(record, &view.access)?
     };
+    let investigation = conclusions::find(view, record, &parts);
+    let run = investigation.as_ref().map(|found| found.shown());
+    let conclusion_mark = run.and_then(|run| conclusions::mark_of(run, &parts));
     let mut recorded = parts.curves;
     restrict_curves(&mut recorded, record, &view.access);
     if notice.is_empty() && recorded.curves.is_empty() {
@@ -315,7 +315,9 @@ fn describe(
         }),
         is_part,
         can_judge: is_judged_by_people && may_judge,
-        investigation: shown.investigation.as_deref().map(describe_investigation),
+        investigation: run.map(describe_conclusion),
+        conclusion_mark,
+        can_mark_conclusion: run.is_some_and(|run| conclusions::may_mark(view, record, run)),
         post_mortem_confirmed: parts.post_mortem.map(|one| (one.by, one.at.0)),
         can_confirm_post_mortem: may_judge,
         causes: Vec::new(),

@@ -6,6 +6,7 @@ pub mod ask;
 pub mod audit;
 pub mod checklist;
 pub mod clusters;
+pub mod conclusions;
 pub mod entries;
 pub mod findings;
 pub mod incidents;

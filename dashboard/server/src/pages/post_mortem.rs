@@ -39,15 +39,17 @@ async fn find(
 
 /// Narrows the caller to the incident's own team, which will read the confirmed text. A draft for
 /// an admin would quote other teams' logs and changes. Without teams, it hides nothing.
-fn least_reader(mut caller: Caller, mut record: IncidentRecord) -> Caller {
+fn least_reader(mut caller: Caller, record: &IncidentRecord) -> Caller {
     let polled = caller.server.polled.borrow().clone();
     let has_teams = polled.roles.as_ref().is_none_or(|roles| {
         let mut bindings = roles.bindings.all.iter();
         bindings.any(|one| !one.scope.shows(&Target::mesh()))
     });
     if has_teams {
-        record.incident.services.clear();
-        caller.access = Scope::of_incident(&record.incident).access().clone();
+        let own = std::iter::once(&record.incident.service);
+        caller.access = Scope::of_namespaces(own, record.incident.agent)
+            .access()
+            .clone();
     }
     caller
 }
@@ -57,7 +59,7 @@ pub async fn export(caller: Caller, Path(id): Path<String>) -> Result<Response, 
     let text = match confirmed.and_then(|one| one.shown_to(&caller.access)) {
         Some(confirmed) => confirmed.text,
         None => {
-            let Json(detail) = incidents::show(least_reader(caller, record), Path(id)).await?;
+            let Json(detail) = incidents::show(least_reader(caller, &record), Path(id)).await?;
             draft(&detail)
         }
     };

@@ -1,26 +1,17 @@
 //! The switch for suggestions, and the track records of the models that make them.
 
-use super::ask::describe_investigation;
 use super::request_options::Switch;
 use crate::caller::Caller;
 use crate::commands::submit;
 use crate::failure::Reply;
-use crate::mesh::with_timeout;
 use crate::wire::{CommandRequest, CommandResult};
 use axum::Json;
 use axum::extract::Path;
 use picket_core::access::{Permission, Target};
 use picket_core::coordination::Command;
 use picket_core::ids::AgentKind;
-use picket_core::incident_record::IncidentRecord;
-use picket_core::investigation::PublishedInvestigation;
-use picket_core::topics;
-use picket_dashboard_api::ask::Investigation;
 use picket_dashboard_api::steering::{SuggesterRow, Suggesters, SuspendedOwner, SwitchRequest};
-use picket_store::sees_service;
-use std::time::Duration;
 
-const READ_TIME: Duration = Duration::from_secs(2);
 const SUGGESTIONS: Switch = Switch {
     key: "allow_suggestions",
     route: "allow-suggestions",
@@ -86,20 +77,4 @@ pub async fn resume(
         Command::ResumeSuggester { owner },
     )
     .await
-}
-
-/// The record of an observer's incident cannot hold what the agent's models have found.
-pub async fn investigation_of(caller: &Caller, record: &IncidentRecord) -> Option<Investigation> {
-    let topic = topics::INVESTIGATION.at(&record.incident.id).name;
-    let values = with_timeout("the bus", READ_TIME, caller.server.mesh.latest(&topic, 0)).await;
-    let value = values
-        .ok()?
-        .into_iter()
-        .find(|value| value.topic == topic)?;
-    let found: PublishedInvestigation = serde_json::from_slice(&value.value).ok()?;
-    let sees_all = found
-        .services
-        .iter()
-        .all(|service| sees_service(&caller.access, service));
-    sees_all.then(|| describe_investigation(&found.investigation))
 }

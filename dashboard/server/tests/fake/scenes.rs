@@ -7,6 +7,7 @@ use picket_core::blocker::Blocker;
 use picket_core::coordination::{Answer, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::{OfferVerdict, PublishedInvestigation, Quotation};
 use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
@@ -17,6 +18,7 @@ use picket_core::playbook::{
 use picket_core::preview::{Preview, PullRequestPreview};
 use picket_core::requested::ActionRequest;
 use picket_core::severity::Severity;
+use picket_core::topics;
 use serde_json::{Value, json};
 
 pub async fn change_access(running: &RunningDashboard, change: AccessChange) {
@@ -175,4 +177,32 @@ pub fn pull_request(record: &IncidentRecord, merged_by: Option<&str>) -> LedgerE
         ..Preview::default()
     }));
     entry
+}
+
+/// A model warns against the entry's action. It has also read the namespace `also_read`.
+pub fn warning_against(entry: &LedgerEntry, text: &str, also_read: &str) -> PublishedInvestigation {
+    let (action, mut run) = (entry.work.action(), samples::investigation(text));
+    run.started_at = now();
+    run.offer = Some(action.clone());
+    let conclusion = run.conclusion.as_mut().unwrap();
+    conclusion.offer = Some(OfferVerdict::Harms);
+    let quotation = |step| Quotation {
+        step,
+        text: text.to_owned(),
+    };
+    conclusion.quotations = [2, 1].map(quotation).into();
+    PublishedInvestigation {
+        incident: entry.proposal.incident.clone(),
+        services: vec![
+            action.service.clone(),
+            ServiceId::new("east", also_read, "db"),
+        ],
+        investigation: run,
+        earlier: Vec::new(),
+    }
+}
+
+pub async fn publish_investigation(running: &RunningDashboard, found: &PublishedInvestigation) {
+    let topic = topics::INVESTIGATION.at(&found.incident);
+    topic.put(&running.bus, found).await.unwrap();
 }

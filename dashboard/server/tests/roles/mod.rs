@@ -20,7 +20,8 @@ const USERS: [(&str, routes::Role); 4] = [
     ("viewer", routes::Role::Viewer),
 ];
 /// A service token cannot use these, whatever its role.
-const FOR_PEOPLE: [Route; 14] = [
+const FOR_PEOPLE: [Route; 15] = [
+    routes::MARK_CONCLUSION,
     routes::APPROVE_PLAYBOOK,
     routes::RESUME_PLAYBOOK,
     routes::ASK_AGAIN,
@@ -108,7 +109,12 @@ async fn add_mute(running: &RunningDashboard, name: &str) -> String {
 }
 
 /// Sends a request that is valid for the route. Of a stream, it returns the first event.
-async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) -> (u16, String) {
+pub async fn call(
+    running: &RunningDashboard,
+    name: &str,
+    route: &Route,
+    team: u32,
+) -> (u16, String) {
     let version = running.mesh.rules.clone_state().policy().version;
     let path = match *route {
         routes::END_RESTRICTION => route.of(&add_cap(running, name).await),
@@ -144,6 +150,14 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
     body["playbook"] = json!("restart-cart");
     body["duration"] = json!("1h");
     body["kind"] = json!("restart");
+    if *route == routes::MARK_CONCLUSION {
+        let found = fake::scenes::warning_against(&entry, "a test", "shop");
+        fake::scenes::publish_investigation(running, &found).await;
+        let started_at_ms = found.investigation.started_at.0;
+        let shown = format!(r#""started_at_ms":{started_at_ms}"#);
+        wait_for(running, "admin", &path_of(&routes::INCIDENT, team), &shown).await;
+        body["started_at_ms"] = json!(started_at_ms);
+    }
     body["wanted"] = json!({ "kind": "restart" });
     post_as(running, name, &path, &body).await
 }
@@ -212,6 +226,7 @@ async fn every_route_is_refused_below_its_role_by_the_dashboard_and_by_the_coord
             routes::ACCEPT,
             routes::ACCEPT_MANY,
             routes::CONFIRM_POST_MORTEM,
+            routes::MARK_CONCLUSION,
         ];
         assert_eq!(
             commands.is_empty(),

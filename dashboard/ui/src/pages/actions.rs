@@ -177,6 +177,7 @@ fn story(entry: Entry) -> AnyView {
                 evidence,
                 change(&entry),
                 progress(&entry),
+                crate::entry::advice(&entry),
                 buttons(&entry),
             ],
         ),

@@ -10,6 +10,7 @@ use crate::widgets::{
     block, capitalized, details, link, live, nothing, panel, paragraph, span, title,
 };
 use leptos::prelude::*;
+use picket_dashboard_api::ask::ModelRecord;
 use picket_dashboard_api::routes;
 use picket_dashboard_api::steering::RequestSwitch;
 use picket_dashboard_api::wire::{Agent, Gate, InvariantCount, Safety};
@@ -32,9 +33,35 @@ pub fn page() -> Vec<AnyView> {
     vec![
         title("", "Agents and policy"),
         content,
+        remote(
+            || routes::CONCLUSIONS.path.to_owned(),
+            Refresh::Periodically,
+            conclusions,
+        ),
         panel("Actions on request", vec![switch]),
         panel("Suggestions by models", vec![crate::suggesters::records()]),
     ]
+}
+
+fn conclusions(records: Vec<ModelRecord>) -> AnyView {
+    if records.is_empty() {
+        return nothing();
+    }
+    let rows = records.iter().map(|record| {
+        let counts = [record.conclusions, record.right, record.wrong];
+        let counts = counts.map(|count| span("", &count.to_string()));
+        [span("", &record.model)]
+            .into_iter()
+            .chain(counts)
+            .collect()
+    });
+    let headers = &["Model", "Conclusions", "Marked right", "Marked wrong"];
+    let note = "People mark a conclusion on its incident's page. The record earns no autonomy.";
+    let parts = vec![
+        table(headers, rows.collect(), ""),
+        paragraph("small quiet", note),
+    ];
+    panel("Conclusions by models", parts)
 }
 
 fn content(safety: &Safety) -> AnyView {

@@ -75,7 +75,10 @@ fn answer(answer: &Answer) -> AnyView {
         panel(&call(step), vec![text])
     });
     let mut parts = vec![
-        investigation("Answer", answer.investigation.as_ref()),
+        answer
+            .investigation
+            .as_ref()
+            .map_or_else(nothing, investigation),
         paragraph("quiet", &answer.notice),
     ];
     parts.extend(found);
@@ -93,11 +96,28 @@ fn call(step: &Step) -> String {
     format!("{tool}{}{failed}", arguments.collect::<String>())
 }
 
-/// Shows the cited steps with their results. The others open on request.
-pub fn investigation(heading: &str, investigation: Option<&Investigation>) -> AnyView {
-    let Some(one) = investigation else {
+fn investigation(one: &Investigation) -> AnyView {
+    let parts = vec![
+        paragraph("small quiet", &one.summary()),
+        paragraph("verbatim", &one.conclusion),
+        command(one),
+        paragraph("", &one.ending),
+        steps(one),
+    ];
+    panel("Answer", parts)
+}
+
+pub fn command(one: &Investigation) -> AnyView {
+    if one.command.is_empty() {
         return nothing();
-    };
+    }
+    let warning = "The model suggests this command. Check it before you run it.";
+    let command = paragraph("passage code", &one.command);
+    block("tight", vec![paragraph("quiet", warning), command])
+}
+
+/// Shows the cited steps with their results. The others open on request.
+pub fn steps(one: &Investigation) -> AnyView {
     let steps = (1..).zip(&one.steps).map(|(number, step)| {
         let text = paragraph("passage", &step.text);
         item(if one.citations.contains(&number) {
@@ -110,16 +130,5 @@ pub fn investigation(heading: &str, investigation: Option<&Investigation>) -> An
             )]
         })
     });
-    let mut parts = vec![
-        paragraph("small quiet", &one.summary()),
-        paragraph("verbatim", &one.conclusion),
-    ];
-    if !one.command.is_empty() {
-        let warning = "The model suggests this command. Check it before you run it.";
-        parts.push(paragraph("quiet", warning));
-        parts.push(paragraph("passage code", &one.command));
-    }
-    parts.push(paragraph("", &one.ending));
-    parts.push(list("rows", steps.collect(), ""));
-    panel(heading, parts)
+    list("rows", steps.collect(), "")
 }

@@ -8,8 +8,8 @@ use crate::sql::text_cell;
 use crate::{
     DecisionQuery, IncidentQuery, PageQuery, RecordBatch, RecordPage, RedactedAuditRecord,
     RunbookConfirmation, RunbookMetadata, ShadowedAction, Store, audit, baselines,
-    incident_matches_search, incident_parts, measures, paging, post_mortems, remedies_by_cause,
-    track_record,
+    incident_matches_search, incident_parts, investigations, measures, paging, post_mortems,
+    remedies_by_cause, track_record,
 };
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -154,6 +154,13 @@ impl<S: Store> StoreService<S> {
                 let found = post_mortems::best_matches(all, &query.search);
                 StoreResponse::PostMortems { found }
             }
+            StoreRequest::PutConclusionMark { mark } => {
+                investigations::put_mark(store, mark).await?;
+                StoreResponse::Accepted
+            }
+            StoreRequest::Conclusions { access } => StoreResponse::Conclusions {
+                by_model: investigations::count(store, access).await?,
+            },
             StoreRequest::Decision { id } => {
                 let mut items = paging::decisions_with_ids(store, vec![text_cell(id)]).await?;
                 items.truncate(1);

@@ -5,6 +5,7 @@ mod documents;
 mod faults;
 mod findings;
 mod history;
+mod investigations;
 mod owner;
 mod paging;
 mod postgres;

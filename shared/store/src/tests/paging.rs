@@ -23,6 +23,8 @@ pub async fn run_paging_suite(place: &str) {
     write_oversight_records(&owner).await;
     audit_shows_a_team_only_its_own(&owner).await;
     curves_and_track_record_are_read_back(&owner).await;
+    super::investigations::runs_are_counted_and_go_with_their_incident(&owner, &open_store(place))
+        .await;
 }
 
 /// Follows `next` to the end, and returns the ids and the number of requests.
@@ -164,12 +166,13 @@ fn evidence(after_ms: i64, line: &str) -> PodEvidence {
     }
 }
 
-/// Writes curves, evidence, a post-mortem, commands of users and a track record.
+/// Writes curves, evidence, a post-mortem, an investigation, commands of users and a track record.
 pub async fn write_oversight_records<S: Store>(owner: &StoreService<S>) {
     for one in [evidence(2, "token=hunter2"), evidence(1, "older")] {
         let batch = RecordBatch::from_pod_evidence(&[one]);
         owner.write(batch).await.unwrap();
     }
+    super::investigations::write_marked_investigation(owner).await;
     let curves = vec![recording(0..10), recording(5..20)];
     let answer = owner.answer(&StoreRequest::PutCurves { curves }).await;
     assert_eq!(answer, StoreResponse::Accepted);

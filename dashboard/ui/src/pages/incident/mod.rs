@@ -1,10 +1,11 @@
 //! One incident: what is broken, the repair, and then what proves it.
 
+mod conclusion;
 mod evidence;
 mod response;
 mod timeline;
 
-use super::{ask, post_mortem};
+use super::post_mortem;
 use crate::app::{allows, app};
 use crate::chart::{chart, time_scale};
 use crate::controls::{button, copy_button, options_of, or_none};
@@ -63,20 +64,20 @@ fn story(
         )
     };
     let mut repairs = vec![
-        next_step(&detail),
         cards(false),
+        conclusion::conclusion(&detail),
+        next_step(&detail),
         response::response(&detail),
         request::buttons(&detail.steering.requests, &incident.id, workload),
     ];
     // While the harm goes on, what a person can do matters more than what has ended.
-    repairs.insert(if incident.open { repairs.len() } else { 2 }, cards(true));
+    repairs.insert(if incident.open { repairs.len() } else { 3 }, cards(true));
     repairs.push(judgement(&detail));
     let proof = vec![
         curves(&detail),
         evidence::facts(&detail),
         evidence::pods(&incident.words),
         surroundings(&detail),
-        ask::investigation("Investigation", detail.investigation.as_ref()),
         evidence::kept_pods(&detail.pods),
     ];
     let record = vec![

@@ -1,0 +1,122 @@
+//! A model's conclusion on the incident's page and the approval's card, and people's marks of it.
+
+use super::pages::{get_as, post_as, wait_for};
+use super::roles::{call, start_with_teams};
+use super::*;
+use fake::scenes::{publish_investigation, warning_against};
+use picket_core::investigation::InvestigationEnd;
+use picket_dashboard_api::approvals::Approvals;
+use picket_dashboard_api::ask::ModelRecord;
+use picket_dashboard_api::incidents::IncidentDetail;
+use picket_dashboard_api::routes::{self, ROUTES};
+use picket_store::RecordBatch;
+use serde_json::json;
+
+#[tokio::test]
+async fn no_route_shows_a_conclusion_unless_the_reader_sees_all_that_the_model_read() {
+    let running = start_with_teams().await;
+    let entry = running.coordinator.entry("act-1");
+    for (also_read, is_shown) in [("shop", true), ("treasury", false)] {
+        let text = format!("A zeppelin is in {also_read}");
+        publish_investigation(&running, &warning_against(&entry, &text, also_read)).await;
+        running.mesh.record().await;
+        wait_for(&running, "admin", routes::APPROVALS.path, &text).await;
+        let mut showing = Vec::new();
+        for route in ROUTES.iter().filter(|route| !route.is_post) {
+            let (_, text) = call(&running, "shopper", route, 1).await;
+            showing.extend(text.contains("zeppelin").then_some(*route));
+        }
+        for route in [
+            routes::OVERVIEW,
+            routes::INCIDENT,
+            routes::ENTRY,
+            routes::POST_MORTEM,
+        ] {
+            assert_eq!(showing.contains(&route), is_shown, "{route:?}");
+        }
+        assert!(is_shown || showing.is_empty(), "{showing:?}");
+    }
+    // The shop's team will read what an admin confirms.
+    let (_, draft) = get_as(&running, "admin", &routes::POST_MORTEM.of("inc-1")).await;
+    assert!(!draft.contains("zeppelin"), "{draft}");
+    for (path, body) in [
+        (routes::CALL_TOOL.of("incident"), json!({ "id": "inc-1" })),
+        (
+            routes::ASK.of(""),
+            json!({ "question": "why did cart fail?" }),
+        ),
+    ] {
+        let (_, text) = post_as(&running, "clerk", &path, &body).await;
+        assert!(
+            text.contains("inc-1") && !text.contains("zeppelin"),
+            "{text}"
+        );
+    }
+    let (_, found) = get_as(&running, "shopper", "/api/incidents?q=zeppelin").await;
+    assert!(!found.contains("inc-1"), "{found}");
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_card_says_why_there_is_no_conclusion_and_then_warns() {
+    let running = start_with_teams().await;
+    let concluded = warning_against(&running.coordinator.entry("act-1"), "It leaks", "shop");
+    let mut queued = concluded.clone();
+    let run = &mut queued.investigation;
+    (run.conclusion, run.offer, run.end) = (None, None, InvestigationEnd::Queued);
+    for (found, awaited, warns) in [(queued, "is busy", false), (concluded, "It leaks", true)] {
+        publish_investigation(&running, &found).await;
+        let text = wait_for(&running, "admin", routes::APPROVALS.path, awaited).await;
+        for entry in serde_json::from_str::<Approvals>(&text).unwrap().entries {
+            let warning = entry
+                .advice
+                .map(|advice| advice.warning.contains("will do harm"));
+            assert_eq!(warning, (entry.id == "act-1").then_some(warns));
+        }
+    }
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn an_operator_marks_a_conclusion_that_only_the_store_has_and_changes_the_mark() {
+    let running = start_with_teams().await;
+    let found = warning_against(&running.coordinator.entry("act-1"), "It leaks", "shop");
+    let started_at_ms = found.investigation.started_at.0;
+    let batch = RecordBatch::from_investigations(&[found]);
+    running.store.write(batch).await.unwrap();
+    let mark = async |started_at_ms: i64, correct: bool| {
+        let body = json!({ "started_at_ms": started_at_ms, "correct": correct });
+        post_as(
+            &running,
+            "clerk",
+            &routes::MARK_CONCLUSION.of("inc-1"),
+            &body,
+        )
+        .await
+        .0
+    };
+    let records = async |user: &str| {
+        let (_, text) = get_as(&running, user, routes::CONCLUSIONS.path).await;
+        serde_json::from_str::<Vec<ModelRecord>>(&text).unwrap()
+    };
+    assert_eq!(mark(started_at_ms + 1, true).await, 409);
+    for correct in [true, false] {
+        assert_eq!(mark(started_at_ms, correct).await, 200);
+        let (_, text) = get_as(&running, "approver", &routes::INCIDENT.of("inc-1")).await;
+        let detail: IncidentDetail = serde_json::from_str(&text).unwrap();
+        let shown = detail.conclusion_mark.unwrap();
+        assert_eq!((shown.correct, shown.by.as_str()), (correct, "user:clerk"));
+        assert!(!detail.can_mark_conclusion);
+        let expected = ModelRecord {
+            model: "scripted".to_owned(),
+            conclusions: 1,
+            right: correct.into(),
+            wrong: (!correct).into(),
+        };
+        assert_eq!(records("clerk").await, [expected]);
+    }
+    assert_eq!(records("outsider").await, []);
+    // No mark reaches the coordinator, so none counts towards a phase.
+    assert_eq!(running.mesh.take_sent(), []);
+    running.shut_down().await;
+}
