@@ -54,6 +54,11 @@ pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> 
             body["tool_choice"] = json!({ "type": "none" });
         }
     }
+    // The API then caches up to the newest message. That pays only if a round follows, and the
+    // last round's `tool_choice` voids the cache. A gateway may refuse the parameter.
+    if settings.own && !request.tools.is_empty() && !request.must_answer {
+        body["cache_control"] = json!({ "type": "ephemeral" });
+    }
     if !tools.is_empty() {
         body["tools"] = tools.into();
     }

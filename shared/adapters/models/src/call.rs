@@ -2,7 +2,7 @@
 //! within one deadline.
 
 use super::key::ApiKey;
-use super::prices::{cost_micro_usd, reserved_micro_usd};
+use super::prices::{CachedTokens, cost_micro_usd, reserved_micro_usd};
 use super::{ModelSettings, anthropic, openai, responses, served};
 use picket_core::config::ReasonerProvider;
 use picket_core::opinion::{ModelReply, ModelRequest, ModelTurn, TokenUsage, UnusableReason};
@@ -26,6 +26,16 @@ const STATUS_OVERLOADED: u16 = 529;
 /// A gateway has stopped waiting, but the model may still complete the request.
 const STATUS_GATEWAY_TIMEOUT: u16 = 504;
 const ERROR_MESSAGE_CHARS_MAX: usize = 240;
+/// The types and codes of errors that mean an account without credit, or at its spending limit.
+/// They have the status of a rate limit, but a retry does not help.
+const NO_CREDIT_CODES: [&str; 6] = [
+    "insufficient_quota",
+    "credit_balance_exhausted",
+    "organization_spend_limit_exceeded",
+    "organization_usage_limit_exceeded",
+    "project_spend_limit_exceeded",
+    "enforced_spend_limit_reached",
+];
 /// A slow bus delays an answer by at most this time.
 const SETTLE_WAIT: Duration = Duration::from_secs(1);
 
@@ -37,6 +47,7 @@ pub(super) struct ModelEndpoint {
 /// The result of one HTTP request.
 struct Attempt {
     reply: ModelReply,
+    cached: CachedTokens,
     /// False if the model has certainly not run.
     may_be_billed: bool,
     is_transient: bool,
@@ -47,6 +58,7 @@ impl Attempt {
     fn billed(reply: ModelReply) -> Self {
         Self {
             reply,
+            cached: CachedTokens::default(),
             may_be_billed: true,
             is_transient: false,
             retry_after: None,
@@ -77,15 +89,11 @@ pub(super) fn reply_from(
 }
 
 impl ModelEndpoint {
-    /// Retries until the model responds, an error is permanent, or `deadline` passes. `cost` always
-    /// holds what the call has counted against the caps so far.
-    pub(super) async fn call(
-        &self,
-        request: &ModelRequest,
-        deadline: Instant,
-        cost: &AtomicU64,
-    ) -> ModelReply {
-        let reply = timeout_at(deadline, self.call_with_retries(request, deadline, cost)).await;
+    /// Retries until the model responds, an error is permanent, or `deadline` passes.
+    pub(super) async fn call(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
+        // What the call has counted against the caps, also if the deadline interrupts it.
+        let cost = AtomicU64::new(0);
+        let reply = timeout_at(deadline, self.call_with_retries(request, deadline, &cost)).await;
         ModelReply {
             cost_micro_usd: cost.load(Ordering::Relaxed),
             ..reply.unwrap_or_else(|_| failed(UnusableReason::TimedOut))
@@ -100,6 +108,7 @@ impl ModelEndpoint {
     ) -> ModelReply {
         let ModelSettings {
             budget,
+            model,
             price,
             draw,
             ..
@@ -123,7 +132,7 @@ impl ModelEndpoint {
             let earlier = cost.fetch_add(reserved, Ordering::Relaxed);
             let attempt = self.try_once(&body).await;
             let billed = match attempt.reply.usage {
-                Some(usage) => cost_micro_usd(*price, usage),
+                Some(usage) => cost_micro_usd(model, *price, usage, attempt.cached),
                 None if attempt.may_be_billed => reserved,
                 None => 0,
             };
@@ -168,21 +177,22 @@ impl ModelEndpoint {
             Ok(response) => response,
             Err(error) => {
                 return Attempt {
-                    reply: unreachable(&error),
                     may_be_billed: !error.is_connect(),
                     is_transient: true,
-                    retry_after: None,
+                    ..Attempt::billed(unreachable(&error))
                 };
             }
         };
         let status = response.status().as_u16();
         let read = picket_http::Response::read(response, RESPONSE_BYTES_MAX).await;
         if (200..=299).contains(&status) {
-            return Attempt::billed(match read {
-                Ok(response) if response.is_truncated => failed(UnusableReason::TooLong),
+            return match read {
+                Ok(response) if response.is_truncated => {
+                    Attempt::billed(failed(UnusableReason::TooLong))
+                }
                 Ok(response) => self.parse_reply(&response.body),
-                Err(error) => unreachable(&error),
-            });
+                Err(error) => Attempt::billed(unreachable(&error)),
+            };
         }
         let response = read.ok();
         let answer = response
@@ -193,6 +203,7 @@ impl ModelEndpoint {
             .await;
         Attempt {
             reply: failed(why),
+            cached: CachedTokens::default(),
             may_be_billed: status == STATUS_GATEWAY_TIMEOUT,
             is_transient,
             retry_after: response.and_then(|response| response.retry_after()),
@@ -236,18 +247,19 @@ impl ModelEndpoint {
         )
     }
 
-    fn parse_reply(&self, bytes: &[u8]) -> ModelReply {
-        match (serde_json::from_slice(bytes), self.settings.provider) {
-            (Ok(answer), ReasonerProvider::Anthropic) => {
-                anthropic::parse_reply(&self.settings.model, &answer)
-            }
-            (Ok(answer), _) if responses::is_used_by(&self.settings) => {
-                responses::parse_reply(&answer)
-            }
-            (Ok(answer), _) => openai::parse_reply(&answer),
-            (Err(_), _) => failed(UnusableReason::Malformed {
-                why: "the server's response is not JSON".to_owned(),
-            }),
+    fn parse_reply(&self, bytes: &[u8]) -> Attempt {
+        let Ok(answer) = serde_json::from_slice::<Value>(bytes) else {
+            let why = "the server's response is not JSON".to_owned();
+            return Attempt::billed(failed(UnusableReason::Malformed { why }));
+        };
+        let reply = match self.settings.provider {
+            ReasonerProvider::Anthropic => anthropic::parse_reply(&self.settings.model, &answer),
+            _ if responses::is_used_by(&self.settings) => responses::parse_reply(&answer),
+            _ => openai::parse_reply(&answer),
+        };
+        Attempt {
+            cached: CachedTokens::of(&answer["usage"]),
+            ..Attempt::billed(reply)
         }
     }
 
@@ -280,8 +292,7 @@ impl ModelEndpoint {
                 let why = self.explain_unknown_model().await.unwrap_or(why);
                 (UnusableReason::Rejected { why }, false)
             }
-            // A retry does not help if the account has no credit left.
-            429 | STATUS_OVERLOADED if code != "insufficient_quota" => {
+            429 | STATUS_OVERLOADED if !has_no_credit(&answer["error"]) => {
                 (UnusableReason::RateLimited, true)
             }
             408 | 500..=599 => (UnusableReason::Unavailable { why }, true),
@@ -322,6 +333,17 @@ fn sensitive_header(text: &str) -> reqwest::header::HeaderValue {
         .unwrap_or(reqwest::header::HeaderValue::from_static(""));
     value.set_sensitive(true);
     value
+}
+
+fn has_no_credit(error: &Value) -> bool {
+    [
+        &error["type"],
+        &error["code"],
+        &error["details"]["error_code"],
+    ]
+    .into_iter()
+    .filter_map(Value::as_str)
+    .any(|code| NO_CREDIT_CODES.contains(&code))
 }
 
 /// Returns the provider's error code.

@@ -1,5 +1,4 @@
-//! Implements [`ModelClient`] over HTTP. Each call runs as a separate task, and its reply is kept
-//! until a newer call evicts it.
+//! Implements [`ModelClient`] over HTTP.
 
 use super::budget::Budget;
 use super::call::{ModelEndpoint, failed};
@@ -8,16 +7,10 @@ use picket_core::action::Digest;
 use picket_core::config::{ModelPrice, ReasonerProvider};
 use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
 use picket_core::ports::ModelClient;
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-/// The maximum number of model calls, running or finished, that the client keeps. No new call
-/// starts while this many are running.
-const STORED_CALLS_MAX: usize = 64;
 /// The timeout for connecting to the model server. It is part of the call's overall deadline.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -57,19 +50,10 @@ pub struct ModelError {
     why: String,
 }
 
-#[derive(Clone)]
-struct StoredCall {
-    started_at: Instant,
-    reply: watch::Receiver<Option<ModelReply>>,
-    cost_micro_usd: Arc<AtomicU64>,
-}
-
-/// A model behind an HTTP API. Clones share their calls.
+/// A model behind an HTTP API.
 #[derive(Clone)]
 pub struct HttpModel {
     endpoint: Arc<ModelEndpoint>,
-    deadline: Duration,
-    calls: Arc<Mutex<BTreeMap<Digest, StoredCall>>>,
 }
 
 impl std::fmt::Debug for HttpModel {
@@ -106,14 +90,8 @@ impl HttpModel {
         }
         let http = builder.build().map_err(|e| failed(e.to_string()))?;
         Ok(Self {
-            deadline: settings.deadline,
             endpoint: Arc::new(ModelEndpoint { http, settings }),
-            calls: Arc::default(),
         })
-    }
-
-    fn calls(&self) -> MutexGuard<'_, BTreeMap<Digest, StoredCall>> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -122,68 +100,21 @@ impl ModelClient for HttpModel {
         &self.endpoint.settings.model
     }
 
-    fn begin(&self, key: &Digest, request: ModelRequest) {
-        let mut calls = self.calls();
-        if calls.contains_key(key) {
-            return;
-        }
-        if calls.len() >= STORED_CALLS_MAX {
-            let oldest = calls
-                .iter()
-                .filter(|(_, c)| c.reply.borrow().is_some())
-                .min_by_key(|(_, c)| c.started_at)
-                .map(|(k, _)| k.clone());
-            // No stored call has finished, so none can be evicted. The new call does not start, and
-            // `collect` reports it as unavailable.
-            let Some(oldest) = oldest else { return };
-            calls.remove(&oldest);
-        }
-        let (sender, reply) = watch::channel(None);
-        let started_at = Instant::now();
-        let cost = Arc::new(AtomicU64::new(0));
-        let cost_micro_usd = cost.clone();
-        calls.insert(
-            key.clone(),
-            StoredCall {
-                started_at,
-                reply,
-                cost_micro_usd,
-            },
-        );
-        let (endpoint, deadline) = (self.endpoint.clone(), started_at + self.deadline);
-        tokio::spawn(async move {
-            let reply = endpoint.call(&request, deadline, &cost).await;
-            record_call_outcome(&endpoint.settings.model, &reply, started_at.elapsed());
-            sender.send_replace(Some(reply));
+    async fn ask(&self, _key: &Digest, request: ModelRequest) -> ModelReply {
+        let endpoint = self.endpoint.clone();
+        // A task of its own settles the call's cost even if the caller stops waiting.
+        let call = tokio::spawn(async move {
+            let (started_at, settings) = (Instant::now(), &endpoint.settings);
+            let reply = endpoint
+                .call(&request, started_at + settings.deadline)
+                .await;
+            record_call_outcome(&settings.model, &reply, started_at.elapsed());
+            reply
         });
-    }
-
-    async fn collect(&self, key: &Digest, wait_ms: u64) -> Option<ModelReply> {
-        let lost = |why: &str| {
-            failed(UnusableReason::Unavailable {
-                why: why.to_owned(),
-            })
-        };
-        let Some(StoredCall {
-            started_at,
-            mut reply,
-            cost_micro_usd,
-        }) = self.calls().get(key).cloned()
-        else {
-            return Some(lost("too many calls are in flight"));
-        };
-        // The deadline applies even if the task is scheduled late.
-        let left = (started_at + self.deadline).saturating_duration_since(Instant::now());
-        let wait = left.min(Duration::from_millis(wait_ms));
-        match timeout(wait, reply.wait_for(Option::is_some)).await {
-            Ok(Ok(reply)) => reply.clone(),
-            Ok(Err(_)) => Some(lost("the call was abandoned")),
-            Err(_) if wait == left => Some(ModelReply {
-                cost_micro_usd: cost_micro_usd.load(Ordering::Relaxed),
-                ..failed(UnusableReason::TimedOut)
-            }),
-            Err(_) => None,
-        }
+        call.await.unwrap_or_else(|_| {
+            let why = "the call was abandoned".to_owned();
+            failed(UnusableReason::Unavailable { why })
+        })
     }
 }
 

@@ -1,9 +1,9 @@
 //! HTTP clients for language models: Anthropic's Messages API, OpenAI's Chat Completions API and
 //! compatible servers.
 //!
-//! A call runs in the background, ends within its deadline, and is retried only after transient
-//! errors. Every request is paid from one shared budget. Keys are sent only to the server, and its
-//! error messages are redacted, because they may echo the request.
+//! A call ends within its deadline, and is retried only after transient errors. Every request is
+//! paid from one shared budget. Keys are sent only to the server, and its error messages are
+//! redacted, because they may echo the request.
 
 mod anthropic;
 mod budget;

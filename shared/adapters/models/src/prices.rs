@@ -3,6 +3,7 @@
 
 use picket_core::config::{ModelPrice, Models};
 use picket_core::opinion::TokenUsage;
+use serde_json::Value;
 
 /// Name, list prices of input and output, and whether the model accepts a reasoning effort. Names
 /// must match exactly, because a successor can cost several times as much.
@@ -64,6 +65,26 @@ pub const ASSUMED_PRICE: ModelPrice = ModelPrice {
     output_usd_per_million: 75.0,
 };
 
+/// What a token from the provider's cache costs, as a share of the input price. The first prefix
+/// that fits counts. Other models get no discount.
+const CACHE_READ_SHARES: &[(&str, f64)] = &[
+    ("claude-fable-5-1", 0.025),
+    ("claude-opus-5-5", 0.05),
+    ("claude-3-haiku", 0.12),
+    ("claude", 0.1),
+    ("gpt-4o", 0.5),
+    ("gpt-4.1", 0.25),
+    ("gpt-5", 0.1),
+    ("gpt-6", 0.1),
+    ("o3-mini", 0.5),
+    ("o3", 0.25),
+    ("o4-mini", 0.25),
+];
+
+/// The same for a token that is written to the cache: at Anthropic, and from GPT-5.6 on. Earlier
+/// models write for free, and report no writes.
+const CACHE_WRITE_SHARE: f64 = 1.25;
+
 /// Bytes per input token, for reserving a call's cost. English prose averages four, but a request
 /// is JSON with many numbers and names.
 const BYTES_PER_TOKEN: usize = 2;
@@ -113,25 +134,87 @@ pub fn effort_of(model: &str, settings: &Models) -> Option<String> {
     }
 }
 
-/// Returns the cost of a call, rounded up.
-pub(super) fn cost_micro_usd(price: ModelPrice, usage: TokenUsage) -> u64 {
-    let input = price.input_usd_per_million * usage.input_tokens as f64;
-    (input + price.output_usd_per_million * usage.output_tokens as f64).ceil() as u64
+/// The input tokens of a call that the provider read from its cache, and that it wrote to it.
+#[derive(Copy, Clone, Debug, Default)]
+pub(super) struct CachedTokens {
+    read: u64,
+    written: u64,
 }
 
-/// Returns what is reserved for a request of this size.
+impl CachedTokens {
+    /// Reads the `usage` of a response of any of the three APIs.
+    pub(super) fn of(usage: &Value) -> Self {
+        let count = |anthropic: &str, openai: &str| {
+            let places = [
+                &usage[anthropic],
+                &usage["input_tokens_details"][openai],
+                &usage["prompt_tokens_details"][openai],
+            ];
+            places.into_iter().find_map(Value::as_u64).unwrap_or(0)
+        };
+        Self {
+            read: count("cache_read_input_tokens", "cached_tokens"),
+            written: count("cache_creation_input_tokens", "cache_write_tokens"),
+        }
+    }
+}
+
+/// Returns the cost of a call, rounded up.
+pub(super) fn cost_micro_usd(
+    model: &str,
+    price: ModelPrice,
+    usage: TokenUsage,
+    cached: CachedTokens,
+) -> u64 {
+    let mut shares = CACHE_READ_SHARES.iter();
+    let share = shares.find(|(prefix, _)| model.starts_with(prefix));
+    let plain = usage
+        .input_tokens
+        .saturating_sub(cached.read.saturating_add(cached.written));
+    let input = plain as f64
+        + cached.read as f64 * share.map_or(1.0, |(_, share)| *share)
+        + cached.written as f64 * CACHE_WRITE_SHARE;
+    let output = price.output_usd_per_million * usage.output_tokens as f64;
+    (price.input_usd_per_million * input + output).ceil() as u64
+}
+
+/// Returns what is reserved for a request of this size. The cache may have expired, and all of the
+/// request may be written to it.
 #[must_use]
 pub fn reserved_micro_usd(price: ModelPrice, bytes: usize, output_tokens_max: u32) -> u64 {
-    let usage = TokenUsage {
-        input_tokens: bytes.div_ceil(BYTES_PER_TOKEN) as u64,
-        output_tokens: output_tokens_max.into(),
-    };
-    cost_micro_usd(price, usage)
+    let input = bytes.div_ceil(BYTES_PER_TOKEN) as f64 * CACHE_WRITE_SHARE;
+    let output = price.output_usd_per_million * f64::from(output_tokens_max);
+    (price.input_usd_per_million * input + output).ceil() as u64
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Six rounds of 75,000 input tokens in all, of which none is found in the cache.
+    #[test]
+    fn default_caps_let_every_priced_model_finish_an_investigation() {
+        let settings = Models::default();
+        for (model, ..) in KNOWN_MODELS {
+            let price = price_of(model, &settings).unwrap();
+            let mut spent = 0;
+            for tokens in [6_250, 8_750, 11_250, 13_750, 16_250, 18_750] {
+                let bytes = usize::try_from(tokens * 4).unwrap();
+                let held = spent + reserved_micro_usd(price, bytes, settings.max_output_tokens);
+                let cap = settings.incident_cap_usd.min(settings.hour_cap_usd);
+                assert!(held as f64 <= cap * 1e6, "{model}: {held}");
+                let usage = TokenUsage {
+                    input_tokens: tokens,
+                    output_tokens: 1_000,
+                };
+                let cached = CachedTokens {
+                    read: 0,
+                    written: tokens,
+                };
+                spent += cost_micro_usd(model, price, usage, cached);
+            }
+        }
+    }
 
     #[test]
     fn matches_exact_names_and_prefers_the_configuration() {

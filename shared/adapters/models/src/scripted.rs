@@ -15,7 +15,6 @@ use tokio::sync::watch;
 
 /// A timeout that only a stalled test server reaches.
 pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(30);
-pub(super) const LONG_WAIT_MS: u64 = 40_000;
 pub(super) const CLAUDE_MODEL: &str = "claude-sonnet-5-6";
 
 pub(super) fn model_settings(
@@ -118,6 +117,7 @@ impl ScriptedServer {
         let router = axum::Router::new()
             .route("/v1/messages", post(handle_request))
             .route("/v1/chat/completions", post(handle_request))
+            .route("/v1/responses", post(handle_request))
             .with_state(state);
         tokio::spawn(async move { axum::serve(listener, router).await });
         Self {

@@ -4,7 +4,7 @@ mod conversations;
 mod spending;
 
 use super::scripted::{
-    CLAUDE_MODEL, LONG_TIMEOUT, LONG_WAIT_MS, RecordedRequest, ScriptedResponse, ScriptedServer,
+    CLAUDE_MODEL, LONG_TIMEOUT, RecordedRequest, ScriptedResponse, ScriptedServer,
     anthropic_response, claude_client, gpt_client, model_settings, ok_response, openai_response,
 };
 use super::{ApiKey, HttpModel, ModelSettings, anthropic, openai};
@@ -27,12 +27,7 @@ fn sample_request() -> ModelRequest {
 }
 
 async fn call_model(model: &HttpModel) -> ModelReply {
-    let key = Digest::of(b"call");
-    model.begin(&key, sample_request());
-    model
-        .collect(&key, LONG_WAIT_MS)
-        .await
-        .expect("the deadline is shorter than the wait")
+    model.ask(&Digest::of(b"call"), sample_request()).await
 }
 
 fn header_value(seen: &RecordedRequest, name: &str) -> String {
@@ -264,6 +259,16 @@ async fn permanent_errors_are_not_retried_and_show_no_secret() {
             "status 429 insufficient_quota",
         ),
         (
+            429,
+            json!({ "error": { "type": "insufficient_quota", "code": "new_reason", "message": "Add credits" } }),
+            "status 429 new_reason: Add credits",
+        ),
+        (
+            429,
+            json!({ "error": { "type": "rate_limit_error", "message": "Monthly limit", "details": { "error_code": "enforced_spend_limit_reached" } } }),
+            "status 429 rate_limit_error: Monthly limit",
+        ),
+        (
             400,
             json!({ "error": { "type": "say sk-planted-key", "code": null } }),
             "status 400",
@@ -378,31 +383,6 @@ async fn reports_unusable_responses() {
         call_model(&HttpModel::new(settings).unwrap()).await.text,
         Err(UnusableReason::Unavailable { .. })
     ));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn deduplicates_calls_and_polls_without_blocking() {
-    let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
-    let model = gpt_client(&server, LONG_TIMEOUT);
-    let key = Digest::of(b"call");
-    model.begin(&key, sample_request());
-    model.begin(&key, sample_request());
-    server.wait_for_requests(1).await;
-    assert_eq!(model.collect(&key, 0).await, None);
-    assert!(matches!(
-        model
-            .collect(&Digest::of(b"another"), 0)
-            .await
-            .unwrap()
-            .text,
-        Err(UnusableReason::Unavailable { .. })
-    ));
-    let short = gpt_client(&server, Duration::from_millis(300));
-    assert_eq!(call_model(&short).await.text, Err(UnusableReason::TimedOut));
-    assert!(
-        server.recorded_requests().len() <= 2,
-        "each client should send at most one request"
-    );
 }
 
 #[tokio::test]

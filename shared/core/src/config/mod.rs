@@ -155,7 +155,7 @@ section! {
 section! {
     /// Diagnosis of incidents.
     Diagnostics {
-        /// The reasoner: `evidence` (built in), `anthropic` or `openai`.
+        /// The API of the model that investigates: `anthropic`, `openai`, or `evidence` for no model.
         llm_provider: ReasonerProvider = ReasonerProvider::Evidence,
         /// The name of the model. If the provider does not offer it, Picket lists the available
         /// models and diagnoses without one.
@@ -171,11 +171,11 @@ section! {
     }
 }
 
-/// The reasoner that diagnoses incidents.
+/// The API of a language model.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ReasonerProvider {
-    /// The built-in evidence reasoner.
+    /// No model; the built-in reasoner works alone.
     Evidence,
     /// Anthropic's API.
     Anthropic,
@@ -228,8 +228,8 @@ pub enum Compression {
 section! {
     /// Validation of diagnoses.
     Validation {
-        /// A second model that answers independently of the first. If empty, a diagnosis is only
-        /// checked against the service graph and the evidence.
+        /// A second model that investigates without seeing the first one's answer; empty for none.
+        /// If the two disagree, people see both, and nothing is suggested.
         second_opinion_model: String = String::new(),
         /// Provider of the second model. By default, names that start with `claude` use Anthropic's
         /// API and all others an OpenAI-compatible one.

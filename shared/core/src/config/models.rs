@@ -19,7 +19,7 @@ pub struct Models {
     pub hour_cap_usd: f64,
     /// Spending cap per incident or question, in US dollars.
     pub incident_cap_usd: f64,
-    /// How long an answer is reused for later incidents with the same evidence; `0s` for never.
+    /// How long a conclusion is reused for matching incidents; `0s` for never.
     pub cache_ttl: Span,
     /// Prices by model name. A trailing `*` matches any suffix. A model without a configured or
     /// built-in price is assumed to be expensive.
@@ -39,7 +39,7 @@ impl Default for Models {
             deadline: Span::from_s(60),
             max_output_tokens: 4096,
             hour_cap_usd: 5.0,
-            incident_cap_usd: 1.0,
+            incident_cap_usd: 2.0,
             cache_ttl: Span::from_s(24 * 3600),
             prices: BTreeMap::new(),
             effort: BTreeMap::new(),
@@ -53,13 +53,16 @@ impl Default for Models {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct InvestigationSettings {
-    /// Whether the configured model investigates incidents that the reasoner cannot explain, and
-    /// answers questions.
+    /// Whether the configured model investigates what reaches a person, and answers questions.
     pub enabled: bool,
     /// Maximum number of tool calls; 1 to 50.
     pub max_tool_calls: u32,
     /// Maximum duration; at most 30m.
     pub deadline: Span,
+    /// True for `picket up --model`: problems that predate the start are investigated too, although
+    /// they do not page. No file can set it.
+    #[serde(skip)]
+    pub covers_existing: bool,
 }
 
 impl Default for InvestigationSettings {
@@ -68,6 +71,7 @@ impl Default for InvestigationSettings {
             enabled: true,
             max_tool_calls: 12,
             deadline: Span::from_s(180),
+            covers_existing: false,
         }
     }
 }
@@ -161,7 +165,7 @@ pub fn provider_of(model: &str) -> ReasonerProvider {
     }
 }
 
-/// An agent proposes nothing for an incident while it waits for a model.
+/// A longer call would use up the time of a whole investigation.
 const DEADLINE_MAX_MS: i64 = 300_000;
 const DEADLINE_MIN_MS: i64 = 1_000;
 /// A higher spending limit is rejected, because it is probably a typing error.

@@ -72,7 +72,7 @@ async fn anthropic_gets_its_reasoning_back_after_an_unchanged_beginning() {
     calling["content"] = blocks.clone();
     let mut answering = anthropic_response("", "end_turn");
     answering["content"] = json!([blocks[0], { "type": "text", "text": "{}" }]);
-    let (calls, [first, mut second]) = converse(
+    let (calls, [mut first, mut second]) = converse(
         ReasonerProvider::Anthropic,
         CLAUDE_MODEL,
         true,
@@ -97,6 +97,8 @@ async fn anthropic_gets_its_reasoning_back_after_an_unchanged_beginning() {
             json!({ "role": "user", "content": results })
         ]
     );
+    let caching = first.as_object_mut().unwrap().remove("cache_control");
+    assert_eq!(caching, Some(json!({ "type": "ephemeral" })));
     let choice = second.as_object_mut().unwrap().remove("tool_choice");
     assert_eq!((choice, second), (Some(json!({ "type": "none" })), first));
 }

@@ -76,6 +76,32 @@ async fn counts_what_the_provider_may_have_billed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn counts_reads_and_writes_of_the_providers_cache_at_their_prices() {
+    let details = json!({ "cached_tokens": 800, "cache_write_tokens": 100 });
+    let of_claude = json!({
+        "input_tokens": 100, "cache_read_input_tokens": 800, "cache_creation_input_tokens": 100,
+        "output_tokens": 0,
+    });
+    let of_chat =
+        json!({ "prompt_tokens": 1000, "prompt_tokens_details": details, "completion_tokens": 0 });
+    let of_responses =
+        json!({ "input_tokens": 1000, "input_tokens_details": details, "output_tokens": 0 });
+    for (model, usage, read) in [
+        (CLAUDE_MODEL, of_claude, 80),
+        ("gpt-5.6", of_chat.clone(), 80),
+        ("gpt-6.2-sol", of_responses, 80),
+        ("unknown", of_chat, 800),
+    ] {
+        let response = json!({ "usage": usage });
+        let server = ScriptedServer::start(move |_, _| ok_response(&response)).await;
+        let provider = picket_core::config::provider_of(model);
+        let settings = model_settings(provider, &server.address, model, LONG_TIMEOUT);
+        let reply = call_model(&HttpModel::new(settings).unwrap()).await;
+        assert_eq!(reply.cost_micro_usd, 3 * (100 + read + 125), "{model}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn running_calls_of_several_clients_cannot_exceed_a_cap_together() {
     for (accounts, allowed, refusal) in [
         (1, 2, UnusableReason::IncidentSpent),
