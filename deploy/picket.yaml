@@ -18,6 +18,11 @@ mesh:
       write_token_file: /etc/picket/secrets/main-write.token
       ingest_token_file: /etc/picket/secrets/main-ingest.token
       read_logs: true # docs/guides/logs.md
+# To let a model investigate, put its key into deploy/secrets/model.key (docs/guides/models.md):
+# diagnostics:
+#   llm_provider: anthropic
+#   model: claude-sonnet-5-6
+#   models: { anthropic: { api_key_file: /etc/picket/secrets/model.key } }
 # To share a lock with other automation, in addition to the coordinator's leases (docs/guides/locks.md):
 # orchestration:
 #   distributed_locks:

@@ -3,6 +3,7 @@
 pub mod config_file;
 pub(crate) mod exploit_files;
 pub mod in_cluster;
+pub mod model_choice;
 pub mod models;
 pub mod placement;
 pub mod prometheus;

@@ -3,26 +3,14 @@
 use anyhow::Context as _;
 use picket_core::config::{Config, ModelServer, Models, ReasonerProvider, provider_of};
 use picket_core::ports::Bus;
-use picket_diagnosis::model::{AnswerCache, ModelPanel};
 use picket_models::{
     ASSUMED_PRICE, ApiKey, Budget, HttpModel, ModelSettings, effort_of, price_of,
     reserved_micro_usd,
 };
 use std::time::Duration;
 
-/// About the size of the smallest request for a diagnosis.
+/// About the size of the smallest request of an investigation.
 const SMALL_REQUEST_BYTES: usize = 6000;
-
-/// Returns a semantic cache that counts its hits and the cost that they save.
-#[must_use]
-pub fn build_answer_cache(config: &Config) -> AnswerCache {
-    AnswerCache::new(config.diagnostics.models.cache_ttl.ms(), |hit| {
-        let labels = [("model", hit.model.to_owned())];
-        metrics::counter!("picket_model_cache_hits_total", &labels).increment(1);
-        metrics::counter!("picket_model_cache_saved_micro_usd_total", &labels)
-            .increment(hit.micro_usd);
-    })
-}
 
 /// Returns the configured model, and then the one for a second opinion. A model is left out with a
 /// warning if its provider needs a key that is not set. `variable` reads environment variables.
@@ -34,26 +22,11 @@ pub fn build_models(
     bus: &(impl Bus + Clone + 'static),
     variable: impl Fn(&str) -> Option<String>,
 ) -> anyhow::Result<Vec<HttpModel>> {
-    Ok(build_model_panel(config, bus, 0, variable)?.models)
-}
-
-/// Returns the models of an agent, like [`build_models`]. `interval_ms` is the agent's interval in
-/// real time. It is subtracted from the deadline, because the agent only uses an answer at its next
-/// step.
-///
-/// # Errors
-/// See [`build_models`].
-pub fn build_model_panel(
-    config: &Config,
-    bus: &(impl Bus + Clone + 'static),
-    interval_ms: u64,
-    variable: impl Fn(&str) -> Option<String>,
-) -> anyhow::Result<ModelPanel<HttpModel>> {
     let settings = &config.diagnostics.models;
     let budget = Budget::new(bus.clone(), settings, rand::random::<f64>);
     let mut models = Vec::new();
     for model in configured_models(config) {
-        let Some(client) = model.client(budget.clone(), interval_ms, &variable)? else {
+        let Some(client) = model.client(budget.clone(), &variable)? else {
             let (key, variable) = (model.key, model.key_variable());
             tracing::warn!(
                 model = model.name,
@@ -67,13 +40,7 @@ pub fn build_model_panel(
         }
         models.push(client);
     }
-    // The agent does not wait for a model. It checks for answers in its next step.
-    Ok(ModelPanel {
-        models,
-        output_tokens_max: settings.max_output_tokens,
-        wait_ms: 0,
-        compressor: None,
-    })
+    Ok(models)
 }
 
 /// A model that the configuration names.
@@ -93,6 +60,10 @@ impl ConfiguredModel<'_> {
         }
     }
 
+    pub fn address(&self) -> &str {
+        self.server().address(self.provider)
+    }
+
     pub fn key_variable(&self) -> &str {
         self.server().key_variable(self.provider)
     }
@@ -107,7 +78,6 @@ impl ConfiguredModel<'_> {
     pub fn client(
         &self,
         budget: Budget,
-        interval_ms: u64,
         variable: impl Fn(&str) -> Option<String>,
     ) -> anyhow::Result<Option<HttpModel>> {
         let (server, provider) = (self.server(), self.provider);
@@ -135,9 +105,7 @@ impl ConfiguredModel<'_> {
             price: price_of(self.name, self.settings).unwrap_or(ASSUMED_PRICE),
             budget,
             redact: |text| picket_core::redact::RedactedProse::new(text).into(),
-            deadline: Duration::from_millis(
-                deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2),
-            ),
+            deadline: Duration::from_millis(deadline_ms),
             draw: rand::random::<f64>,
         })?))
     }
@@ -250,7 +218,7 @@ mod tests {
                 .unwrap()
                 .starts_with("the price is unknown")
         );
-        config.diagnostics.models.max_output_tokens = 16_000;
+        config.diagnostics.models.max_output_tokens = 32_000;
         assert!(
             problem(&config)
                 .unwrap()

@@ -2,6 +2,7 @@
 //! user's configuration file and laid over it at each load, so that Picket never rewrites that file.
 
 use crate::commands::local_mesh::write_secret;
+use crate::setup::model_choice::ModelChoice;
 use anyhow::Context as _;
 use picket_core::config::{Cluster, Config};
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,8 @@ pub struct Placement {
     /// The `namespaces` and `prometheus_url` that an earlier release left in the user's file. They
     /// were the options of its last start, and are no edits.
     pub left_over: (Vec<String>, String),
+    #[serde(default)]
+    pub model: ModelChoice,
 }
 
 impl Placement {
@@ -65,6 +68,7 @@ impl Placement {
 
     /// Replaces the keys that `picket up` sets. All others keep the user's values.
     pub fn apply(&self, config: &mut Config) {
+        self.model.apply(config);
         let mesh = &mut config.mesh;
         mesh.pki_dir = self.path("pki");
         mesh.data_dir = self.path("data");

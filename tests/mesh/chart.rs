@@ -116,6 +116,25 @@ fn chart_that_cannot_see_the_cluster_reads_logs_only_on_request() {
 
 #[test]
 #[ignore = "needs helm"]
+fn name_of_a_model_turns_it_on_and_only_its_callers_get_the_key() {
+    for (name, provider, callers) in [
+        ("", None, &[][..]),
+        ("claude-x", Some("anthropic"), &["agent", "dashboard"][..]),
+        ("gpt-x", Some("openai"), &["agent", "dashboard"][..]),
+    ] {
+        let objects = render(&[&format!("--set=model.name={name}")]);
+        let config: Value = serde_saphyr::from_str(&config_file(&objects, "picket.yaml")).unwrap();
+        assert_eq!(config["diagnostics"]["llm_provider"].as_str(), provider);
+        let mut pods = pods(&objects);
+        pods.retain(|_, pod| pod.to_string().contains("picket-models"));
+        assert_eq!(Vec::from_iter(pods.into_keys()), callers);
+        let limits_egress = |one: &Value| texts(&one["spec"]["policyTypes"]).contains(&"Egress");
+        assert!(!objects.iter().any(limits_egress));
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn wrong_values_are_refused_with_advice() {
     assert_fails(&mut helm(&["template", CHART]), "cargo xtask image");
     for (value, reason) in [

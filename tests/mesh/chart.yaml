@@ -1,5 +1,6 @@
 # Values that turn on every part of the chart, on top of values-ha.yaml.
 writes: { enabled: true }
+model: { name: claude-sonnet-5-6 }
 cluster: { name: eu-1 }
 store: { url: "postgresql://picket@db/picket", existingSecret: db }
 hub: { address: "hub.example:443", service: { type: NodePort, port: 443, nodePort: 30443 } }

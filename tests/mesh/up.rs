@@ -69,6 +69,43 @@ async fn up_admits_only_the_printed_link_and_its_own_commands() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
+async fn up_prints_the_models_conclusion_under_an_old_problem() {
+    let answer = json!({
+        "found": true, "cause": "A migration is missing.", "command": "kubectl -n lab logs broken",
+        "quotations": [{ "step": 1, "text": "no such table: orders" }],
+    });
+    let message = json!({ "content": answer.to_string() });
+    let reply = json!({ "choices": [{ "message": message, "finish_reason": "stop" }] });
+    let route = axum::routing::post(axum::Json(reply));
+    let server = crate::scripted::serve(axum::Router::new().route("/v1/chat/completions", route));
+    let url = format!("http://{}/v1", server.await);
+    let model = ["--model", "scripted", "--model-url", &url];
+    let pod = crashing_pod("broken", "2026-01-05T08:00:00Z", &json!([]));
+    let up = UpRun::start_with(vec![pod], &model).await;
+    let has_conclusion = |text: &str| {
+        let lines = text.split_once("lab/Pod/broken").unwrap_or_default().1;
+        lines.contains(">> Cause: A migration is missing.")
+            && lines.contains(">> The model's command, unchecked: kubectl -n lab logs broken")
+    };
+    let printed = async || has_conclusion(&up.output_text("out")).then_some(());
+    up.wait_until("a conclusion", Duration::from_secs(90), printed)
+        .await;
+    let notice = format!("Model: scripted at {url}");
+    assert!(up.output_text("err").starts_with(&notice));
+
+    let printed = crate::run::run_successfully(up.once().args(model));
+    assert!(has_conclusion(&printed), "{printed}");
+    // The next run must ask again, and not show the conclusion of the last.
+    let nowhere = format!("{url}/nowhere");
+    let printed = crate::run::run_successfully(up.once().args(&model[..3]).arg(nowhere));
+    assert!(
+        printed.contains(">> No conclusion from scripted") && printed.contains("status 404"),
+        "{printed}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn up_shows_cluster_problems_on_the_dashboard() {
     let up = UpRun::start(vec![crashing_pod(
         "broken",

@@ -8,8 +8,8 @@ use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
 use serde_json::{Value, json};
-use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -42,6 +42,17 @@ pub async fn serve_simulated_cluster(objects: Vec<Value>) -> (Arc<Mutex<SimClust
     (cluster, kubeconfig.to_string())
 }
 
+/// Keeps all files in the folder, which has the kubeconfig and no embedding model.
+fn up_in(folder: &Path) -> Command {
+    let mut up = picket();
+    up.args(["up", "--kubeconfig"])
+        .arg(folder.join("config"))
+        .env("XDG_DATA_HOME", folder.join("data"))
+        .env("XDG_CACHE_HOME", folder.join("cache"))
+        .env_remove("PICKET_MODEL_DIR");
+    up
+}
+
 /// A running `picket up`. Dropping the value stops it.
 pub struct UpRun {
     child: Mutex<Child>,
@@ -55,6 +66,11 @@ pub struct UpRun {
 impl UpRun {
     /// Starts `picket up` on a simulated cluster with additional objects.
     pub async fn start(objects: Vec<Value>) -> Self {
+        Self::start_with(objects, &[]).await
+    }
+
+    /// Same as [`Self::start`], with further options.
+    pub async fn start_with(objects: Vec<Value>, options: &[&str]) -> Self {
         _ = rustls::crypto::ring::default_provider().install_default();
         let (cluster, access) = serve_simulated_cluster(objects).await;
         // Two runs would compete for the ports that `picket up` prefers.
@@ -66,13 +82,9 @@ impl UpRun {
         std::fs::write(&kubeconfig, access).unwrap();
         let listen = format!("127.0.0.1:{}", free_port());
         let log = |name: &str| std::fs::File::create(folder.path().join(name)).unwrap();
-        let child = picket()
-            .args(["up", "--listen", &listen, "--kubeconfig"])
-            .arg(&kubeconfig)
-            // Keep all files in the test's folder. It contains no embedding model.
-            .env("XDG_DATA_HOME", folder.path().join("data"))
-            .env("XDG_CACHE_HOME", folder.path().join("cache"))
-            .env_remove("PICKET_MODEL_DIR")
+        let child = up_in(folder.path())
+            .args(["--listen", &listen])
+            .args(options)
             // An application's database, which must not become the store.
             .env(
                 "DATABASE_URL",
@@ -91,6 +103,13 @@ impl UpRun {
             listen,
             _ports: guard,
         }
+    }
+
+    /// Returns `picket up --once` for the same cluster and folder.
+    pub fn once(&self) -> Command {
+        let mut once = up_in(self.folder.path());
+        once.arg("--once");
+        once
     }
 
     /// Creates an object in the cluster.

@@ -40,6 +40,13 @@ join:
   # A Secret with the key `token`, instead of the value above.
   existingSecret: ""
 
+# The language model that investigates whatever reaches a person (docs/guides/models.md). Set it in the hub.
+model:
+  # Empty for none. A name that starts with `claude` is Anthropic's, and any other OpenAI's.
+  name: ""
+  # A Secret with the key ANTHROPIC_API_KEY or OPENAI_API_KEY. Only the agents and the dashboard get it.
+  existingSecret: picket-models
+
 # The URL that receives the text of all pages by HTTP POST. For routes and resolutions, use notifier.channels.
 pageUrl: ""
 # The URL of a dead man's switch. Picket calls it every minute while it could page (docs/guides/monitoring.md).

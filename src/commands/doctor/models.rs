@@ -26,7 +26,7 @@ async fn check_model(model: &ConfiguredModel<'_>) -> CheckResult {
     let name = format!("model {}", model.name);
     // The doctor changes nothing and must work without the bus, so it has a budget of its own.
     let budget = Budget::new(InMemoryBus::default(), model.settings, || 0.0);
-    let client = match model.client(budget, 0, |name| std::env::var(name).ok()) {
+    let client = match model.client(budget, |name| std::env::var(name).ok()) {
         Ok(Some(client)) => client,
         Ok(None) => {
             let found = format!("not tested: {} is not set", model.key_variable());
@@ -75,34 +75,30 @@ async fn check_model(model: &ConfiguredModel<'_>) -> CheckResult {
             .await;
         cost_micro_usd += reply.cost_micro_usd;
         if let Some(found) = context_problem(&reply) {
-            let advice =
-                "give it a context of at least 8,192 tokens, for Ollama with OLLAMA_CONTEXT_LENGTH";
+            let advice = "give it a context of at least 32,768 tokens, for Ollama with OLLAMA_CONTEXT_LENGTH";
             return CheckResult::warning(name, found, advice);
         }
     }
-    // A second opinion needs no tools.
-    if !model.key.contains("second_opinion") {
-        let tool = picket_core::opinion::ToolDefinition {
-            name: "nothing".to_owned(),
-            description: "Does nothing.".to_owned(),
-            schema: json!({"type": "object", "properties": {}}),
-        };
-        let request = ModelRequest {
-            tools: vec![tool],
-            ..request
-        };
-        let reply = client
-            .ask(&Digest::of(b"doctor with a tool"), request)
-            .await;
-        cost_micro_usd += reply.cost_micro_usd;
-        if let Err(why) = reply.text {
-            let found = format!("answers, but not if it is offered a tool: {why}");
-            return CheckResult::failed(
-                name,
-                found,
-                "investigations and questions need a model that can call tools",
-            );
-        }
+    let tool = picket_core::opinion::ToolDefinition {
+        name: "nothing".to_owned(),
+        description: "Does nothing.".to_owned(),
+        schema: json!({"type": "object", "properties": {}}),
+    };
+    let request = ModelRequest {
+        tools: vec![tool],
+        ..request
+    };
+    let reply = client
+        .ask(&Digest::of(b"doctor with a tool"), request)
+        .await;
+    cost_micro_usd += reply.cost_micro_usd;
+    if let Err(why) = reply.text {
+        let found = format!("answers, but not if it is offered a tool: {why}");
+        return CheckResult::failed(
+            name,
+            found,
+            "investigations and questions need a model that can call tools",
+        );
     }
     let usd = cost_micro_usd as f64 / 1e6;
     let found = format!("answered in {seconds:.1} s for {usd:.4} US dollars");

@@ -2,6 +2,7 @@
 //! because there is no actuator.
 
 use super::UpOptions;
+use super::conclusions::Conclusions;
 use super::prometheus::{SearchResult, find};
 use super::settings::UserSettings;
 use crate::commands::local_mesh::{
@@ -19,7 +20,7 @@ use picket_core::config::Cluster;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::signal::sanitize_subject_token;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
-use picket_nats::server;
+use picket_nats::{JetStreamBus, server};
 use std::fs::{File, Permissions, TryLockError};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -32,11 +33,16 @@ const INGEST_TOKEN_FILE: &str = "ingest.token";
 const PROMETHEUS_TIMEOUT_MS: u64 = 5_000;
 /// Time in which the bus must start. It reads its files first.
 const BUS_START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The report must not wait for a bus that hangs.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The Picket processes that `picket up` has started for one cluster.
 pub struct LocalMesh {
     supervisor: Supervisor,
-    /// The link that opens the dashboard.
+    pub wiring: Wiring,
+    bus: JetStreamBus,
+    pub conclusions: Conclusions,
+    /// The link that opens the dashboard; empty with `--once`.
     pub page: String,
     /// File with the Collector configuration for sending telemetry to this mesh.
     pub collector_file: PathBuf,
@@ -70,7 +76,7 @@ pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
 
 /// Returns the cluster name for a context. Cloud providers use paths as context names, and the last
 /// part is the cluster's name.
-fn cluster_name(context: &str) -> String {
+pub fn cluster_name(context: &str) -> String {
     sanitize_subject_token(context.rsplit('/').next().unwrap_or(context))
 }
 
@@ -208,26 +214,43 @@ fn lock_folder(folder: &Path) -> anyhow::Result<File> {
     }
 }
 
+/// Creates the folder and returns its lock.
+fn prepare_folder(folder: &Path, starts_empty: bool) -> anyhow::Result<File> {
+    let failed = || format!("{}: cannot be created", folder.display());
+    std::fs::create_dir_all(folder).with_context(failed)?;
+    let lock = lock_folder(folder)?;
+    for part in ["data", "logs", "pids"].map(|part| folder.join(part)) {
+        if starts_empty && part.exists() {
+            std::fs::remove_dir_all(&part).with_context(failed)?;
+        }
+        std::fs::create_dir_all(part).with_context(failed)?;
+    }
+    Ok(lock)
+}
+
 impl LocalMesh {
-    /// Starts all components.
+    /// Starts all components. With `--once`, it starts those that a model needs, on empty data in a
+    /// folder of their own, so that no conclusion is old and another `picket up` may run meanwhile.
     ///
     /// # Errors
     /// Returns an error if nats-server is not installed or a component does not start.
     pub async fn start(context: &str, options: &UpOptions) -> anyhow::Result<Self> {
         server::check_installed()?;
         let name = cluster_name(context);
-        let folder = data_folder_for_context(context)?;
-        for part in ["data", "logs", "pids"] {
-            std::fs::create_dir_all(folder.join(part))
-                .with_context(|| format!("{}: cannot be created", folder.display()))?;
+        let mut folder = data_folder_for_context(context)?;
+        let mut settings = UserSettings::open(&folder, &name)?;
+        if options.once {
+            folder.push("once");
         }
-        let lock = lock_folder(&folder)?;
+        let lock = prepare_folder(&folder, options.once)?;
         let ingest_token_file = ensure_credentials(&folder, &name)?.display().to_string();
-        let settings = UserSettings::open(&folder, &name)?;
         let mut options = options.clone();
         options.prometheus = options.prometheus.or_else(|| settings.prometheus_url());
         if options.namespace.is_empty() {
             options.namespace = settings.namespaces().unwrap_or_default();
+        }
+        if options.once {
+            settings = settings.for_one_run(&folder)?;
         }
         let mut prometheus = choose_prometheus(context, &options).await;
         let kubeconfig = options
@@ -247,7 +270,7 @@ impl LocalMesh {
             ..Cluster::default()
         };
         let wiring = Wiring {
-            config: settings.place(cluster, &options.listen.to_string())?,
+            config: settings.place(cluster, &options.listen.to_string(), options.model)?,
             clock: RunClock::real(),
         };
         if wiring.config.store.url.is_empty() && std::env::var_os(DATABASE_VARIABLE).is_some() {
@@ -283,43 +306,54 @@ impl LocalMesh {
         supervisor.start("coordinator-1", &["coordinator", "--id", "1"])?;
         wait_for_leader(&wiring.coordinator_client(&Principal::Human(DASHBOARD_USER.into()))?)
             .await?;
-        wait_for_bus(&wiring).await?;
+        let bus = wait_for_bus(&wiring).await?;
         supervisor.start("observer", &["observer", "--cluster", &name])?;
+        supervisor.start("agents", &["agent"])?;
+        let mut mesh = Self {
+            supervisor,
+            wiring,
+            bus,
+            conclusions: Conclusions::default(),
+            page: String::new(),
+            collector_file: folder.join("collector.yaml"),
+            sdk_file: folder.join("sdk.env"),
+            remote_write_file: folder.join("remote_write.yaml"),
+            metrics: prometheus.message,
+            _lock: lock,
+        };
+        if !options.once {
+            mesh.serve(&folder)?;
+        }
+        Ok(mesh)
+    }
+
+    /// Starts the components that people and senders of telemetry talk to.
+    fn serve(&mut self, folder: &Path) -> anyhow::Result<()> {
+        let (supervisor, wiring) = (&mut self.supervisor, &self.wiring);
         // The user may have edited the configuration.
         for role in wiring.config.roles_beside_dashboard() {
             ensure_certificate(wiring.pki_dir(), &role)?;
             let command = role.to_string();
             supervisor.start(&command, &[command.as_str()])?;
         }
-        let page = crate::roles::dashboard::link::ensure(&wiring)?.url;
+        self.page = crate::roles::dashboard::link::ensure(wiring)?.url;
         supervisor.start("dashboard", &["dashboard", "--person", DASHBOARD_USER])?;
         supervisor.start("gateway", &["gateway"])?;
-        supervisor.start("agents", &["agent"])?;
-        set_default_mesh(&folder)?;
-        let (collector_file, sdk_file) = (folder.join("collector.yaml"), folder.join("sdk.env"));
-        let ingest_token = picket_files::read_text(folder.join(INGEST_TOKEN_FILE))?;
-        let (gateway, ingest_token) = (&wiring.config.mesh.otlp_http_listen, ingest_token.trim());
-        write_secret(&collector_file, &collector_config(gateway, ingest_token))?;
-        write_secret(&sdk_file, &sdk_variables(gateway, ingest_token))?;
-        let remote_write_file = folder.join("remote_write.yaml");
-        write_secret(
-            &remote_write_file,
-            &remote_write_config(
-                gateway,
-                ingest_token,
-                &wiring.config.detection.request_metrics,
-                &wiring.config.detection.queue_metrics,
-            ),
-        )?;
-        Ok(Self {
-            supervisor,
-            page,
-            collector_file,
-            sdk_file,
-            remote_write_file,
-            metrics: prometheus.message,
-            _lock: lock,
-        })
+        set_default_mesh(folder)?;
+        let token = picket_files::read_text(folder.join(INGEST_TOKEN_FILE))?;
+        let (gateway, token) = (&wiring.config.mesh.otlp_http_listen, token.trim());
+        write_secret(&self.collector_file, &collector_config(gateway, token))?;
+        write_secret(&self.sdk_file, &sdk_variables(gateway, token))?;
+        let detection = &wiring.config.detection;
+        let (requests, queues) = (&detection.request_metrics, &detection.queue_metrics);
+        let remote_write = remote_write_config(gateway, token, requests, queues);
+        write_secret(&self.remote_write_file, &remote_write)
+    }
+
+    /// Reads what the model has concluded since the last call.
+    pub async fn read_conclusions(&mut self) -> anyhow::Result<()> {
+        let read = tokio::time::timeout(READ_TIMEOUT, self.conclusions.refresh(&self.bus)).await;
+        Ok(read.context("the bus does not answer")??)
     }
 
     /// Restarts components that have exited.
@@ -336,11 +370,11 @@ impl LocalMesh {
     }
 }
 
-async fn wait_for_bus(wiring: &Wiring) -> anyhow::Result<()> {
+async fn wait_for_bus(wiring: &Wiring) -> anyhow::Result<JetStreamBus> {
     let until = tokio::time::Instant::now() + BUS_START_TIMEOUT;
     loop {
         match wiring.connect_bus().await {
-            Ok(_) => return Ok(()),
+            Ok(bus) => return Ok(bus),
             Err(error) if tokio::time::Instant::now() > until => return Err(error),
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }

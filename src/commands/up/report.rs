@@ -1,8 +1,11 @@
 //! The report that `picket up` prints.
 
 use super::cluster::WatchedCluster;
+use super::conclusions::{self, Conclusions};
+use super::mesh::cluster_name;
 use crate::commands::scan::CheckResults;
 use picket_core::change::{Suspect, WayBack};
+use picket_core::investigation::Investigation;
 use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_inventory::{
@@ -42,6 +45,18 @@ struct ReportedProblem<'a> {
     /// The changes that may have caused it. The problem's evidence has their sentences.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     suspects: Vec<Suspect>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    investigation: Option<Investigation>,
+    /// Only `--once` with a model sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_investigated_because: Option<String>,
+}
+
+impl ReportedProblem<'_> {
+    fn headline(&self) -> String {
+        let problem = &self.listed.problem;
+        format!("{} {}", problem.workload, problem.reason)
+    }
 }
 
 /// How much `picket scan` would list.
@@ -89,6 +104,8 @@ impl<'a> ClusterReport<'a> {
                     listed,
                     last_lines: cluster.last_lines.for_workload(&listed.problem.workload),
                     suspects: (listed.problem).suspects(&cluster.view.inventory, &context.into()),
+                    investigation: None,
+                    not_investigated_because: None,
                 })
                 .collect(),
             switched_off: cluster.view.inventory.switched_off(),
@@ -105,15 +122,44 @@ impl<'a> ClusterReport<'a> {
         }
     }
 
+    /// Puts each investigation under its problem.
+    pub fn add_conclusions(&mut self, conclusions: &Conclusions) {
+        let cluster = cluster_name(self.context).as_str().into();
+        for entry in &mut self.problems {
+            let workload = entry.listed.problem.workload.to_service_id(&cluster);
+            entry.investigation = conclusions.about(&workload).cloned();
+        }
+    }
+
+    /// Returns true if a problem has no investigation that has ended.
+    pub fn awaits_conclusions(&self) -> bool {
+        let mut runs = self.problems.iter().map(|entry| &entry.investigation);
+        runs.any(|run| !run.as_ref().is_some_and(conclusions::has_ended))
+    }
+
+    /// Gives the reason to each problem that has no investigation.
+    pub fn explain_missing_conclusions(&mut self, why: &str) {
+        for entry in &mut self.problems {
+            entry.not_investigated_because = entry.investigation.is_none().then(|| why.to_owned());
+        }
+    }
+
+    /// Returns the headline and the model's lines for each investigation that has ended.
+    pub fn ended_investigations(&self) -> BTreeSet<String> {
+        let ended = self.problems.iter().filter_map(|entry| {
+            let run = entry.investigation.as_ref();
+            let lines = conclusions::describe(run.filter(|run| conclusions::has_ended(run))?);
+            Some(format!("{}\n{lines}", entry.headline()))
+        });
+        ended.collect()
+    }
+
     /// Returns one line per problem. The line is stable for as long as the problem lasts.
     pub fn problem_headlines(&self) -> BTreeSet<String> {
-        let line = |entry: &ReportedProblem<'_>| {
-            format!(
-                "{} {}",
-                entry.listed.problem.workload, entry.listed.problem.reason
-            )
-        };
-        self.problems.iter().map(line).collect()
+        self.problems
+            .iter()
+            .map(ReportedProblem::headline)
+            .collect()
     }
 
     /// Returns the sentence about the most likely cause of the problem with this headline.
@@ -157,6 +203,8 @@ impl<'a> ClusterReport<'a> {
             listed,
             last_lines,
             suspects,
+            investigation,
+            not_investigated_because,
         } in &self.problems
         {
             let problem = &listed.problem;
@@ -190,6 +238,10 @@ impl<'a> ClusterReport<'a> {
                 for line in way.lines() {
                     writeln!(text, "          {}", line.replace(char::is_control, " "))?;
                 }
+            }
+            text.extend(investigation.iter().map(conclusions::describe));
+            if let Some(why) = not_investigated_because {
+                writeln!(text, "       >> No conclusion: {why}.")?;
             }
         }
         self.write_switched_off(text, now)?;

@@ -2,9 +2,10 @@
 
 use crate::commands::local_mesh::{PortAllocator, write_secret};
 use crate::setup::config_file;
+use crate::setup::model_choice::ModelChoice;
 use crate::setup::placement::Placement;
 use anyhow::Context as _;
-use picket_core::config::{Cluster, Config};
+use picket_core::config::{Cluster, Config, VectorDb};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -12,7 +13,7 @@ use std::path::{Path, PathBuf};
 pub struct UserSettings {
     folder: PathBuf,
     file: PathBuf,
-    config: Config,
+    pub config: Config,
     last: Placement,
 }
 
@@ -53,9 +54,38 @@ impl UserSettings {
         (!written.is_empty() && *written != self.last.left_over.1).then(|| written.clone())
     }
 
+    /// Copies the settings for one run in another folder. That run has no store and no channel, so it
+    /// pages nobody.
+    pub fn for_one_run(self, folder: &Path) -> anyhow::Result<Self> {
+        let mut config = Config {
+            detection: self.config.detection,
+            diagnostics: self.config.diagnostics,
+            history: self.config.history,
+            ..Config::default()
+        };
+        config.diagnostics.rag.vector_db = VectorDb::Memory;
+        config.mesh.clusters = self.config.mesh.clusters;
+        config.mesh.otlp_grpc_listen = self.config.mesh.otlp_grpc_listen;
+        config.mesh.otlp_http_listen = self.config.mesh.otlp_http_listen;
+        let file = folder.join("picket.yaml");
+        write_secret(&file, &serde_saphyr::to_string(&config)?)
+            .with_context(|| format!("{}: cannot be written", file.display()))?;
+        Ok(Self {
+            folder: folder.to_owned(),
+            file,
+            config,
+            last: self.last,
+        })
+    }
+
     /// Chooses ports that are free now, saves them with `cluster`, and returns the configuration
     /// that the components read.
-    pub fn place(mut self, cluster: Cluster, listen: &str) -> anyhow::Result<Config> {
+    pub fn place(
+        mut self,
+        cluster: Cluster,
+        listen: &str,
+        model: ModelChoice,
+    ) -> anyhow::Result<Config> {
         let (mesh, last) = (&self.config.mesh, &self.last);
         let mut ports = PortAllocator::default();
         let mut allocate = |wanted: &str| ports.allocate_preferred_address(wanted);
@@ -69,6 +99,7 @@ impl UserSettings {
             dashboard: allocate(listen)?,
             cluster,
             left_over: last.left_over.clone(),
+            model,
         };
         placement.write(&self.file)?;
         placement.apply(&mut self.config);
@@ -107,7 +138,9 @@ mod tests {
             ..Cluster::default()
         };
         let settings = UserSettings::open(folder, "shop").unwrap();
-        settings.place(cluster, "127.0.0.1:0").unwrap()
+        settings
+            .place(cluster, "127.0.0.1:0", ModelChoice::default())
+            .unwrap()
     }
 
     #[test]

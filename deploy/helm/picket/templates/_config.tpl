@@ -73,10 +73,20 @@ store:
   password_file: /etc/picket/store/password
   {{- end }}
 {{- end }}
+{{- with (.Values.model).name }}
+diagnostics:
+  llm_provider: {{ hasPrefix "claude" . | ternary "anthropic" "openai" }}
+  model: {{ quote . }}
+{{- end }}
 {{- if .Values.notifier.channels }}
 orchestration: { chatops: { channels_file: /etc/picket/config/channels.yaml } }
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Empty without a model. `helm upgrade --reuse-values` from an earlier release brings no default. */}}
+{{- define "picket.modelSecret" -}}
+{{- if (.Values.model).name }}{{ dig "existingSecret" "picket-models" .Values.model }}{{ end -}}
 {{- end }}
 
 {{/*

@@ -130,6 +130,9 @@ env:
   {{- end }}
 {{- if and $usesBackups $values.backup.s3.existingSecret }}
 envFrom: [{ secretRef: { name: {{ quote $values.backup.s3.existingSecret }} } }]
+{{- else if and (include "picket.modelSecret" $) (has $name (list "agent" "dashboard")) }}
+{{- /* Optional, because the agents must page without the model too. */}}
+envFrom: [{ secretRef: { name: {{ include "picket.modelSecret" $ | quote }}, optional: true } }]
 {{- end }}
 mounts:
   config: { path: /etc/picket/config, readOnly: true, secret: { secretName: {{ $full }}-config } }

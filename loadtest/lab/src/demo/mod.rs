@@ -17,9 +17,10 @@ use crate::failpoint;
 use anyhow::{Context as _, bail};
 use picket::commands::local_mesh::{DEFAULT_USER, Supervisor, set_default_mesh, wait_for_leader};
 use picket::process::programs::PICKET;
+use picket::setup::model_choice::ModelChoice;
 use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::RunClock;
-use picket_core::config::Timing;
+use picket_core::config::{Config, Timing};
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::phase::Phase;
@@ -71,6 +72,9 @@ pub struct DemoOptions {
     /// Let the simulated on-call engineer answer every approval, even in a terminal.
     #[arg(long)]
     pub unattended: bool,
+    /// The model that investigates.
+    #[command(flatten)]
+    pub model: ModelChoice,
 }
 
 /// Length of the scenario in real seconds, if the run has no fixed end.
@@ -135,6 +139,12 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         .collect();
     let is_attended = options.is_attended(std::io::stdout().is_terminal());
     let screen = terminal::Terminal::new(quiet, options.length_s());
+    let variable = |name: &str| std::env::var(name).ok();
+    match options.model.announce(Config::default(), variable)? {
+        Some(notice) => eprintln!("{notice}"),
+        None => screen
+            .print_line("The rules work alone. To see a model's conclusions, add --model NAME."),
+    }
     screen.print_line(&format!(
         "Starting Picket on simulated clusters ({}), with seed {seed} and a clock at {}x. The first start may take a minute.",
         names.join(", "),
@@ -155,8 +165,11 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     screen.print_preparing("certificates and the message bus");
     let listen = options.listen.to_string();
     let layout = DemoLayout::prepare(options.dir.clone(), &names, &listen, is_attended)?;
+    let mut config = picket::setup::config_file::load(&layout.config_file)?;
+    options.model.apply(&mut config);
+    std::fs::write(&layout.config_file, serde_saphyr::to_string(&config)?)?;
     let wiring = Wiring {
-        config: picket::setup::config_file::load(&layout.config_file)?,
+        config,
         clock: RunClock::new(EVENT_START, options.speed),
     };
     // An agent that is a program of its own needs this value in `PICKET_CLOCK`.
