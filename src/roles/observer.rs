@@ -16,15 +16,18 @@ use crate::roles::notifier::pages;
 use crate::setup::prometheus::PrometheusConnection;
 use crate::setup::wiring::Wiring;
 use observer_reader::ObserverReader;
+use picket_core::config::Cluster;
 use picket_core::ids::Principal;
 use picket_core::pages::{Author, PageUrlSender};
 use picket_core::parts::Part;
-use picket_core::ports::HealthReporter as _;
+use picket_core::ports::{HealthReporter as _, PortResult};
 use picket_core::topics;
 use picket_detection::exporters::queried_series_names;
 use picket_files::TokenFile;
+use picket_prometheus::{Prometheus, Reply, Transport, require_one_cluster};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::OnceCell;
 
 /// Real time between two iterations of the observer's loop.
 const STEP_INTERVAL_MS: u64 = 250;
@@ -33,6 +36,22 @@ const STEP_INTERVAL_MS: u64 = 250;
 const LINK_POLL_MS: i64 = 1_000;
 /// Real time after each step in which old telemetry is read. It leaves the facts fresh.
 const BACKLOG_TIME: Duration = Duration::from_secs(1);
+
+/// Connects to the cluster's Prometheus at the first query that finds it.
+struct OnDemand(Cluster, OnceCell<Arc<PrometheusConnection>>);
+
+impl Transport for OnDemand {
+    async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
+        let connect = || async {
+            let connection = Arc::new(PrometheusConnection::new(&self.0).await?);
+            // Another cluster may have a namespace of the same name.
+            require_one_cluster(&Prometheus::new(connection.clone()), &self.0).await?;
+            PortResult::Ok(connection)
+        };
+        let connection = self.1.get_or_try_init(connect).await?;
+        Transport::get(connection, path, parameters).await
+    }
+}
 
 /// Runs the observer until it should exit.
 ///
@@ -52,7 +71,12 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         },
         bus.clone(),
     ));
-    let (source, history_file) = ObserverReader::open(wiring, configured).await?;
+    let (mut source, history_file) = ObserverReader::open(wiring, configured).await?;
+    source.series = (!configured.prometheus_url.is_empty()).then(|| {
+        let transport = OnDemand(configured.clone(), OnceCell::new());
+        let own = &config.detection.request_metrics;
+        picket_prometheus::series_source(transport, &configured.prometheus_matchers, own)
+    });
     // Use a separate task, so that a slow Prometheus cannot delay the observer.
     let metrics = (!configured.prometheus_url.is_empty()).then(|| {
         let (cluster, reporter) = (configured.clone(), reporter.clone());

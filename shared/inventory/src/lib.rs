@@ -13,6 +13,7 @@ mod history;
 mod inventory;
 mod kind;
 mod listing;
+pub mod live;
 mod live_objects;
 mod names;
 mod objects;

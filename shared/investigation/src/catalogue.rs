@@ -45,7 +45,13 @@ pub enum Reach {
 }
 
 impl Reach {
+    /// Returns the tools that a model is offered. `logs` has all that `log_patterns` has.
     pub fn tools(self) -> impl Iterator<Item = &'static Tool> {
+        let all = self.callable_tools();
+        all.filter(move |tool| self == Self::Records || tool.name != "log_patterns")
+    }
+
+    pub(crate) fn callable_tools(self) -> impl Iterator<Item = &'static Tool> {
         let further = FURTHER_TOOLS
             .iter()
             .filter(move |(least, _)| *least <= self);
@@ -53,7 +59,7 @@ impl Reach {
     }
 }
 
-const FURTHER_TOOLS: [(Reach, Tool); 6] = [
+const FURTHER_TOOLS: [(Reach, Tool); 7] = [
     (
         Reach::Present,
         Tool {
@@ -76,7 +82,16 @@ const FURTHER_TOOLS: [(Reach, Tool); 6] = [
         Reach::Present,
         Tool {
             name: "logs",
-            description: "Reads the last ten minutes of a workload's logs now, as redacted patterns. `log_patterns` has only logs that are sent as telemetry.",
+            description: "The last hour of the logs of a workload, Job or pod, as counted patterns, and the last output of containers that crashed or ended.",
+            required: &[SERVICE],
+            optional: &[("search", "Words that all must occur in a line")],
+        },
+    ),
+    (
+        Reach::Present,
+        Tool {
+            name: "requests",
+            description: "A workload's requests in each of the last 20 minutes, by route, status and client, from metrics and access logs.",
             required: &[SERVICE],
             optional: &[],
         },
@@ -121,13 +136,13 @@ const FURTHER_TOOLS: [(Reach, Tool); 6] = [
 pub const TOOLS: [Tool; 9] = [
     Tool {
         name: "measures",
-        description: "A service's latency, errors, traffic, CPU and memory over time.",
+        description: "A service's latency, errors, traffic, CPU, memory and volumes over time, and the names of its other metrics.",
         required: &[SERVICE],
-        optional: &[("series", "Part of a series' name"), SINCE, UNTIL],
+        optional: &[("series", "A metric's name, or a part of it"), SINCE, UNTIL],
     },
     Tool {
         name: "log_patterns",
-        description: "Warnings and errors in a service's logs, grouped and counted.",
+        description: "Warnings and errors in the logs that a service sends as telemetry, grouped and counted.",
         required: &[SERVICE],
         optional: &[SINCE, UNTIL],
     },
@@ -139,7 +154,7 @@ pub const TOOLS: [Tool; 9] = [
     },
     Tool {
         name: "changes",
-        description: "Who changed which objects in a service's namespace.",
+        description: "Who changed which objects in a service's namespace, which lines of its ConfigMaps changed, and which Jobs began.",
         required: &[SERVICE],
         optional: &[SINCE, UNTIL],
     },
@@ -151,9 +166,12 @@ pub const TOOLS: [Tool; 9] = [
     },
     Tool {
         name: "objects",
-        description: "Redacted Kubernetes objects of a service, or of a kind in its namespace.",
+        description: "A workload's spec and status with its routes, Services and endpoints. With `kind`, the objects of that kind in its namespace; `service` may then be the name of one.",
         required: &[SERVICE],
-        optional: &[("kind", "Such as Pod, Service or NetworkPolicy")],
+        optional: &[(
+            "kind",
+            "Such as Pod, Job, ConfigMap, Gateway or NetworkPolicy",
+        )],
     },
     Tool {
         name: "runbooks",

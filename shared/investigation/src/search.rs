@@ -1,9 +1,10 @@
 //! Answers a question without a model, by calling the tools that its words point to.
 
+use crate::brief::call_all;
 use crate::period::parse_age_ms;
 use crate::tools::services::Services;
 use crate::tools::{ARGUMENT_CHARS_MAX, CALL_TIMEOUT, Call};
-use crate::{Scope, Sources, ToolError, ToolOutput, call_tool};
+use crate::{Scope, Sources, ToolError, ToolOutput};
 use picket_core::ids::ServiceId;
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ const SERVICES_MAX: usize = 2;
 /// A call of a tool, with its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ToolCall {
-    pub tool: &'static str,
+    pub tool: String,
     pub arguments: Value,
     pub result: Result<ToolOutput, ToolError>,
 }
@@ -49,18 +50,11 @@ pub async fn search(sources: &dyn Sources, scope: &Scope, question: &str) -> Vec
         }
     }
     calls.push(("runbooks", json!({ "query": question })));
-    let mut running = Vec::new();
-    for (tool, arguments) in calls {
-        running.push(async move {
-            let result = call_tool(sources, scope, tool, &arguments).await;
-            ToolCall {
-                tool,
-                arguments,
-                result,
-            }
-        });
-    }
-    futures::future::join_all(running).await
+    let mut calls = call_all(sources, scope, calls).await;
+    // Most workloads send no logs as telemetry, so an empty list says nothing about their logs.
+    let is_empty = |call: &ToolCall| call.result.as_ref().is_ok_and(|output| !output.has_found);
+    calls.retain(|call| call.tool != "log_patterns" || !is_empty(call));
+    calls
 }
 
 async fn services_in(call: &Call<'_>, words: &[&str]) -> Result<Vec<ServiceId>, ToolError> {

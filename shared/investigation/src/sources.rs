@@ -26,6 +26,10 @@ pub trait Sources: Send + Sync {
             "these sources only read",
         ))))
     }
+    /// Picket's own investigations may. The sources of an assistant or a question MUST ask the policy.
+    fn may_read_logs(&self) -> BoxFuture<'_, PortResult<bool>> {
+        Box::pin(std::future::ready(Ok(true)))
+    }
     /// Returns `None` if the asker may not suggest.
     fn ledger(&self) -> Option<&dyn Ledger> {
         None

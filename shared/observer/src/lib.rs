@@ -17,6 +17,7 @@ mod graph;
 mod isolated;
 mod kept_data;
 mod logs;
+mod lookups;
 mod lost_metrics;
 mod names;
 mod objects;
@@ -140,6 +141,7 @@ pub struct Observer<B, C, R> {
     objects: Option<ObjectPublisher>,
     activity: Option<ActivityPublisher>,
     logs: Option<logs::LogSchedule>,
+    lookups: Option<lookups::Lookups>,
     revision_health: RevisionHealthTracker,
     /// The target services of open and recent actions, each with the last time at which it had an
     /// open action.
@@ -212,6 +214,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             objects: None,
             activity: None,
             logs: None,
+            lookups: None,
             revision_health: RevisionHealthTracker::default(),
             targets: BTreeMap::new(),
             idle_watches: rest::IdleWatches::default(),
@@ -313,6 +316,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Box::pin(self.isolated.step(&self.bus, &self.reader, now)).await?;
         // These come last, because no action may wait for them.
         Box::pin(self.follow_logs(now)).await;
+        if let Err(error) = Box::pin(self.answer_lookups(now)).await {
+            tracing::warn!(%error, "failed to answer a tool's lookup");
+        }
         if let Some(activity) = &mut self.activity {
             activity.step(&self.bus, &self.settings.cluster, now).await;
         }

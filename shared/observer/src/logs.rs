@@ -1,6 +1,5 @@
 //! Finds what is new in the logs around a harm, and publishes it as redacted patterns.
 
-mod asked;
 mod novelty;
 mod reading;
 mod schedule;
@@ -8,14 +7,14 @@ mod schedule;
 mod tests;
 mod wanted;
 
-pub(super) use asked::AskedLogs;
+pub(super) use novelty::outline;
 pub(super) use schedule::LogSchedule;
 
 use super::{Observer, mark_if_due};
 use picket_core::anomaly::Anomaly;
 use picket_core::harm::{BUDGET_BURNING, WORK_UNDONE};
 use picket_core::ids::ServiceId;
-use picket_core::ports::{Bus, PodLogSource, PortResult};
+use picket_core::ports::{Bus, PodLogSource};
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -36,11 +35,6 @@ impl<B: Bus, C, R> Observer<B, C, R> {
 
     pub(super) async fn follow_logs(&mut self, now: Timestamp) {
         self.start_reading_logs(now);
-        if self.suggestions.is_on
-            && let Err(error) = self.answer_log_queries(now).await
-        {
-            tracing::warn!(%error, "failed to answer a query for logs");
-        }
         let Some(logs) = &mut self.logs else { return };
         let (results, mut puts) = (logs.take_results(), Vec::new());
         for one in &results {
@@ -54,29 +48,6 @@ impl<B: Bus, C, R> Observer<B, C, R> {
             }
         }
         self.triggers.keep_logs(results, now);
-    }
-
-    async fn answer_log_queries(&mut self, now: Timestamp) -> PortResult<()> {
-        let (cluster, asked) = (&self.settings.cluster, &mut self.suggestions.logs);
-        let queries = topics::LOG_QUERY
-            .of(cluster)
-            .read_new(&self.bus, &mut asked.revision)
-            .await?;
-        let source = self.logs.as_ref().map(|logs| &logs.source);
-        let is_busy = self.logs.as_ref().is_some_and(LogSchedule::is_busy);
-        let watched = self.known.as_ref().map(|facts| &facts.services);
-        for query in
-            queries.filter(|query| watched.is_some_and(|all| all.contains_key(&query.service)))
-        {
-            asked.start(query, source, is_busy, now);
-        }
-        for (service, answer) in asked.take_answers() {
-            topics::LOG_ANSWER
-                .of_service(&service)
-                .put(&self.bus, &answer)
-                .await?;
-        }
-        Ok(())
     }
 
     fn start_reading_logs(&mut self, now: Timestamp) {

@@ -52,6 +52,7 @@ impl<B, C, R> Observer<B, C, R> {
             || !self.pending_watches.is_empty()
             || !self.suspects.is_empty()
             || !self.grades.is_empty()
+            || self.has_lookups()
             || self.objects.as_ref().is_some_and(ObjectPublisher::is_busy)
             || self
                 .activity

@@ -1,8 +1,7 @@
-//! The observer's part in suggestions: it attests where there is harm, and reads logs on demand.
+//! The observer's part in suggestions: it attests where there is harm.
 //! It does nothing while the policy allows none.
 
-use super::logs::AskedLogs;
-use super::{Observer, mark_if_due};
+use super::Observer;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::facts::ServiceFacts;
 use picket_core::harm::WORK_UNDONE;
@@ -14,22 +13,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Harm may pause this long, so that one good report does not cancel a suggestion.
 const PAUSE_MS_MAX: i64 = 60_000;
-/// How often a quiet cluster reads the switch, if it has logs to offer.
-const QUIET_INTERVAL_MS: i64 = 30_000;
 
 #[derive(Debug, Default)]
 pub(super) struct SuggestionSupport {
     pub is_on: bool,
-    pub logs: AskedLogs,
-    read_at: Option<Timestamp>,
     declared_epoch: Option<u64>,
     harmed_at: BTreeMap<ServiceId, Timestamp>,
 }
 
 impl SuggestionSupport {
-    pub const fn follow(&mut self, status: &CoordinatorStatus, now: Timestamp) {
+    pub const fn follow(&mut self, status: &CoordinatorStatus) {
         self.is_on = status.suggestions.are_allowed;
-        self.read_at = Some(now);
     }
 }
 
@@ -37,12 +31,6 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
     /// A failure is only logged, because no repair depends on this.
     pub(super) async fn support_suggestions(&mut self, epoch: u64, now: Timestamp) {
         let own = &mut self.suggestions;
-        if self.logs.is_some()
-            && mark_if_due(&mut own.read_at, now, QUIET_INTERVAL_MS)
-            && let Ok(status) = self.coordinator.status().await
-        {
-            own.follow(&status, now);
-        }
         if own.is_on && own.declared_epoch != Some(epoch) {
             let id = format!("declare-{epoch}-{}", now.0);
             match self.coordinator.submit(id.into(), declaration(epoch)).await {

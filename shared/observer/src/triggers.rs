@@ -55,7 +55,7 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         if is_needed && mark_if_due(&mut self.triggers.read_at, now, READ_INTERVAL_MS) {
             match self.coordinator.status().await {
                 Ok(status) => {
-                    self.suggestions.follow(&status, now);
+                    self.suggestions.follow(&status);
                     self.triggers.playbooks.listed = status.playbooks.listed;
                 }
                 Err(error) => tracing::warn!(%error, "failed to read the playbooks; retrying"),

@@ -8,7 +8,8 @@ use crate::graph::GraphSnapshot;
 use crate::ids::{ClusterName, ServiceId};
 use crate::incident_record::{DetectionLag, Freshness, IncidentRecord};
 use crate::investigation::PublishedInvestigation;
-use crate::log_patterns::{LogAnswer, LogQuery, NewLogPatterns};
+use crate::log_patterns::NewLogPatterns;
+use crate::lookup::{Lookup, LookupAnswer};
 use crate::outcome::Adjudication;
 use crate::pages::{ProblemPage, Told};
 use crate::parts::PartReport;
@@ -53,8 +54,9 @@ topics! {
     /// The index and the shards of `picket_inventory::published`.
     INVENTORY: Unbound = "inventory." InCluster, Observer => Agent Dashboard;
     LOGS: PublishedLogs = "logs." InCluster, Observer => Agent;
-    LOG_QUERY: LogQuery = "log-query." InCluster, Agent Dashboard => Observer;
-    LOG_ANSWER: LogAnswer = "log-answer." InCluster, Observer => Agent Dashboard;
+    /// By [`Lookup::slot`], as its answer is.
+    LOOKUP: Lookup = "log-query." InCluster, Agent Dashboard => Observer;
+    LOOKUP_ANSWER: LookupAnswer = "log-answer." InCluster, Observer => Agent Dashboard;
     /// Its loss tells the observer that the bus has lost all its values.
     MARKER: Unbound = "marker." Cluster, Observer => Observer;
     /// A workload that no longer exists has no pods and no aliases.
@@ -88,7 +90,7 @@ topics! {
     ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => Agent CommandLine Dashboard;
     /// By the incident.
     INVESTIGATION: PublishedInvestigation = "investigation." Other,
-        Agent => Agent Dashboard Notifier;
+        Agent => Agent Recorder Dashboard Notifier CommandLine;
     POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;
     /// A user's review of the diagnosis of an incident.
     GRADE: Adjudication = "grade." Other, CommandLine Dashboard => Recorder Dashboard;

@@ -1,6 +1,5 @@
 //! What is new in the logs of a workload's running pods.
 
-use crate::ids::ServiceId;
 use crate::redact::Redacted;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -29,19 +28,3 @@ pub struct LogPattern {
     pub first_at: Timestamp,
     pub last_at: Timestamp,
 }
-
-/// Asks the observer to read a workload's logs now, for a model.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogQuery {
-    pub service: ServiceId,
-    pub asked_at: Timestamp,
-}
-
-/// The patterns of the last [`LOG_QUERY_SPAN_MS`], new or not, or why there are none.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogAnswer {
-    pub asked_at: Timestamp,
-    pub logs: Result<NewLogPatterns, String>,
-}
-
-pub const LOG_QUERY_SPAN_MS: i64 = 10 * 60_000;

@@ -8,6 +8,7 @@ pub mod clues;
 pub mod graph;
 pub mod harm;
 pub mod log_patterns;
+pub mod lookup;
 pub mod request_metrics;
 pub mod route;
 pub mod signal;

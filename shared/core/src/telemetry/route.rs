@@ -157,7 +157,8 @@ fn path_of(text: &str) -> &str {
 }
 
 /// Returns a route of limited length, without a query, ids or control characters.
-pub(crate) fn fold(text: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn fold(text: &str) -> Cow<'_, str> {
     let path = path_of(text);
     let is_plain = path.len() <= ROUTE_BYTES_MAX && !path.contains(char::is_control);
     if is_plain && !path.split('/').any(is_id) {

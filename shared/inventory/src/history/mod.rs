@@ -1,21 +1,23 @@
 //! Records how the objects of a cluster change.
 
+pub(crate) mod config_lines;
 mod difference;
 mod log;
 mod rollback;
 mod saved;
 #[cfg(test)]
 mod tests;
-mod tracked;
+pub(crate) mod tracked;
 mod writer;
 
 use crate::fields::{str_at, string_at, timestamp_at};
 use crate::gateway::Admission;
 use crate::{ClusterObjects, Kind, KindAccess, NamespacedName, Object, key_of};
+use config_lines::ConfigLines;
 pub(crate) use difference::between as differences;
 use log::ChangeLog;
 use picket_core::change::{
-    ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange,
+    ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange, without_hashes,
 };
 use picket_core::time::Timestamp;
 pub use rollback::template_changes;
@@ -69,6 +71,9 @@ struct Version {
     /// What the controller says about a Gateway or an HTTPRoute.
     #[serde(skip_serializing_if = "Option::is_none")]
     admission: Option<Box<Admission>>,
+    /// Of a ConfigMap that Picket may read.
+    #[serde(skip)]
+    lines: Option<Box<ConfigLines>>,
     #[serde(skip)]
     parsed: OnceLock<Box<Value>>,
 }
@@ -165,6 +170,22 @@ impl History {
         self.log.in_namespace(namespace)
     }
 
+    /// Returns the changed lines of the ConfigMaps in a namespace that has opted in, since this
+    /// process began.
+    #[must_use]
+    pub fn config_edits(&self, namespace: &str) -> Vec<(Timestamp, String)> {
+        let mut found = Vec::new();
+        for map in self.objects.in_namespace(Kind::ConfigMap, namespace) {
+            let version = self.versions.get(&version_key(&identity(map)));
+            let known = version.and_then(|version| version.lines.as_ref());
+            for (at, lines) in known.into_iter().flat_map(|known| &known.edits) {
+                let lines = lines.iter().map(|line| without_hashes(line));
+                found.extend(lines.map(|line| (*at, format!("ConfigMap {}, {line}", map.name))));
+            }
+        }
+        found
+    }
+
     pub(crate) fn all_changes(&self) -> impl Iterator<Item = &ObjectChange> {
         self.log.all()
     }
@@ -226,7 +247,8 @@ impl History {
         if known.is_some_and(|known| identity(known) != object) {
             self.remove(kind, &(new.namespace.clone(), new.name.clone()));
         }
-        let earlier = self.versions.remove(&version_key(&object));
+        let mut earlier = self.versions.remove(&version_key(&object));
+        let earlier_lines = earlier.as_mut().and_then(|old| old.lines.take());
         let known = earlier.as_ref().and_then(|old| old.admission.as_deref());
         let seen_at = self.time_of_undated(kind, &new.namespace);
         version.admission = Admission::read(kind, raw, known, seen_at).map(Box::new);
@@ -234,6 +256,13 @@ impl History {
             Some(old) => self.edit(old, &new, raw, [&earlier.unwrap_or_default(), &version]),
             None => self.creation(&new, raw),
         };
+        if kind == Kind::ConfigMap && !is_unread {
+            let at = change
+                .as_ref()
+                .map(|change| change.at.min(self.now.unwrap_or(change.at)));
+            let edit = earlier_lines.map(|lines| (*lines, at));
+            version.lines = Some(Box::new(ConfigLines::next(raw, &self.key, edit)));
+        }
         if let Some(mut change) = change {
             // The API server's clock may be ahead.
             change.at = self.now.map_or(change.at, |now| now.min(change.at));

@@ -54,7 +54,7 @@ const ROUTINE_TAINTS: [&str; 5] = [
 ];
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct HashKey(pub [u8; 32]);
+pub(crate) struct HashKey(pub [u8; 32]);
 
 impl HashKey {
     /// The hash is too short for anyone to extend it.
@@ -79,7 +79,7 @@ impl std::fmt::Debug for HashKey {
     }
 }
 
-pub(super) fn copy(kind: Kind, raw: &Value, with_content: bool, key: &HashKey) -> Value {
+pub(crate) fn copy(kind: Kind, raw: &Value, with_content: bool, key: &HashKey) -> Value {
     // On the other kinds, annotations are the notes of controllers.
     let has_annotations = !matches!(
         kind,
@@ -210,7 +210,7 @@ fn screen_texts(texts: &Value, key: &HashKey, is_kept: impl Fn(&str) -> bool) ->
     })
 }
 
-fn is_confidential(name: &str, value: &Value) -> bool {
+pub(super) fn is_confidential(name: &str, value: &Value) -> bool {
     let line = format!("{name}: {}", value.as_str().unwrap_or_default());
     // A password that looks like a reference must not be shown.
     let plain = value

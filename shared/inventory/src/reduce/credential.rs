@@ -72,7 +72,7 @@ pub(super) fn in_variable(variable: &Value) -> Option<Value> {
 }
 
 /// Returns which of `command` and `args` hold a credential.
-pub(super) fn in_arguments(container: &Value) -> Option<Value> {
+pub(crate) fn in_arguments(container: &Value) -> Option<Value> {
     let has_credential = |list: &&str| {
         let words: Vec<_> = (container[list].as_array().into_iter().flatten())
             .filter_map(Value::as_str)
@@ -99,6 +99,10 @@ pub(super) fn keys_in_config_map(map: &Value) -> Option<Value> {
     let entries = map["data"].as_object()?.iter();
     let found = entries.filter_map(|(key, value)| Some((key.clone(), likelihood(key, value)?)));
     Some(Value::Object(found.collect()))
+}
+
+pub(crate) fn may_be_credential(name: &str, value: &Value) -> bool {
+    likelihood(name, value).is_some()
 }
 
 fn likelihood(name: &str, value: &Value) -> Option<Value> {

@@ -1,41 +1,60 @@
-//! Has the observer read a workload's logs now.
+//! Shows a workload's logs and requests, which the observer reads now.
 
-use super::Call;
+use super::lookup::{describe_steps, with_notes};
 use super::services::Services;
+use super::{Call, activity};
+use crate::period::HOUR_MS;
 use crate::{ToolError, ToolOutput};
-use picket_core::log_patterns::{LogAnswer, LogQuery};
-use picket_core::topics;
-
-const NO_ANSWER: &str = "the logs are unavailable: the policy lacks `allow_suggestions: true`, or \
-    the observer is down or belongs to an earlier release; try `log_patterns`";
-const PARTIAL: &str = "A limit or a failed request left out some pods, lines or rarer patterns.";
+use picket_core::lookup::{Findings, Steps, Subject};
+use picket_core::redact::RedactedProse;
+use picket_inventory::activity::ActivityKind;
 
 pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
-    let (services, service) = Services::with_named(call).await?;
-    let asked = topics::LOG_QUERY.of_service(&service).name;
-    let answered = topics::LOG_ANSWER.of_service(&service).name;
-    let query = LogQuery {
-        service: service.clone(),
-        asked_at: call.sources.now(),
+    let (services, service) = Services::with_any_name(call).await?;
+    let sent = activity::lines(call, &service, ActivityKind::Logs, call.period(HOUR_MS)?).await?;
+    let found = if sent.is_empty() {
+        call.look_up(&service, Subject::Logs).await?
+    } else {
+        call.look_up_too(&service, Subject::Logs).await
     };
-    let answer: Option<LogAnswer> = call.query(&asked, &query, &answered).await?;
-    let logs = answer.map_or_else(|| Err(NO_ANSWER.to_owned()), |answer| answer.logs);
-    let logs = logs.map_err(ToolError::Unavailable)?;
+    let heading = format!("Logs of {service} in the last hour, errors and the newest first.");
+    let (heading, lines) = with_notes(&heading, found);
+    let sent = sent.iter().map(|line| format!("sent as telemetry, {line}"));
+    // The search sees only what is shown, so that it cannot confirm a hidden secret or name.
     let mask = services.mask_around(&service);
-    let lines = logs.patterns.iter().map(|pattern| {
-        let (first, last) = (pattern.first_at.to_rfc3339(), pattern.last_at.to_rfc3339());
-        let level = if pattern.is_error { "error" } else { "other" };
-        let (count, text) = (pattern.count, mask.apply(&pattern.text));
-        format!("{level}, {count} times, first seen {first}, last {last}: {text}")
+    let lines = lines.into_iter().chain(sent);
+    let lines = lines.map(|line| String::from(RedactedProse::new(&mask.apply(&line))));
+    let search = call.text("search").unwrap_or_default().to_lowercase();
+    let lines = lines.filter(|line| {
+        let line = line.to_lowercase();
+        search.split_whitespace().all(|word| line.contains(word))
     });
-    let heading = format!(
-        "Log patterns of {service} in the ten minutes before {}, errors first",
-        logs.read_at.to_rfc3339()
+    let if_empty = "No message fits. `requests` counts the lines of access logs.";
+    Ok(ToolOutput::new(&mask.apply(&heading), lines, if_empty))
+}
+
+pub(super) async fn show_requests(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let (services, service) = Services::with_named(call).await?;
+    let steps = Steps::minutes_until(call.sources.now());
+    let (counted, logged) = futures::join!(
+        call.look_up_too(&service, Subject::Requests { steps }),
+        call.look_up_too(&service, Subject::AccessLogs)
     );
-    let lines = lines.chain(logs.is_partial.then(|| PARTIAL.to_owned()));
+    let found = Findings {
+        notes: [counted.notes, logged.notes].concat(),
+        courses: [counted.courses, logged.courses].concat(),
+        lines: Vec::new(),
+    };
+    let heading = format!(
+        "Requests of {service} by route and status, as metrics and then logs count them in {}; - \
+         is a gap.",
+        describe_steps(steps)
+    );
+    let ((heading, lines), mask) = (with_notes(&heading, found), services.mask_around(&service));
+    let lines = lines.iter().map(|line| mask.apply(line));
     Ok(ToolOutput::new(
-        &heading,
+        &mask.apply(&heading),
         lines,
-        "Its running containers have logged nothing since they started up.",
+        super::NOTHING_RECORDED,
     ))
 }

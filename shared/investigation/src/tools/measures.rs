@@ -1,20 +1,64 @@
-//! Summarises the stored series of a service.
+//! Summarises the stored series of a service, and those that the observer reads from Prometheus.
 
+use super::lookup::{describe_steps, steps_of, with_notes};
 use super::services::Services;
 use super::{Call, NOTHING_RECORDED, short_number};
 use crate::period::{DAY_MS, HOUR_MS, Period};
 use crate::{ToolError, ToolOutput};
+use picket_core::ids::ServiceId;
+use picket_core::lookup::Subject;
 use picket_store::{
-    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, StoreClient as _, SummaryInterval,
+    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, NameMask, StoreClient as _,
+    SummaryInterval,
 };
 
 const SERIES_MAX: usize = 24;
 /// The period is divided into this many parts.
 const PARTS: usize = 12;
+/// It counts only logs that are sent as telemetry, so a zero says nothing.
+const ERROR_LOGS: &str = "error log records";
 
 pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
-    let mut period = call.period(HOUR_MS)?;
+    let period = call.period(HOUR_MS)?;
     let (services, service) = Services::with_named(call).await?;
+    let (mask, steps) = (services.mask_around(&service), steps_of(call, period));
+    let name = call.text("series").unwrap_or_default().to_owned();
+    let (stored, mut live) = futures::join!(
+        read_stored(call, &service, &mask, period),
+        call.look_up_too(&service, Subject::Series { name, steps })
+    );
+    let has_live = !live.courses.is_empty() || !live.lines.is_empty();
+    let (mut heading, stored) = match stored {
+        Err(error) if has_live => (
+            format!("Measures of {service}. A part is missing: {error}."),
+            Vec::new(),
+        ),
+        stored => stored?,
+    };
+    if !live.courses.is_empty() {
+        heading = format!(
+            "{heading} Lines without a min are from Prometheus, in {}.",
+            describe_steps(steps)
+        );
+    }
+    let names = std::mem::take(&mut live.lines);
+    let (heading, courses) = with_notes(&heading, live);
+    let lines = [courses, stored, names].concat();
+    let lines = lines.iter().map(|line| mask.apply(line));
+    Ok(ToolOutput::new(
+        &mask.apply(&heading),
+        lines,
+        NOTHING_RECORDED,
+    ))
+}
+
+/// Returns a heading and the lines.
+async fn read_stored(
+    call: &Call<'_>,
+    service: &ServiceId,
+    mask: &NameMask<'_>,
+    mut period: Period,
+) -> Result<(String, Vec<String>), ToolError> {
     // By default, the store keeps minutes for a day and ten minutes for a week.
     let age_ms = call.sources.now().since_ms(period.from);
     let step = match period.until.since_ms(period.from) / HOUR_MS {
@@ -26,10 +70,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     period.from = period.from.max(period.until.plus_ms(-longest_ms));
     let names = call.series(service.clone());
     // The filter sees only the masked name, so that it cannot confirm a hidden one.
-    let (mask, wanted) = (
-        services.mask_around(&service),
-        call.text("series").unwrap_or_default(),
-    );
+    let wanted = call.text("series").unwrap_or_default();
     let mut names = Vec::from_iter(
         names
             .await?
@@ -60,7 +101,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
          {PARTS} equal parts; - is a gap. Latency is in ms, and errors are shares."
     );
     let lines = lines.into_iter().map(|(_, line)| line).chain(more);
-    Ok(ToolOutput::new(&heading, lines, NOTHING_RECORDED))
+    Ok((heading, lines.collect()))
 }
 
 /// Returns how much the series varies, and its line.
@@ -68,6 +109,9 @@ fn describe(name: &str, measures: &[MetricSummary], period: Period) -> Option<(f
     let peak = measures
         .iter()
         .max_by(|a, b| a.summary.max.total_cmp(&b.summary.max))?;
+    if name == ERROR_LOGS && peak.summary.max == 0.0 {
+        return None;
+    }
     let min = measures
         .iter()
         .map(|one| one.summary.min)

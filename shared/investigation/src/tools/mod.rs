@@ -1,8 +1,9 @@
 //! Checks the arguments of a call and runs its tool.
 
 mod activity;
-mod incidents;
+pub(crate) mod incidents;
 mod logs;
+mod lookup;
 mod measures;
 mod objects;
 pub(crate) mod review;
@@ -14,7 +15,7 @@ mod tests;
 mod workload;
 
 use crate::period::Period;
-use crate::{Scope, Sources, Tool, ToolError, ToolOutput};
+use crate::{Reach, Scope, Sources, Tool, ToolError, ToolOutput};
 use picket_core::ports::{PortError, TopicValue};
 use picket_inventory::activity::ActivityKind;
 use picket_store::{StoreClient, StoreRequest, StoreResponse};
@@ -30,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) const ARGUMENT_CHARS_MAX: usize = 500;
 const NOTHING_RECORDED: &str = "Nothing is recorded, which does not show that nothing happened.";
 
-/// Runs one of the scope's tools within ten seconds, or 25 if it asks the observer or the agent.
+/// Runs one of the scope's tools within ten seconds, or 25 if it may ask the observer or the agent.
 ///
 /// # Errors
 /// Returns an error for an unknown tool or wrong arguments, and if a source cannot be read.
@@ -40,7 +41,7 @@ pub async fn call_tool(
     name: &str,
     arguments: &Value,
 ) -> Result<ToolOutput, ToolError> {
-    let tool = scope.reach.tools().find(|tool| tool.name == name);
+    let tool = scope.reach.callable_tools().find(|tool| tool.name == name);
     check_arguments(tool.ok_or(ToolError::UnknownTool)?, arguments)?;
     let call = Call {
         sources,
@@ -61,13 +62,14 @@ pub async fn call_tool(
             "workload" => workload::show(&call).await,
             "release" => workload::show_release(&call).await,
             "logs" => logs::show(&call).await,
+            "requests" => logs::show_requests(&call).await,
             "actions" => suggesting::list_actions(&call).await,
             "suggest" => suggesting::suggest(&call).await,
             "suggestion" => suggesting::show_result(&call).await,
             _ => Err(ToolError::UnknownTool),
         }
     };
-    let asks = matches!(name, "logs" | "actions" | "suggest");
+    let asks = scope.reach >= Reach::Present;
     let time = CALL_TIMEOUT + if asks { ANSWER_TIME } else { Duration::ZERO };
     let result = tokio::time::timeout(time, Box::pin(run)).await;
     result.unwrap_or_else(|_| Err(ToolError::Unavailable("the tool took too long".to_owned())))

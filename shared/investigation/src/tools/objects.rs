@@ -1,24 +1,26 @@
-//! Shows the reduced objects that the observer publishes for the agents' checks. They have no
-//! Secrets, values of variables, commands or arguments.
+//! Shows objects as the observer lists them now, or else the reduced ones that it publishes for the
+//! agents' checks. Neither has Secrets.
 
 use super::Call;
+use super::lookup::with_notes;
 use super::services::Services;
-use crate::{ToolError, ToolOutput};
+use crate::{Reach, ToolError, ToolOutput};
 use picket_core::access::Target;
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
+use picket_core::lookup::Subject;
+use picket_inventory::live::{flatten, is_described};
 use picket_inventory::published::{self, INDEX_AGE_MS_MAX, InventoryIndex, KindCoverage};
 use picket_inventory::{Kind, key_of};
-use serde_json::Value;
-
-/// A longer part of an object is split into its fields.
-const LINE_BYTES: usize = 300;
 
 pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
-    let (services, service) = Services::with_named(call).await?;
+    let (services, service) = Services::with_any_name(call).await?;
     let sees_nodes = call.scope.access().sees(&Target::cluster(&service.cluster));
-    let mut kinds = Kind::FOR_CHECKS.into_iter().filter(|kind| {
-        (kind.is_namespaced() && !kind.is_report()) || (*kind == Kind::Node && sees_nodes)
+    let is_live = |kind| call.scope.reach >= Reach::Present && is_described(kind);
+    let mut kinds = Kind::ALL.into_iter().filter(|kind| {
+        let is_own =
+            (kind.is_namespaced() && !kind.is_report()) || (*kind == Kind::Node && sees_nodes);
+        is_live(*kind) || (is_own && Kind::FOR_CHECKS.contains(kind))
     });
     let allowed = Vec::from_iter(kinds.clone().map(Kind::as_str)).join(", ");
     let asked = call.text("kind");
@@ -32,6 +34,19 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
                 .any(|one| one.eq_ignore_ascii_case(name))
         })
         .ok_or_else(|| ToolError::BadArguments(format!("`kind` must be one of {allowed}")))?;
+    let mask = services.mask_around(&service);
+    if is_live(kind) {
+        let kind = asked.map(|_| kind.as_str().to_owned());
+        let found = call.look_up(&service, Subject::Objects { kind }).await?;
+        let (heading, lines) =
+            with_notes(&format!("Objects around {service} as they are now."), found);
+        let lines = lines.iter().map(|line| mask.apply(line));
+        return Ok(ToolOutput::new(
+            &mask.apply(&heading),
+            lines,
+            "There is none.",
+        ));
+    }
     let (own, mut objects) = (service.workload_name(), Vec::new());
     for shard in read_shards(call, &service.cluster, kind).await? {
         let list = published::decode_shard(&shard).ok_or_else(|| unpublished(kind))?;
@@ -47,7 +62,6 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
         tokio::task::yield_now().await;
     }
     objects.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
-    let mask = services.mask_around(&service);
     let lines = objects.iter().flat_map(|(_, name, object)| {
         let mut lines = vec![format!("{} {name}", kind.as_str())];
         flatten("", object, &mut lines);
@@ -101,22 +115,4 @@ async fn read_shards(
         return Err(unpublished(kind));
     }
     Ok(values)
-}
-
-fn flatten(path: &str, value: &Value, lines: &mut Vec<String>) {
-    let json = value.to_string();
-    let is_long = path.is_empty() || json.len() > LINE_BYTES;
-    match value {
-        Value::Object(fields) if is_long => {
-            for (name, inner) in fields {
-                flatten(&format!("{path}.{name}"), inner, lines);
-            }
-        }
-        Value::Array(items) if is_long => {
-            for (index, inner) in items.iter().enumerate() {
-                flatten(&format!("{path}[{index}]"), inner, lines);
-            }
-        }
-        _ => lines.push(format!("  {path}: {json}")),
-    }
 }

@@ -5,6 +5,7 @@ use crate::{Scope, ToolError, ToolOutput};
 use picket_core::graph::{CallEdge, GraphSnapshot};
 use picket_core::ids::ServiceId;
 use picket_core::topics::{self, PublishedService};
+use picket_inventory::Kind;
 use picket_store::{HIDDEN_NAME, NameMask};
 use std::collections::BTreeSet;
 
@@ -15,6 +16,8 @@ pub(crate) struct Services<'a> {
     scope: &'a Scope,
     all: BTreeSet<ServiceId>,
     calls: Vec<CallEdge>,
+    /// Each workload with one that its settings name.
+    hints: Vec<[ServiceId; 2]>,
 }
 
 impl<'a> Services<'a> {
@@ -34,6 +37,7 @@ impl<'a> Services<'a> {
             scope: call.scope,
             all,
             calls,
+            hints: Vec::new(),
         })
     }
 
@@ -48,8 +52,18 @@ impl<'a> Services<'a> {
         );
         prefixes.extend(clusters.is_none().then(|| topics::SERVICE.all().name));
         for prefix in prefixes {
-            let published = call.read::<PublishedService>(&prefix).await?.into_iter();
-            self.all.extend(published.map(|one| one.service));
+            for PublishedService {
+                service, readings, ..
+            } in call.read(&prefix).await?
+            {
+                let named = readings
+                    .wiring
+                    .iter()
+                    .flat_map(|wiring| &wiring.hinted_callees);
+                self.hints
+                    .extend(named.map(|callee| [service.clone(), callee.clone()]));
+                self.all.insert(service);
+            }
         }
         Ok(())
     }
@@ -76,6 +90,35 @@ impl<'a> Services<'a> {
                 Err(ToolError::BadArguments(why))
             }
         }
+    }
+
+    /// Like [`Self::with_named`], but also takes the name of a Job, a pod or another object that is
+    /// no service. Its namespace must have a visible service.
+    pub async fn with_any_name(call: &Call<'a>) -> Result<(Self, ServiceId), ToolError> {
+        match Self::with_named(call).await {
+            Err(ToolError::NotFound(_)) => {}
+            found => return found,
+        }
+        let mut services = Self::of_graph(call).await?;
+        services.add_workloads(call).await?;
+        let mut parts = Vec::from_iter(call.text("service").unwrap_or_default().split('/'));
+        let name = parts.pop().unwrap_or_default();
+        let kind = parts.pop_if(|part| Kind::from_name(part).is_some());
+        let end = String::from_iter(parts.iter().map(|part| format!("/{part}")));
+        let places = services
+            .visible()
+            .map(|known| (&known.cluster, &known.namespace));
+        let mut places = BTreeSet::from_iter(places.filter(|(cluster, namespace)| {
+            !namespace.is_empty() && format!("/{cluster}/{namespace}").ends_with(&end)
+        }));
+        let (Some((cluster, namespace)), true) = (places.pop_first(), places.is_empty()) else {
+            return Err(ToolError::NotFound(
+                "service (write a Job or pod as NAMESPACE/NAME)",
+            ));
+        };
+        let kind = kind.unwrap_or(Kind::Deployment.as_str());
+        let service = ServiceId::of_workload(cluster.clone(), namespace, kind, name);
+        Ok((services, service))
     }
 
     /// Returns the visible services with this id, or else those whose id ends like this.
@@ -121,7 +164,8 @@ pub(super) async fn show_graph(call: &Call<'_>) -> Result<ToolOutput, ToolError>
         let names = services.visible().map(ToString::to_string);
         return Ok(ToolOutput::new("Services", names, "None is known."));
     }
-    let (services, service) = Services::with_named(call).await?;
+    let (mut services, service) = Services::with_named(call).await?;
+    services.add_workloads(call).await?;
     let name = |one: &ServiceId| match call.scope.sees(one) {
         true => one.to_string(),
         false => HIDDEN_NAME.to_owned(),
@@ -131,9 +175,14 @@ pub(super) async fn show_graph(call: &Call<'_>) -> Result<ToolOutput, ToolError>
         .iter()
         .filter(|one| one.caller == service || one.callee == service);
     let lines = own.map(|one| format!("{} calls {}", name(&one.caller), name(&one.callee)));
-    let (heading, lines) = (
-        format!("Recent calls of {service}"),
-        BTreeSet::from_iter(lines),
-    );
-    Ok(ToolOutput::new(&heading, lines, super::NOTHING_RECORDED))
+    let hints = services.hints.iter().filter(|ends| ends.contains(&service));
+    let hints = hints.map(|[from, to]| format!("The settings of {} name {}", name(from), name(to)));
+    let lines = BTreeSet::from_iter(lines.chain(hints));
+    let if_empty =
+        "No telemetry shows a call, and no settings name it or a callee. It may still have some.";
+    Ok(ToolOutput::new(
+        &format!("Callers and callees of {service}"),
+        lines,
+        if_empty,
+    ))
 }

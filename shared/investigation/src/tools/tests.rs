@@ -1,11 +1,19 @@
 use crate::period::HOUR_MS;
-use crate::{MemorySources, OUTPUT_CHARS_MAX, Reach, Scope, TOOLS, ToolError, call_tool, search};
+use crate::{
+    MemorySources, OUTPUT_CHARS_MAX, Reach, Scope, Sources, TOOLS, ToolError, call_tool, search,
+};
+use futures::future::BoxFuture;
 use picket_core::access::Bindings;
-use picket_core::ids::{Principal, ServiceId};
+use picket_core::ids::{AgentKind, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
+use picket_core::lookup::Lookup;
+use picket_core::ports::{PortResult, TopicValue};
 use picket_core::time::Timestamp;
-use picket_store::{MetricSummary, ValueSummary};
+use picket_core::topics::LOOKUP_ANSWER;
+use picket_store::{MetricSummary, StoreRequest, StoreResponse, ValueSummary};
 use serde_json::{Value, json};
+use std::future::ready;
+use std::sync::Mutex;
 
 /// 02:00 and 12:00 on the same day.
 const NIGHT: Timestamp = Timestamp(242 * HOUR_MS);
@@ -64,7 +72,7 @@ fn world() -> (MemorySources, Scope) {
         });
         sources.add_object(&service.cluster, &object);
     }
-    let scope = Scope::of_incident(&sources.incidents[0].incident);
+    let scope = Scope::of_namespaces([&checkout].into_iter(), AgentKind::Sre);
     (sources, scope)
 }
 
@@ -72,7 +80,7 @@ fn everything() -> Scope {
     Scope::of_caller(Bindings::default().access_of(&Principal::Human("kim".into())))
 }
 
-async fn text(sources: &MemorySources, scope: &Scope, tool: &str, arguments: Value) -> String {
+async fn text(sources: &dyn Sources, scope: &Scope, tool: &str, arguments: Value) -> String {
     match call_tool(sources, scope, tool, &arguments).await {
         Ok(output) => output.text(),
         Err(error) => error.to_string(),
@@ -229,4 +237,94 @@ async fn search_follows_the_service_and_time_of_a_question() {
     );
     assert_eq!(found("checkout in the last 2 hours").await, ["runbooks"]);
     assert_eq!(found("explain inc-1").await, ["incident", "incidents"]);
+}
+
+/// Answers each lookup at once, but first with another team's answer in the same topic.
+struct Answering {
+    records: MemorySources,
+    may_read_logs: bool,
+    answers: Mutex<Vec<TopicValue>>,
+}
+
+impl Sources for Answering {
+    fn now(&self) -> Timestamp {
+        self.records.now
+    }
+
+    fn latest<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, PortResult<Vec<TopicValue>>> {
+        let answer = self.answers.lock().unwrap().last().cloned();
+        match answer.filter(|answer| answer.topic == prefix) {
+            Some(answer) => Box::pin(ready(Ok(vec![answer]))),
+            None => self.records.latest(prefix),
+        }
+    }
+
+    fn ask_store(&self, request: StoreRequest) -> BoxFuture<'_, PortResult<StoreResponse>> {
+        self.records.ask_store(request)
+    }
+
+    fn put<'a>(&'a self, _: &'a str, value: Vec<u8>) -> BoxFuture<'a, PortResult<()>> {
+        let mut lookup: Lookup = serde_json::from_slice(&value).unwrap();
+        let (mut answers, topic) = (self.answers.lock().unwrap(), lookup.slot());
+        if answers.is_empty() {
+            lookup.service = ServiceId::new("east", "bank", "vault");
+        }
+        let lines = [
+            format!("of {}", lookup.service.name),
+            "no login at ledger, password=hunter22".into(),
+        ];
+        let answer = json!({ "lookup": lookup, "found": { "Ok": { "lines": lines } } });
+        let revision = answers.len() as u64 + 1;
+        answers.push(TopicValue {
+            topic: LOOKUP_ANSWER.at(topic).name,
+            value: answer.to_string().into_bytes(),
+            revision,
+        });
+        Box::pin(ready(Ok(())))
+    }
+
+    fn may_read_logs(&self) -> BoxFuture<'_, PortResult<bool>> {
+        Box::pin(ready(Ok(self.may_read_logs)))
+    }
+}
+
+#[tokio::test]
+async fn logs_need_consent_and_a_search_sees_only_what_is_shown() {
+    let call = async |may_read_logs, tool, arguments| {
+        let (records, shop) = world();
+        let sources = Answering {
+            records,
+            may_read_logs,
+            answers: Mutex::default(),
+        };
+        text(&sources, &shop.with_reach(Reach::Present), tool, arguments).await
+    };
+    let search = async |words| {
+        call(
+            true,
+            "logs",
+            json!({ "service": "checkout", "search": words }),
+        )
+        .await
+    };
+    assert!(search("NO login").await.contains("no login at"));
+    for hidden in ["hunter22", "ledger", "vault"] {
+        assert_eq!(search(hidden).await, search("absent").await);
+    }
+    for name in ["migrate", "shop/migrate", "east/shop/Job/migrate"] {
+        let shown = call(true, "logs", json!({ "service": name })).await;
+        assert!(shown.contains("migrate\nno login"), "{shown}");
+    }
+    let foreign = call(true, "logs", json!({ "service": "bank/migrate" })).await;
+    assert!(foreign.contains("may not see it"), "{foreign}");
+    for tool in ["logs", "requests"] {
+        let refused = call(false, tool, json!({ "service": "checkout" })).await;
+        assert!(refused.contains("allow_suggestions"), "{refused}");
+    }
+    let sent = json!({ "service": "checkout", "since": "1d" });
+    assert!(
+        call(false, "log_patterns", sent)
+            .await
+            .contains("timeout at")
+    );
 }

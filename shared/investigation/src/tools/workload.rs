@@ -1,11 +1,13 @@
 //! Shows what the observer reports about a workload now: its pods, and its releases.
 
 use super::Call;
+use super::lookup::with_notes;
 use super::services::Services;
 use crate::{ToolError, ToolOutput};
 use picket_core::access::Target;
 use picket_core::change::{FieldChange, Suspect, WayBack};
 use picket_core::ids::ServiceId;
+use picket_core::lookup::Subject;
 use picket_core::pods::PodGroup;
 use picket_core::ports::Readings;
 use picket_core::quantity::{format_bytes, format_millicores};
@@ -242,6 +244,14 @@ pub(super) async fn show_release(call: &Call<'_>) -> Result<ToolOutput, ToolErro
     }));
     let mask = services.mask_around(&service);
     let heading = format!("Releases of {service}, newest first. `changes` has other writes.");
-    let lines = lines.iter().map(|line| mask.apply(line));
-    Ok(ToolOutput::new(&heading, lines, super::NOTHING_RECORDED))
+    let (heading, settings) = with_notes(
+        &heading,
+        call.look_up_too(&service, Subject::Revisions).await,
+    );
+    let lines = lines.iter().chain(&settings).map(|line| mask.apply(line));
+    Ok(ToolOutput::new(
+        &mask.apply(&heading),
+        lines,
+        super::NOTHING_RECORDED,
+    ))
 }

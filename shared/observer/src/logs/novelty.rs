@@ -148,26 +148,6 @@ impl Tallies {
         new.collect()
     }
 
-    /// Returns all that occurred after the past, each with the first time that was read.
-    pub fn recent_patterns(&self) -> Vec<LogPattern> {
-        let recent = self.patterns.iter().filter_map(|(text, tally)| {
-            let count = tally.counts[LEAD].saturating_add(tally.counts[HARM]);
-            Some(LogPattern {
-                first_at: *tally
-                    .first_at
-                    .iter()
-                    .flatten()
-                    .next()
-                    .filter(|_| count > 0)?,
-                last_at: tally.last_at,
-                count,
-                is_error: tally.is_error,
-                text: text.clone(),
-            })
-        });
-        recent.collect()
-    }
-
     /// Returns the period from which a pattern is new, or `None` if it may be habitual.
     fn new_since(&self, tally: &Tally) -> Option<usize> {
         let counts = tally.counts;
@@ -196,7 +176,7 @@ impl Tallies {
 }
 
 /// A cheap stand-in for the pattern: messages with the same outline are masked only once.
-fn outline(message: &str) -> String {
+pub fn outline(message: &str) -> String {
     let words = message.split(|c: char| !c.is_alphanumeric()).map(|word| {
         let is_status = word.len() == 3 && word.starts_with(['4', '5']);
         let is_value = word.starts_with(|c: char| c.is_ascii_digit())

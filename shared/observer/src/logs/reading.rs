@@ -1,6 +1,6 @@
 //! Reads one workload's logs: whole if they are quiet, and otherwise the parts that matter most.
 
-use super::novelty::{LEAD_MS, Tallies};
+use super::novelty::Tallies;
 use picket_core::clues::PodRequests;
 use picket_core::ids::ServiceId;
 use picket_core::log_patterns::NewLogPatterns;
@@ -35,8 +35,6 @@ pub struct WorkloadLogs {
     service: ServiceId,
     pub onset: Timestamp,
     pub failure: Option<String>,
-    /// True to report habitual patterns too.
-    shows_all: bool,
     /// By the container's name. They outlast pods, so new pods are compared with the old ones.
     tallies: BTreeMap<String, Tallies>,
     cursors: BTreeMap<(String, (String, Timestamp)), Cursor>,
@@ -48,14 +46,6 @@ impl WorkloadLogs {
             service,
             onset,
             ..Self::default()
-        }
-    }
-
-    /// Reports every pattern that has occurred since then.
-    pub fn of_all_since(service: ServiceId, since: Timestamp) -> Self {
-        Self {
-            shows_all: true,
-            ..Self::new(service, since.plus_ms(LEAD_MS))
         }
     }
 
@@ -92,12 +82,11 @@ impl WorkloadLogs {
                 }
             }
         }
-        let select = if self.shows_all {
-            Tallies::recent_patterns
-        } else {
-            Tallies::new_patterns
-        };
-        let mut patterns: Vec<_> = self.tallies.values().flat_map(select).collect();
+        let mut patterns: Vec<_> = self
+            .tallies
+            .values()
+            .flat_map(Tallies::new_patterns)
+            .collect();
         patterns.sort_by_key(|one| (!one.is_error, Reverse(one.count), one.first_at));
         is_partial |= patterns.len() > PATTERNS_MAX;
         is_partial |= self.tallies.values().any(Tallies::is_partial);

@@ -1,9 +1,9 @@
+use super::LogSchedule;
 use super::wanted::{Interest, Rank, Sufferer, wanted_workloads};
-use super::{AskedLogs, LogSchedule};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
-use picket_core::log_patterns::{LogQuery, NewLogPatterns};
-use picket_core::ports::{LogRequest, PodLogSource, PortResult, RunningPod, Task};
+use picket_core::log_patterns::NewLogPatterns;
+use picket_core::ports::{ContainerRun, LogRequest, PodLogSource, PortResult, RunningPod, Task};
 use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 use picket_core::wiring::Wiring;
@@ -56,6 +56,10 @@ impl PodLogSource for Kubelet {
         }))
     }
 
+    fn runs(&self, _: &ServiceId, _: Timestamp) -> Vec<ContainerRun> {
+        Vec::new()
+    }
+
     fn read(&self, request: LogRequest) -> Task<PortResult<Vec<u8>>> {
         let (lines, mut bytes) = (self.lines.lock().unwrap(), Vec::new());
         let first = request
@@ -93,39 +97,6 @@ fn errors(logs: &NewLogPatterns) -> Vec<(&str, i64, i64)> {
     let second = |time: Timestamp| time.since_ms(at(0)) / 1000;
     let errors = logs.patterns.iter().filter(|one| one.is_error);
     Vec::from_iter(errors.map(|one| (&*one.text, second(one.first_at), second(one.last_at))))
-}
-
-#[test]
-fn a_model_gets_habitual_patterns_too_but_only_so_often_and_after_incidents() {
-    let kubelet = Kubelet::started_at(-3000);
-    kubelet.write([-2000, -300, -10], "ERROR login failed, password=hunter22");
-    kubelet.write([-1500], "ERROR long ago");
-    let (source, mut asked): (Arc<dyn PodLogSource>, _) = (kubelet, AskedLogs::default());
-    let mut ask = |source, is_busy, second| {
-        let query = LogQuery {
-            service: id("api"),
-            asked_at: at(second),
-        };
-        asked.start(query, source, is_busy, at(second));
-        asked.take_answers().pop().unwrap().1.logs
-    };
-    let logs = ask(Some(&source), false, 0).unwrap();
-    let [found] = &logs.patterns[..] else {
-        panic!("{logs:?}")
-    };
-    assert!(
-        found.count == 2 && !found.text.contains("hunter"),
-        "{found:?}"
-    );
-    assert!(ask(None, false, 0).unwrap_err().contains("read_logs"));
-    assert!(
-        ask(Some(&source), true, 0)
-            .unwrap_err()
-            .contains("ask again")
-    );
-    let answered = (1..50).filter(|second| ask(Some(&source), false, *second).is_ok());
-    assert_eq!(answered.count(), 11);
-    assert!(ask(Some(&source), false, 60).is_ok());
 }
 
 /// In each sample, the lines with `=> ` are the patterns of the others.

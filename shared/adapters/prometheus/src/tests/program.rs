@@ -6,6 +6,8 @@ use crate::server::{Prometheus, Transport as _};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_core::config::{Cluster, OwnRequestMetric, RequestMetricUnit};
+use picket_core::ids::ServiceId;
+use picket_core::lookup::{Course, Findings, Steps};
 use picket_core::ports::{Bus as _, Subscription};
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
@@ -534,4 +536,53 @@ async fn converts_exporter_series_to_detection_metrics() {
             .map(|(what, value)| (what.to_owned(), value.to_owned()))
             .into()
     );
+}
+
+#[tokio::test]
+#[ignore = "needs prometheus"]
+async fn lookups_show_only_the_workloads_own_series_and_requests() {
+    let (_server, transport) = start_prometheus(&open_metrics_text()).await;
+    let source = crate::series_source(transport, r#"cluster!="other""#, &[]);
+    let last = Timestamp((FIRST_SAMPLE_S + 15 * SAMPLES_PER_SERIES) * 1_000);
+    let steps = Steps::minutes_until(last);
+    let cart = ServiceId::new("east", "shop", "StatefulSet/cart");
+    let text = |found: Findings| {
+        let newest = |course: &Course| course.values[Steps::COUNT - 1].unwrap_or(f64::NAN);
+        let courses = found.courses.iter();
+        let courses = courses.map(|course| format!("{} = {:.1}", course.name, newest(course)));
+        Vec::from_iter(courses.chain(found.lines.clone())).join("\n")
+    };
+    let series = async |name| text(source.series(&cart, name, steps).await.unwrap());
+    let overview = series("").await;
+    for line in [
+        "volume in % persistentvolumeclaim=data = 30.0",
+        "cores container=cart = 0.5",
+        "throttled CPU container=cart = 0.4",
+        "grpc_server_handled_total",
+    ] {
+        assert!(overview.contains(line), "{overview}");
+    }
+    assert!(!overview.contains("gone") && !overview.contains("shop_calls"));
+    let counter = series("http_requests_total").await;
+    assert_eq!(counter, "http_requests_total per second code=200 = 0.7");
+    assert!(
+        series("seconds_bucket")
+            .await
+            .contains("p95 of http_request")
+    );
+    assert_eq!(series("up} or {namespace=~\".+\"").await, "");
+    let forged = ServiceId::new("east", "shop", "x\", namespace=~\".+");
+    assert!(source.series(&forged, "", steps).await.is_err());
+
+    let hosts = ["web-front".to_owned()].into();
+    let requests = text(source.requests(&cart, hosts, steps).await.unwrap());
+    for line in [
+        "http_request_duration_seconds: (any route) 503 = 4.0",
+        "http_request_duration_seconds: (any route) 200 = 40.0",
+        "nginx_ingress_controller_request_duration_seconds: (any route) 502 = 4.0",
+        "traefik_service_request_duration_seconds: GET 500 = 4.0",
+    ] {
+        assert!(requests.contains(line), "{requests}");
+    }
+    assert!(!requests.contains("PUT"), "{requests}");
 }

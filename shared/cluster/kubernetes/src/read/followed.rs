@@ -1,6 +1,7 @@
 //! Reads a cluster through watches, so the cost of a read depends on the number of changes and not
 //! on the size of the cluster.
 
+mod live;
 mod mirror;
 mod pod_logs;
 mod reduced;

@@ -1,4 +1,4 @@
-//! Reads the logs of the running pods that the watches know.
+//! Reads the logs of the pods that the watches know.
 
 use super::{ClusterMirror, WatchingReader, lock_mirror};
 use crate::ApiObjects;
@@ -8,8 +8,12 @@ use crate::client::objects::Kind;
 use axum::http::Request;
 use futures::AsyncReadExt as _;
 use picket_core::ids::ServiceId;
-use picket_core::ports::{LogRequest, PodLogSource, PortError, PortResult, RunningPod, Task};
-use picket_inventory::record::Pod;
+use picket_core::ports::{
+    ContainerRun, LogRequest, PodLogSource, PortError, PortResult, RunEnd, RunningPod, Task,
+};
+use picket_core::time::Timestamp;
+use picket_inventory::record::{Container, Pod};
+use std::cmp::Reverse;
 use std::sync::{Arc, Mutex};
 
 struct PodLogs(Arc<Mutex<ClusterMirror>>, ApiObjects);
@@ -38,6 +42,39 @@ impl PodLogSource for PodLogs {
             .collect()
     }
 
+    fn runs(&self, workload: &ServiceId, since: Timestamp) -> Vec<ContainerRun> {
+        let mirror = lock_mirror(&self.0);
+        let (inventory, namespace) = (mirror.inventory(), workload.namespace.as_str());
+        let pods = inventory
+            .pods
+            .range((namespace.to_owned(), String::new())..);
+        let pods = pods.take_while(|(key, _)| key.0 == namespace);
+        let mut pods =
+            Vec::from_iter(pods.map(|(_, pod)| (inventory.workload_of(namespace, pod), pod)));
+        let is_known = pods
+            .iter()
+            .any(|(owner, _)| owner.to_service_id(&workload.cluster) == *workload);
+        let name = workload.workload_name();
+        pods.retain(|(owner, pod)| {
+            if is_known {
+                return owner.to_service_id(&workload.cluster) == *workload;
+            }
+            let is_controller = pod.owner.as_ref().is_some_and(|owner| owner.name == name);
+            owner.name == name || pod.name == name || is_controller
+        });
+        pods.sort_by_key(|(_, pod)| {
+            let is_old = pod.is_finished() && pod.created < since;
+            (
+                is_old,
+                pod.is_ready() || pod.phase == "Succeeded",
+                Reverse(pod.created),
+            )
+        });
+        pods.iter()
+            .flat_map(|(_, pod)| runs_of(pod, since))
+            .collect()
+    }
+
     fn read(&self, request: LogRequest) -> Task<PortResult<Vec<u8>>> {
         Box::pin(read_log(self.1.clone(), request))
     }
@@ -45,6 +82,31 @@ impl PodLogSource for PodLogs {
     fn spawn(&self, task: Task<()>) {
         tokio::spawn(task);
     }
+}
+
+fn runs_of(pod: &Pod, since: Timestamp) -> Vec<ContainerRun> {
+    let mut containers = Vec::from_iter(&pod.containers);
+    containers.retain(|it| !it.is_init || it.is_sidecar || !pod.has_completed(it));
+    containers.sort_by_key(|container| container.is_sidecar);
+    let runs = |container: &Container| {
+        let end = container.latest_end().map(|ended| RunEnd {
+            at: ended.at.unwrap_or(pod.created),
+            exit_code: ended.exit_code,
+            reason: ended.reason.clone(),
+            is_previous: container.has_restarted_since_end(),
+        });
+        let end = end.filter(|end| end.at >= since || !container.is_running());
+        let ends = end
+            .map(Some)
+            .into_iter()
+            .chain(container.is_running().then_some(None));
+        Vec::from_iter(ends.map(|end| ContainerRun {
+            pod: pod.name.clone(),
+            container: container.name.clone(),
+            end,
+        }))
+    };
+    containers.into_iter().flat_map(runs).collect()
 }
 
 fn running_pod(pod: &Pod) -> Option<RunningPod> {
@@ -69,6 +131,9 @@ async fn read_log(objects: ApiObjects, log: LogRequest) -> PortResult<Vec<u8>> {
         percent_encode(&log.pod),
         percent_encode(&log.container)
     );
+    if log.is_previous {
+        path += "&previous=true";
+    }
     if let Some(since) = log.since {
         path += &format!("&sinceTime={}", percent_encode(&since.to_rfc3339()));
     }
