@@ -6,15 +6,18 @@ use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings, OuterLockConfig
 use picket_agent_runtime::{AcceptanceCheck, AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_built_in_agents::{built_in_catalogue, problem_finders};
 use picket_core::config::{Config, Timing};
-use picket_core::ids::ClusterName;
+use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::ports::{
-    AuditLog, Bus, ClusterReader, Coordinator, DiagnosticEngine, Journal, OuterLock, PodLogSource,
-    RemediationExecutor, SafetyPolicyEngine,
+    AuditLog, Bus, ClusterReader, Coordinator, DiagnosticEngine, Journal, ModelClient, OuterLock,
+    PodLogSource, RemediationExecutor, SafetyPolicyEngine, SeriesSource,
 };
 use picket_detection::{CorrelationSettings, DetectionSettings};
+use picket_diagnosis::compress::Compressor;
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_inventory::activity::ActivitySource;
+use picket_inventory::live::LiveSource;
 use picket_inventory::published::ObjectSource;
+use picket_investigation::{Investigations, Sources};
 use picket_kubernetes::WatchingReader;
 use picket_observer::{Observer, ObserverSettings};
 use std::sync::Arc;
@@ -22,6 +25,8 @@ use std::sync::Arc;
 /// Maximum number of actions in the journal, which a restore needs. This is some megabytes on disk,
 /// and weeks of actions in one cluster.
 const JOURNAL_ENTRIES_MAX: usize = 4096;
+/// A model can search for more.
+const PASSAGES_IN_BRIEF: usize = 3;
 
 /// What an observer reads about its cluster.
 pub struct ClusterSource<R> {
@@ -32,6 +37,10 @@ pub struct ClusterSource<R> {
     pub activity: Option<Arc<dyn ActivitySource>>,
     /// It is used only if the cluster's settings allow that.
     pub logs: Option<Arc<dyn PodLogSource>>,
+    /// The objects that the tools ask for. Without it, the observer answers no lookup.
+    pub live: Option<Arc<dyn LiveSource>>,
+    /// The metrics that the tools ask for.
+    pub series: Option<Arc<dyn SeriesSource>>,
 }
 
 impl ClusterSource<WatchingReader> {
@@ -42,6 +51,8 @@ impl ClusterSource<WatchingReader> {
             objects: Some(reader.object_source()),
             activity: Some(Arc::new(reader.history())),
             logs: Some(reader.log_source()),
+            live: Some(reader.live_source()),
+            series: None,
             reader: reader.with_problem_finders(problem_finders()),
         }
     }
@@ -55,6 +66,8 @@ impl<R> ClusterSource<R> {
             objects: None,
             activity: None,
             logs: None,
+            live: None,
+            series: None,
         }
     }
 
@@ -64,6 +77,8 @@ impl<R> ClusterSource<R> {
             objects: self.objects,
             activity: self.activity,
             logs: self.logs,
+            live: self.live,
+            series: self.series,
         }
     }
 }
@@ -92,6 +107,7 @@ pub fn observer<B: Bus, C: Coordinator, R: ClusterReader>(
         .with_objects(source.objects)
         .with_activity(source.activity)
         .with_logs(source.logs.filter(|_| reads_logs))
+        .with_lookups(source.live, source.series)
 }
 
 /// Builds an actuator. With `demonstration`, it accepts permits of the demonstration CA.
@@ -124,6 +140,8 @@ pub struct AgentProcess {
     pub clusters: Vec<ClusterName>,
     /// Whether it reads recorded telemetry, and only observes.
     pub replay: bool,
+    /// Whether [`investigations`] run beside the agents.
+    pub has_model: bool,
     /// Returns the elapsed real time in milliseconds.
     pub stopwatch: Arc<dyn Fn() -> f64 + Send + Sync>,
     pub check_acceptance: AcceptanceCheck,
@@ -143,6 +161,7 @@ pub fn agents<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine
         name: process.name,
         clusters: process.clusters,
         replay: process.replay,
+        has_model: process.has_model,
         tick_ms: look_ms,
         settle_ms: look_ms,
         again_ms: look_ms,
@@ -158,6 +177,31 @@ pub fn agents<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine
         check_acceptance: process.check_acceptance,
     };
     AgentGroup::new(members, settings, process.nonce)
+}
+
+/// Builds the investigations of these agents' incidents. Without models, they do nothing.
+pub fn investigations<M: ModelClient + 'static, B: Bus>(
+    config: &Config,
+    kinds: &[AgentKind],
+    models: Vec<M>,
+    bus: B,
+    sources: Arc<dyn Sources>,
+    retriever: Arc<Retriever>,
+    compressor: Option<Compressor>,
+) -> Investigations<M, B> {
+    let passages = Arc::new(move |query: &str| {
+        let found = retriever.search(query, PASSAGES_IN_BRIEF);
+        let mut found = found.unwrap_or_else(|error| {
+            tracing::warn!(%error, "failed to search the runbooks; the model gets none");
+            Vec::new()
+        });
+        if let Some(compressor) = &compressor {
+            compressor.shorten(query, &mut found);
+            found.retain(|passage| !passage.text.is_empty());
+        }
+        found
+    });
+    Investigations::new(&config.diagnostics, kinds, models, bus, sources, passages)
 }
 
 /// Builds the diagnosis engine of a built-in agent.

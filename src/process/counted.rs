@@ -7,7 +7,6 @@ use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry,
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::{EntryId, IncidentId, RequestId};
 use picket_core::incident::Incident;
-use picket_core::investigation::Investigation;
 use picket_core::outcome::Report;
 use picket_core::ports::{Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult};
 use picket_otlp::export::{FinishedSpan, TracePosition};
@@ -209,10 +208,6 @@ impl<E: DiagnosticEngine> DiagnosticEngine for InstrumentedPort<E> {
         context: &DiagnosisContext,
     ) -> PortResult<Option<Vec<String>>> {
         self.0.objections(action, incident, context)
-    }
-
-    fn investigation(&self, incident: &IncidentId) -> Option<Investigation> {
-        self.0.investigation(incident)
     }
 }
 

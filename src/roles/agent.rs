@@ -4,11 +4,10 @@
 mod clusters;
 mod duty;
 mod heartbeat;
-mod history;
+pub mod history;
 mod investigations;
 mod lag;
 mod prices;
-mod suggestions;
 pub mod tool_sources;
 pub mod unattributed;
 mod vectors;
@@ -29,6 +28,7 @@ use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use clusters::WatchedClusters;
 use duty::ReporterOnDuty;
+use investigations::{Desk, Duty};
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentPorts, AgentProfile};
 use picket_assembly::AgentProcess;
@@ -44,17 +44,11 @@ use picket_core::policy::{Policy, PolicyView};
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, HealthReporter as _, PortResult};
 use picket_core::scope::FencingToken;
 use picket_core::topics;
-use picket_diagnosis::EvidenceEngine;
-use picket_diagnosis::investigating::InvestigatingEngine;
-use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
-use picket_models::HttpModel;
 use picket_nats::JetStreamBus;
 use picket_rules::AgentSideRuleCheck;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use suggestions::{Suggester, Switch};
 use tokio::sync::Notify;
-use tool_sources::BusSources;
 use unattributed::UnattributedPublisher;
 
 /// Real time between two checks for new rules and settings.
@@ -111,10 +105,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let writer = Principal::Agent(*kinds.first().context("no agent is given")?);
     let bus = wiring.signing_as(&writer, wiring.start_bus().await?);
     // Create the language model clients first, so that invalid settings fail before the slow steps.
-    let panels = kinds
-        .iter()
-        .map(|_| model_panel(wiring, &bus))
-        .collect::<anyhow::Result<Vec<_>>>()?;
+    let models = investigations::models(wiring, &bus, replay)?;
     let rag = wiring.config.diagnostics.rag.clone();
     let retriever =
         tokio::task::spawn_blocking(move || search_models::load_retriever(&rag)).await??;
@@ -124,66 +115,29 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let team_runbooks =
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
-    let (mut agents, mut suggester) = (Vec::new(), None);
-    for (&kind, panel) in kinds.iter().zip(panels) {
-        let evidence = picket_assembly::built_in_engine(&wiring.config, retriever.clone());
-        let coordinator = wiring.coordinator_client(&Principal::Agent(kind))?;
-        let sources =
-            BusSources::new(bus.clone(), wiring.clock_fn()).with_coordinator(coordinator.clone());
-        let switch = Switch::default();
-        let engine = with_models(wiring, (&sources, &switch), evidence, panel, replay);
-        let inquiries = engine.inquiries();
-        if kind == AgentKind::Sre && inquiries.model_count() > 0 {
-            let bus = bus.clone();
-            suggester = Some(Suggester {
-                inquiries,
-                switch,
-                sources,
-                bus,
-                coordinator,
-            });
-        }
-        agents.push((agent_profile(kind), engine));
-    }
-    run_together(wiring, bus, agents, suggester, replay).await
+    let agents = kinds.iter().map(|&kind| {
+        let engine = picket_assembly::built_in_engine(&wiring.config, retriever.clone());
+        (agent_profile(kind), engine)
+    });
+    let agents = agents.collect();
+    let desk = investigations::desk(wiring, kinds, models, &bus, retriever)?;
+    run_together(wiring, bus, agents, desk, replay).await
 }
 
 /// Runs an agent that is not built in. It knows only its own causes and runbooks.
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
     let evidence = profile.engine(picket_assembly::engine_settings(&wiring.config))?;
     let bus = wiring.signing_as(&Principal::Agent(profile.kind), wiring.start_bus().await?);
-    let sources = BusSources::new(bus.clone(), wiring.clock_fn());
-    let panel = model_panel(wiring, &bus)?;
-    let engine = with_models(
-        wiring,
-        (&sources, &Switch::default()),
-        evidence,
-        panel,
-        false,
-    );
-    run_together(wiring, bus, vec![(profile, engine)], None, false).await
-}
-
-fn with_models(
-    wiring: &Wiring,
-    (sources, switch): (&BusSources, &Switch),
-    evidence: EvidenceEngine,
-    panel: ModelPanel<HttpModel>,
-    replay: bool,
-) -> InvestigatingEngine<ModelAssistedEngine<HttpModel>> {
-    // The tools read live data, which says nothing about recorded telemetry.
-    let models = if replay { &[] } else { &panel.models[..] };
-    let investigators = investigations::investigators(wiring, sources, models, switch);
-    let advised = ModelAssistedEngine::new(evidence.clone(), panel)
-        .with_cache(crate::setup::models::build_answer_cache(&wiring.config));
-    InvestigatingEngine::new(advised, evidence, investigators)
+    let models = investigations::models(wiring, &bus, false)?;
+    let desk = investigations::desk(wiring, &[profile.kind], models, &bus, evidence.retriever())?;
+    run_together(wiring, bus, vec![(profile, evidence)], desk, false).await
 }
 
 async fn run_together(
     wiring: &Wiring,
     bus: JetStreamBus,
     agents: Vec<(AgentProfile, impl DiagnosticEngine)>,
-    suggester: Option<Suggester>,
+    desk: Desk,
     replay: bool,
 ) -> anyhow::Result<()> {
     let kinds: Vec<_> = agents.iter().map(|(profile, _)| profile.kind).collect();
@@ -225,6 +179,7 @@ async fn run_together(
         nonce: 0,
         clusters: Vec::new(),
         replay,
+        has_model: desk.has_model(),
         stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
         check_acceptance: Arc::new(move |record, value| {
             acceptance::verify(&identity, &record.finding.id, &record.target(), value)
@@ -247,12 +202,8 @@ async fn run_together(
     let mut policy_versions = None::<(u64, Option<u64>)>;
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
-    let switch = suggester
-        .as_ref()
-        .map(|own| own.switch.clone())
-        .unwrap_or_default();
-    let (own_clusters, for_suggester) = tokio::sync::watch::channel(Vec::new());
-    let suggesting = suggester.map(|own| tokio::spawn(own.run(for_suggester)));
+    let (own_duty, for_desk) = tokio::sync::watch::channel(Duty::default());
+    let investigating = tokio::spawn(investigations::run(desk, for_desk, wiring.clock.speed()));
     let step = async || {
         // Without the coordinator, the agents go on with the settings that they have.
         let read_settings = async {
@@ -261,7 +212,7 @@ async fn run_together(
             }
             let status = coordinator.status().await?;
             playbooks.clone_from(&status.playbooks);
-            switch.set(status.suggestions.are_allowed);
+            own_duty.send_modify(|duty| duty.may_suggest = status.suggestions.are_allowed);
             let versions = Some((status.policy_version, status.restrictions_version));
             let is_current =
                 |known: &PolicyView| known.knows_selectors && versions == policy_versions;
@@ -293,7 +244,7 @@ async fn run_together(
         });
         let has_changed = own.map(|own| term.set_clusters(own)).is_some();
         if has_read || has_changed {
-            own_clusters.send_replace(term.clusters.clone());
+            own_duty.send_modify(|duty| duty.clusters.clone_from(&term.clusters));
         }
         if let Some(view) = policy.as_ref().filter(|_| has_read || has_changed) {
             agents.apply_policy(&view.policy);
@@ -382,7 +333,7 @@ async fn run_together(
         _ = futures::future::join_all(rule_updates) => {}
     }
     paging.inspect(tokio::task::JoinHandle::abort);
-    suggesting.inspect(tokio::task::JoinHandle::abort);
+    investigating.abort();
     let resigned = futures::future::join(lease.resign(&client), candidate.resign());
     _ = tokio::time::timeout(RESIGN_TIMEOUT, resigned).await;
     Ok(())
@@ -422,18 +373,4 @@ impl Term {
             signals: 0,
         }
     }
-}
-
-fn model_panel(wiring: &Wiring, bus: &JetStreamBus) -> anyhow::Result<ModelPanel<HttpModel>> {
-    // Convert the agent's interval from the mesh's clock to real time, in which model calls are
-    // timed.
-    let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
-    let mut panel =
-        crate::setup::models::build_model_panel(&wiring.config, bus, interval_ms, |name| {
-            std::env::var(name).ok()
-        })?;
-    if !panel.models.is_empty() {
-        panel.compressor = search_models::build_compressor(&wiring.config.diagnostics.rag)?;
-    }
-    Ok(panel)
 }

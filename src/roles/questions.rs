@@ -19,7 +19,7 @@ impl QuestionModel for ConfiguredModel {
         question: &'a str,
     ) -> BoxFuture<'a, Investigation> {
         let task = Task::question(format!("question-{:016x}", rand::random::<u64>()), question);
-        Box::pin(async move { investigate(&self.0, sources, scope, &task, |_| ()).await })
+        Box::pin(async move { investigate(&self.0, sources, scope, &task, |_, _| ()).await })
     }
 }
 

@@ -39,6 +39,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "picket-assembly",
         &[
+            "picket-investigation",
             "picket-core",
             "picket-actuator",
             "picket-agent-runtime",

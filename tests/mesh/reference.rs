@@ -6,8 +6,8 @@ use picket_core::coordination::{self, Answer, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::Investigation;
 use picket_core::ledger::EntryState;
-use picket_core::opinion::ModelAgreement;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use serde_json::Value;
@@ -134,20 +134,25 @@ async fn incident_of(run: &ReferenceRun, entry: &LedgerEntry) -> IncidentRecord 
     .await
 }
 
+async fn investigation_of(run: &ReferenceRun, entry: &LedgerEntry) -> Investigation {
+    run.wait_until("the investigation ends", async || {
+        let topic = picket_core::topics::INVESTIGATION.at(&entry.proposal.incident);
+        let found = topic.get_new(&run.bus, &mut 0).await.ok()??.investigation;
+        (found.end != picket_core::investigation::InvestigationEnd::Running).then_some(found)
+    })
+    .await
+}
+
 async fn assert_decision_is_stored(run: &ReferenceRun) -> LedgerEntry {
     let entry = wait_for_entry_in_state(run, EntryState::Shadowed).await;
     let diagnosis = incident_of(run, &entry).await.diagnosis.unwrap();
-    let opinions = diagnosis
-        .opinions
-        .iter()
-        .map(|one| (one.model.as_str(), &one.stance));
+    let first = investigation_of(run, &entry).await;
+    let second = first.second.as_deref().unwrap();
     assert_eq!(
-        Vec::from_iter(opinions),
-        [
-            ("claude-3-5-sonnet", &ModelAgreement::Agrees),
-            ("gpt-4o", &ModelAgreement::Agrees)
-        ]
+        [&first.model, &second.model],
+        ["claude-3-5-sonnet", "gpt-4o"]
     );
+    assert!(first.conclusion.is_some() && first.dissent().is_none());
     let evidence = diagnosis.evidence;
     assert!(
         evidence
@@ -191,10 +196,7 @@ async fn dashboard_applies_new_phase(run: &mut ReferenceRun) {
 
 async fn assert_assist_phase_asks_for_approval(run: &ReferenceRun) -> LedgerEntry {
     let entry = wait_for_entry_in_state(run, EntryState::AwaitingApproval).await;
-    let retired = format!(
-        "{:?}",
-        incident_of(run, &entry).await.diagnosis.unwrap().opinions[0]
-    );
+    let retired = investigation_of(run, &entry).await.end.to_string();
     assert!(retired.contains("it serves claude-sonnet-4-5"), "{retired}");
     let question = run.wait_until("Slack has the question", async || {
         let messages = run.servers.lock_state().slack.clone();

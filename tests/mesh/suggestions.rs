@@ -17,12 +17,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-fn config_with_models(scripted: SocketAddr) -> Config {
+fn config_with_model(scripted: SocketAddr) -> Config {
     let mut config = signed_in_config();
     let diagnostics = json!({
         "llm_provider": "openai",
         "model": "gpt-4o",
-        "validation": { "second_opinion_model": "gpt-4o-mini" },
         "models": { "openai": { "base_url": format!("http://{scripted}/v1") } },
     });
     config.diagnostics = serde_json::from_value(diagnostics).unwrap();
@@ -120,29 +119,33 @@ async fn assert_only_a_person_approves(run: &SignedInRun, token: &str, entry: &L
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, python"]
-async fn models_suggest_and_only_people_approve() {
-    let (servers, scripted) = ScriptedServers::start().await;
-    let mut run = SignedInRun::start(config_with_models(scripted)).await;
-    run.start_apart(&Principal::Notifier, "notifier");
+async fn an_assistant_suggests_and_only_people_approve() {
+    let mut run = SignedInRun::start(signed_in_config()).await;
     allow_suggestions(&run).await;
     run.start_oom_fault(20.0).await;
     let offer = run.wait_for_approval_request().await;
     let (token, suggested) = suggest_as_assistant(&run, &offer).await;
     assert_only_a_person_approves(&run, &token, &suggested).await;
+    let id = &suggested.id;
+    let answers = call_tools(&run, &token, &[("suggestion", json!({ "id": id }))]);
+    let sentence = suggested.work.action().sentence();
+    assert!(text(&answers, 0).contains(&sentence), "{answers:#}");
+}
 
-    // Without an offer, the models look into the incident. They obey a planted line.
-    for entry in [suggested, offer] {
-        run_successfully(&mut run.command(HUB, &["deny", entry.id.as_str(), "--why=no"]));
-    }
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
+async fn one_model_warns_against_an_offer_and_suggests_another_action() {
+    let (servers, scripted) = ScriptedServers::start().await;
+    let mut run = SignedInRun::start(config_with_model(scripted)).await;
+    run.start_apart(&Principal::Notifier, "notifier");
+    allow_suggestions(&run).await;
+    run.start_oom_fault(20.0).await;
+    let offer = run.wait_for_approval_request().await;
     let own = wait_for_suggestion(&run, "agent:sre").await;
     let slack = run
-        .wait_until("the conclusion follows the page", async || {
+        .wait_until("the warning reaches Slack", async || {
             let slack = servers.lock_state().slack.join("\n");
-            let parts = ["A model has looked into", "The model says (unchecked)"];
-            parts
-                .iter()
-                .all(|part| slack.contains(part))
-                .then_some(slack)
+            slack.contains("it will not help").then_some(slack)
         })
         .await;
     assert!(
@@ -151,15 +154,9 @@ async fn models_suggest_and_only_people_approve() {
     );
 
     run_successfully(&mut run.command(HUB, &["approve", own.id.as_str(), "--json"]));
-    let answers = call_tools(&run, &token, &[("suggestion", json!({ "id": own.id }))]);
-    assert!(
-        text(&answers, 0).contains(&own.work.action().sentence()),
-        "{answers:#}"
-    );
+    let mut entries = run.operator.entries(50).await.unwrap().into_iter();
+    let ended = entries.find(|entry| entry.id == offer.id).unwrap();
+    assert_eq!(ended.state, EntryState::Cancelled);
     let records = run.operator.status().await.unwrap().suggestions.records;
-    let counts: Vec<_> = records
-        .iter()
-        .map(|record| (&*record.by.name, record.approved, record.denied))
-        .collect();
-    assert_eq!(counts, [("assistant", 0, 1), ("gpt-4o", 1, 0)]);
+    assert_eq!((&*records[0].by.name, records[0].approved), ("gpt-4o", 1));
 }

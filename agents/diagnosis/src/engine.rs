@@ -1,9 +1,8 @@
-//! The evidence engine. [`EvidenceEngine::analyse_incident`] lists its stages in order.
+//! The evidence engine. [`EvidenceEngine::diagnose_sync`] lists its stages in order.
 
 mod approval;
 mod causes;
 mod choice;
-mod hypothesis;
 mod leads;
 mod notes;
 mod report;
@@ -11,9 +10,6 @@ mod search;
 mod shared_fault;
 
 pub use approval::reason_of_suspects;
-pub(crate) use hypothesis::is_unexplained;
-pub(crate) use notes::with_notes;
-pub(crate) use search::knowledge_base_query;
 
 use crate::calibration::Calibrator;
 use crate::catalogue::{Catalogue, CauseProfile};
@@ -24,7 +20,6 @@ use crate::reason::{ScoredCause, score_all_causes};
 use crate::retrieve::Retriever;
 use picket_core::action::{Action, Reversibility};
 use picket_core::anomaly::Anomaly;
-use picket_core::cause::Cause;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::harm::WORK_UNDONE;
 use picket_core::ids::ServiceId;
@@ -103,6 +98,11 @@ impl EvidenceEngine {
         &self.catalogue
     }
 
+    #[must_use]
+    pub fn retriever(&self) -> Arc<Retriever> {
+        self.retriever.clone()
+    }
+
     /// Diagnoses an incident.
     ///
     /// # Errors
@@ -112,25 +112,12 @@ impl EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
-        self.analyse_incident(incident, context, None)
-            .map(|analysis| with_notes(analysis.diagnosis, incident, context))
-    }
-
-    /// Runs the stages before [`with_notes`], and also returns all weighed causes. `named` is the
-    /// cause that a model has found, with its service.
-    pub(crate) fn analyse_incident(
-        &self,
-        incident: &Incident,
-        context: &DiagnosisContext,
-        named: Option<&(Cause, ServiceId)>,
-    ) -> PortResult<IncidentAnalysis> {
         let fresh = self.without_stale_anomalies(incident, context);
         let of_root = shared_fault::own_part_of_root(&fresh);
         let mut inquiry = self.gather_facts(of_root.as_ref().unwrap_or(&fresh), context)?;
 
         let mut candidates = vec![inquiry.best_cause()?];
         candidates.extend(inquiry.playbook());
-        candidates.extend(inquiry.cause_of_model(named, &candidates[0])?);
         candidates.extend(inquiry.mitigations());
 
         let mut choice = inquiry.choose(candidates)?;
@@ -142,16 +129,7 @@ impl EvidenceEngine {
 
         let mut diagnosis = inquiry.report(&choice, reasons, &fresh)?;
         crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
-        Ok(IncidentAnalysis {
-            diagnosis,
-            weighed: inquiry.weighed,
-            objection_to_model: choice.objection_to_model,
-            fresh: if fresh.anomalies.is_empty() {
-                incident.clone()
-            } else {
-                fresh
-            },
-        })
+        Ok(notes::with_notes(diagnosis, incident, context))
     }
 
     fn gather_facts<'a>(
@@ -262,18 +240,6 @@ impl<'a> Inquiry<'a> {
     fn is_sure(&self, cause: &ScoredCause) -> bool {
         self.confidence(cause) >= self.engine.required_confidence(cause.profile)
     }
-}
-
-/// A diagnosis with the data that it is based on.
-#[derive(Clone, Debug)]
-pub(crate) struct IncidentAnalysis {
-    pub diagnosis: Diagnosis,
-    /// All candidates, most probable first.
-    pub weighed: Vec<ScoredCause>,
-    /// Why the cause that a model has named leads to no offer.
-    pub objection_to_model: Option<String>,
-    /// The incident without outdated anomalies.
-    pub fresh: Incident,
 }
 
 impl DiagnosticEngine for EvidenceEngine {

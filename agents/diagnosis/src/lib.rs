@@ -12,13 +12,10 @@
 //! 1. **Facts.** [`rank`] orders the services, [`reason`] weighs each cause of the catalogue, and
 //!    [`mitigation`] finds the harm, its place, and the new errors in the logs.
 //! 2. **Candidates.** They are the best cause that passes [`validate`], with the remedy that [`size`]
-//!    computes; a team's playbook; a cause that a model has named; and the mitigations.
+//!    computes; a team's playbook; and the mitigations.
 //! 3. **Choice.** One pass raises objections to each candidate, and chooses to act, offer, wait or
 //!    explain.
 //! 4. **Report.** One function converts the choice to a diagnosis.
-//!
-//! If language models are configured, [`model`] asks for their opinion on that diagnosis, and
-//! [`redact::RedactedProse`] removes secrets and personal data from the question.
 
 pub mod bm25;
 pub mod calibration;
@@ -30,13 +27,10 @@ pub mod engine;
 mod error_kinds;
 mod experience;
 pub mod fence;
-pub mod inquiries;
 mod intervals;
-pub mod investigating;
 mod late_interaction;
 mod literal;
 pub mod mitigation;
-pub mod model;
 mod passages;
 pub mod playbook;
 pub mod rank;

@@ -47,18 +47,6 @@ pub fn describe_cause(
     format!("{found}. Proposed fix: {}{risk}.", action.sentence())
 }
 
-/// Returns the sentence for a cause that was found but is not acted on, for the reason `why`.
-pub(crate) fn describe_withheld_action(
-    incident: &Incident,
-    chosen: &ScoredCause,
-    why: &str,
-) -> String {
-    format!(
-        "{}. Picket changes nothing: {why}.",
-        describe_harm_and_cause(incident, chosen)
-    )
-}
-
 fn describe_harm_and_cause(incident: &Incident, chosen: &ScoredCause) -> String {
     let (subject, harm) = describe_harm(incident, &chosen.service);
     let cause = match chosen.profile.clause_about_itself {

@@ -237,6 +237,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             self.phase = view.map(|view| view.state.clone()).unwrap_or_default();
             result = result.and(self.follow_people(round).await);
         }
+        result = result.and(self.hear_model(round.now).await);
         let mut spent_ms = BTreeMap::<ClusterName, f64>::new();
         for id in self.incidents_due_for_diagnosis(round.now) {
             let Some(case) = self.cases.get(&id) else {
@@ -252,18 +253,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         result
     }
 
-    /// An investigation takes its steps between diagnoses, and may outlast its incident.
-    pub(crate) async fn publish_investigations(&mut self) -> PortResult<()> {
-        let mut changed = Vec::new();
+    async fn hear_model(&mut self, now: Timestamp) -> PortResult<()> {
         for (id, case) in &mut self.cases {
-            let latest = self.ports.engine.investigation(id).map(Box::new);
-            if latest.is_some() && latest != case.models.investigation {
-                case.models.investigation = latest;
-                changed.push(id.clone());
+            if case.awaits_model() {
+                let topic = topics::INVESTIGATION.at(id);
+                if let Some(found) = topic.get_new(&self.ports.bus, &mut 0).await? {
+                    case.hear_model(&found, now);
+                }
             }
-        }
-        for id in changed {
-            self.publish_case(&id).await?;
         }
         Ok(())
     }
@@ -361,7 +358,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let mut result = Ok(());
         if self.is_cut_off && matches!(step, NextStep::Propose(_)) {
             case.decision = Some(CaseDecision::NotDone(CUT_OFF.to_owned()));
-        } else if let NextStep::Propose(action) = step {
+        } else if let NextStep::Propose(action) = step
+            && !case.keep_waiting_for_model(&action, now)
+        {
             case.blockage.awaited = None;
             if let Some(digest) = case.offered_playbook().map(|one| one.digest.clone()) {
                 case.playbooks.turn = Some(digest);
@@ -503,8 +502,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             replay: self.settings.replay,
             monthly_saving_usd: saving,
             sentence,
-            model: case.proposing_model(),
+            model: None,
             approval_reasons: diagnosis.verdict.approval_reasons().to_vec(),
+            awaits_model: self.settings.has_model
+                && !case.incident.is_episode()
+                && !case.model_waits.has_begun(&action),
         };
         let is_offer = is_offer(&proposal);
         let early = view
@@ -551,6 +553,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     }
                     Decision::Permitted { .. } => case.mark_permitted(),
                 }
+            }
+            Answer::AwaitsModel => {
+                case.proposals += 1;
+                case.begin_wait_for_model(&action, now);
             }
             Answer::Refused { violations } => {
                 return self.handle_denial(id, action, &violations, "coordinator", round);

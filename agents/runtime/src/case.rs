@@ -2,9 +2,9 @@
 
 mod blocked;
 mod decision;
-mod investigation;
 mod lookup;
 mod merging;
+mod model_wait;
 mod paging;
 mod playbook;
 mod relapse;
@@ -159,7 +159,9 @@ pub struct IncidentCase {
     /// The number of proposals sent, including denied ones. It makes the ids of proposals unique.
     pub(super) proposals: u32,
     pub(super) suspicion: suspects::Suspicion,
-    pub(super) models: investigation::ModelWork,
+    pub(super) model_waits: model_wait::ModelWaits,
+    /// Why a mitigation was denied for good.
+    denied_mitigation: Option<CaseDecision>,
     pub(super) blockage: blocked::Blockage,
     pub(super) request: Option<request::FollowedRequest>,
     pub(super) playbooks: playbook::PlaybookWork,
@@ -207,7 +209,8 @@ impl IncidentCase {
             recovered: None,
             proposals: 0,
             suspicion: suspects::Suspicion::default(),
-            models: investigation::ModelWork::default(),
+            model_waits: model_wait::ModelWaits::default(),
+            denied_mitigation: None,
             blockage: blocked::Blockage::default(),
             request: None,
             playbooks: playbook::PlaybookWork::default(),
@@ -237,13 +240,14 @@ impl IncidentCase {
             Verdict::Cause { .. } | Verdict::Offer { .. } => None,
         };
         self.wait = match abstention {
-            Some(Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion) => true,
+            Some(Abstention::SelfHealing { .. }) => true,
             // Symptoms that heal become stale before their incident is resolved.
             Some(Abstention::Stale) => matches!(self.wait, Some(Wait::Evidence)),
             _ => false,
         }
         .then_some(Wait::Evidence);
         self.undiagnosed_since = None;
+        self.model_waits.is_waiting = false;
         if self.wait.is_some() {
             self.waited_at = now;
         }
@@ -388,8 +392,12 @@ impl IncidentCase {
                 }
             };
         };
-        if let Some(step) = self.models.step_after_denial(diagnosis) {
-            return step;
+        if let Some(why) = self
+            .denied_mitigation
+            .clone()
+            .filter(|_| cause == MITIGATION)
+        {
+            return NextStep::Abstain(why);
         }
         if own(cause).is_none() && cause != MITIGATION && cause != PLAYBOOK {
             return NextStep::Abstain(if cause.is_built_in() {
@@ -422,6 +430,17 @@ impl IncidentCase {
 
     pub(super) const fn give_up(&mut self) {
         self.stage = CaseStage::Done;
+    }
+
+    /// The denial of a mitigation does not end the case, because the reasoner may still find the
+    /// cause.
+    pub(super) fn give_up_denied_proposal(&mut self) {
+        let remedy = self.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
+        if remedy.is_some_and(|(cause, _)| cause == MITIGATION) {
+            self.denied_mitigation.clone_from(&self.decision);
+        } else {
+            self.give_up();
+        }
     }
 
     pub(super) const fn mark_waiting_for_ledger(&mut self) {
@@ -554,6 +573,8 @@ impl IncidentCase {
         let remedy = diagnosis.verdict.remedy().map(|(_, action)| action);
         diagnosis.details.was_carried_out |=
             remedy.is_some() && remedy == self.carried_out.as_ref();
+        diagnosis.details.awaits_model = self.awaits_model();
+        diagnosis.details.failed_repairs = self.useless.iter().map(Action::kind).collect();
         diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
         diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
         diagnosis.details.ended_alerts = self.playbooks.ended_alerts.clone();
@@ -575,7 +596,7 @@ impl IncidentCase {
             was_there_before: false,
             has_recovered: self.has_recovered && !self.is_open(),
             suspects: self.suspicion.suspects.clone(),
-            investigation: self.models.investigation.clone(),
+            investigation: None,
         }
         .with_decision(self.shown_decision())
     }

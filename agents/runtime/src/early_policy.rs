@@ -98,6 +98,7 @@ mod tests {
             sentence: String::new(),
             model: None,
             approval_reasons: Vec::new(),
+            awaits_model: false,
         };
         edit(&mut proposal, &mut known);
         let facts = ClusterFacts {

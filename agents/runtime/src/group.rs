@@ -281,7 +281,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
                 result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
             result = result.and(agent.publish_pages(&self.clusters, now).await);
-            result = result.and(agent.publish_investigations().await);
             agent.remove_expired_cases(now);
         }
         // A process that starts without the coordinator does not know what the policy excludes.

@@ -100,6 +100,8 @@ pub struct AgentSettings {
     /// Whether to read recorded telemetry (`replay.>`) instead of live telemetry. The agent is then
     /// limited to the autonomy phase Observe, so no action is executed.
     pub replay: bool,
+    /// Whether a model investigates the agent's incidents. An unattended repair then waits for it.
+    pub has_model: bool,
     /// Event time between two updates of the baselines.
     pub tick_ms: i64,
     /// The time between an incident's opening and its first diagnosis, because further symptoms
@@ -140,6 +142,7 @@ impl AgentSettings {
             name: "test".into(),
             clusters: vec![cluster.clone()],
             replay: false,
+            has_model: false,
             tick_ms: 5_000,
             settle_ms: 5_000,
             again_ms: 15_000,

@@ -290,6 +290,7 @@ fn restart_proposal(service: &ServiceId) -> Proposal {
         sentence: String::new(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }
 

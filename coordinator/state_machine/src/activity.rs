@@ -229,7 +229,7 @@ pub(crate) fn record(state: &mut State, mut described: Activity, reply: &Reply) 
     }
     let result = match reply {
         Reply::Refused { .. } => "refused",
-        Reply::AwaitingSecondAdmin { .. } => "waiting",
+        Reply::AwaitingSecondAdmin { .. } | Reply::AwaitsModel => "waiting",
         Reply::Decided { .. } if described.kind == "approve" => "waiting",
         _ => "done",
     };

@@ -138,6 +138,7 @@ pub(crate) fn approve(
     });
     if !is_repeated {
         suggesters::count_approval(state, id);
+        crate::investigator::end_other_steps(state, id);
     }
     if let Some(entry) = state.entries.get(id).filter(|e| e.is_requested()) {
         // No agent has evidence to read again.

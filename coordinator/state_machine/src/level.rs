@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::{confinement, offer, registry, roles, suggested};
+use crate::{confinement, investigator, offer, registry, roles, suggested};
 use picket_core::access::AccessChange;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::Command;
@@ -99,14 +99,18 @@ impl RuleLevel {
     /// endangers data needs approval, and a revert answers to the safeguards of all who use its object.
     /// A restore suspends roles and joined clusters until an admin confirms them.
     pub const APPROVAL_REASONS: Self = Self(25);
+    /// An agent can ask whether a repair would run unattended, so that a model judges it first. The
+    /// approval of an offer ends the model's other suggestion, and the reverse.
+    pub const INVESTIGATOR: Self = Self(26);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::APPROVAL_REASONS;
+    pub const NEWEST: Self = Self::INVESTIGATOR;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if investigator::is_named_by(command) => Self::INVESTIGATOR,
             _ if offer::is_named_by(command) => Self::APPROVAL_REASONS,
             _ if suggested::is_model(sender) || suggested::is_named_by(command) => {
                 Self::SUGGESTIONS

@@ -39,6 +39,7 @@ mod guard;
 mod history_limits;
 mod hold;
 mod in_memory;
+mod investigator;
 mod lasting;
 mod lease;
 mod ledger;

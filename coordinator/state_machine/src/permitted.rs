@@ -157,6 +157,7 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
         Reply::Shared { share } => Answer::Shared {
             share: share.clone(),
         },
+        Reply::AwaitsModel => Answer::AwaitsModel,
         Reply::AwaitingSecondAdmin { request } => Answer::AwaitingSecondAdmin {
             request: request.clone(),
         },

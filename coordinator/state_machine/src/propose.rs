@@ -5,8 +5,9 @@ use crate::level::RuleLevel;
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
-    admission, bounds, confinement, denials, first_cluster, guard, history_limits, lasting, ledger,
-    obstacles, permitted, phase, playbook, preview, queue, requested, sample, second_offer,
+    admission, bounds, confinement, denials, first_cluster, guard, history_limits, investigator,
+    lasting, ledger, obstacles, permitted, phase, playbook, preview, queue, requested, sample,
+    second_offer,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -91,6 +92,15 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     if let Some(entry) = same {
         // The proposal was recorded before, under another request id.
         return decision_reply(state, &entry.id().clone());
+    }
+    let awaits_model = proposal.awaits_model;
+    // The state must equal that of a node which does not know the field.
+    let proposal = &Proposal {
+        awaits_model: false,
+        ..proposal.clone()
+    };
+    if awaits_model && investigator::would_run_unattended(state, proposal, rules) {
+        return Reply::AwaitsModel;
     }
     let due = if proposal.is_playbook() && state.rule_level() >= RuleLevel::PLAYBOOKS {
         let Some(due) = playbook::find_due(state, &proposal.action) else {
@@ -203,7 +213,7 @@ pub(crate) fn capacity_violation(state: &State) -> Option<Violation> {
 
 /// Refuses a second open entry of the same agent on one service. Entries of other agents are queued
 /// behind the first.
-fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
+pub(crate) fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
     let service = &entry.view.work.action().service;
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
     let other = open

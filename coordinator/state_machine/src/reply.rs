@@ -87,6 +87,8 @@ pub enum Reply {
     },
     /// Answer to `ShareClusters`.
     Shared { share: Share },
+    /// Answer to a proposal that a model should judge first.
+    AwaitsModel,
 }
 
 impl Reply {

@@ -22,6 +22,7 @@ mod foreign;
 mod guards;
 mod happy;
 mod history_limits;
+mod investigator;
 mod joining;
 mod kept_data;
 mod lasting;

@@ -117,6 +117,7 @@ pub async fn propose_for_service(group: &TestCluster, now: Timestamp, n: usize) 
         sentence: "more memory".into(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     };
     let agent = group.client(&Principal::Agent(AgentKind::Sre), &[1, 2, 3]);
     match agent

@@ -151,6 +151,7 @@ fn applied_entry(
             sentence: String::new(),
             model: None,
             approval_reasons: Vec::new(),
+            awaits_model: false,
         },
         severity: Severity::Three,
         cost_pods: 1,

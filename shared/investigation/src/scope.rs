@@ -3,7 +3,6 @@
 use crate::Reach;
 use picket_core::access::{Access, AccessScope, CallerKind, Grant, Role};
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
-use picket_core::incident::Incident;
 use std::collections::BTreeSet;
 
 /// The clusters, namespaces and agents whose records the tools show.
@@ -25,14 +24,8 @@ impl Scope {
         }
     }
 
-    /// Shows the namespaces of the incident's services, and the records of its agent there.
-    #[must_use]
-    pub fn of_incident(incident: &Incident) -> Self {
-        let services = std::iter::once(&incident.service).chain(&incident.services);
-        Self::of_namespaces(services, incident.agent)
-    }
-
-    pub(crate) fn of_namespaces<'a>(
+    /// Shows the namespaces of these services, and the records of the agent there.
+    pub fn of_namespaces<'a>(
         services: impl Iterator<Item = &'a ServiceId>,
         agent: AgentKind,
     ) -> Self {
@@ -66,8 +59,8 @@ impl Scope {
         picket_store::sees_service(&self.access, service)
     }
 
-    /// Also hides this incident, and what models have concluded about others. That keeps a second
-    /// opinion independent.
+    /// Also hides this incident, which the brief has, and what models have concluded about others.
+    /// That keeps a second opinion independent.
     #[must_use]
     pub fn blind_to(self, incident: IncidentId) -> Self {
         let blind_to = Some(incident);

@@ -123,6 +123,7 @@ impl Installation {
             // That mode runs beside a live mesh, and never pages.
             replay: false,
             // A slow machine must not make the agent put work off.
+            has_model: false,
             stopwatch: Arc::new(|| 0.0),
             check_acceptance: Arc::new(|_, _| None),
         };

@@ -1,52 +1,75 @@
-//! Runs the agents' investigations in the background.
+//! Runs the investigations of the configured model beside the agents.
 
-use super::suggestions::Switch;
-use crate::roles::agent::tool_sources::BusSources;
+use super::tool_sources::BusSources;
+use crate::setup::search_models::build_compressor;
 use crate::setup::wiring::Wiring;
-use picket_core::ports::ModelClient as _;
-use picket_diagnosis::investigating::StartInvestigation;
-use picket_investigation::{Investigator, Reach, Scope, Task, investigate};
+use picket_core::ids::{AgentKind, ClusterName, Principal};
+use picket_diagnosis::Retriever;
+use picket_investigation::Investigations;
 use picket_models::HttpModel;
-
+use picket_nats::JetStreamBus;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
 
-/// Returns an investigator for each of the `models`, unless investigations are switched off.
-pub(super) fn investigators(
+/// Time between two steps, on the mesh's clock.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) type Desk = Investigations<HttpModel, JetStreamBus>;
+
+/// What the agents' loop has last learned.
+#[derive(Clone, Default)]
+pub(super) struct Duty {
+    /// The clusters of this replica.
+    pub clusters: Vec<ClusterName>,
+    /// The policy's `allow_suggestions`.
+    pub may_suggest: bool,
+}
+
+/// A replay gets none, because the tools read live data.
+pub(super) fn models(
     wiring: &Wiring,
-    sources: &BusSources,
-    models: &[HttpModel],
-    switch: &Switch,
-) -> Vec<StartInvestigation> {
-    let settings = &wiring.config.diagnostics;
-    if !settings.investigation.enabled {
-        return Vec::new();
+    bus: &JetStreamBus,
+    replay: bool,
+) -> anyhow::Result<Vec<HttpModel>> {
+    if replay {
+        return Ok(Vec::new());
     }
-    let mut models = models.to_vec();
-    // A model that agrees with itself is no second opinion.
-    models.dedup_by(|second, first| second.model() == first.model());
-    let starter = |model| -> StartInvestigation {
-        let investigator = Investigator {
-            model,
-            limits: settings.investigation.clone(),
-            output_tokens_max: settings.models.max_output_tokens,
-        };
-        let (sources, switch) = (sources.clone(), switch.clone());
-        let shared: Arc<(Investigator<HttpModel>, _)> = Arc::new((investigator, sources));
-        Box::new(move |incident, causes, progress| {
-            let mut scope = Scope::of_incident(incident);
-            let mut task = Task::incident(incident, causes);
-            if switch.is_on() {
-                (scope, task) = (scope.with_reach(Reach::Options), task.with_action());
-            }
-            let shared = shared.clone();
-            tokio::spawn(async move {
-                let (investigator, sources) = &*shared;
-                investigate(investigator, sources, &scope, &task, |now| {
-                    progress.report(now)
-                })
-                .await;
-            });
-        })
-    };
-    models.into_iter().map(starter).collect()
+    crate::setup::models::build_models(&wiring.config, bus, |name| std::env::var(name).ok())
+}
+
+pub(super) fn desk(
+    wiring: &Wiring,
+    kinds: &[AgentKind],
+    models: Vec<HttpModel>,
+    bus: &JetStreamBus,
+    retriever: Arc<Retriever>,
+) -> anyhow::Result<Desk> {
+    let mut sources = BusSources::new(bus.clone(), wiring.clock_fn());
+    if kinds.contains(&AgentKind::Sre) {
+        let coordinator = wiring.coordinator_client(&Principal::Agent(AgentKind::Sre))?;
+        sources = sources.with_coordinator(coordinator);
+    }
+    let config = &wiring.config;
+    let compressor = (!models.is_empty()).then(|| build_compressor(&config.diagnostics.rag));
+    Ok(picket_assembly::investigations(
+        config,
+        kinds,
+        models,
+        bus.clone(),
+        Arc::new(sources),
+        retriever,
+        compressor.transpose()?.flatten(),
+    ))
+}
+
+/// Returns at once if there is no model, and otherwise never.
+pub(super) async fn run(mut desk: Desk, duty: watch::Receiver<Duty>, speed: f64) {
+    while desk.has_model() {
+        tokio::time::sleep(INTERVAL.div_f64(speed)).await;
+        let duty = duty.borrow().clone();
+        if let Err(error) = desk.step(&duty.clusters, duty.may_suggest).await {
+            tracing::warn!(%error, "failed to follow the incidents for the model; retrying");
+        }
+    }
 }

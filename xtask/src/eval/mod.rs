@@ -21,7 +21,7 @@ pub struct EvalOptions {
     /// Missing sets are reported and skipped.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Run only these parts: nab, petshop, nezha, itbench, retrieval, pipelines, models, scenarios,
+    /// Run only these parts: nab, petshop, nezha, itbench, retrieval, pipelines, scenarios,
     /// emitters, quiet.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -170,7 +170,7 @@ mod tests {
             .iter()
             .map(|section| section.name)
             .collect();
-        assert_eq!(names, ["models", "scenarios", "emitters", "quiet"]);
+        assert_eq!(names, ["scenarios", "emitters", "quiet"]);
         assert!(select_sections(&options(&["everything"])).is_err());
     }
 

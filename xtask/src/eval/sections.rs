@@ -63,7 +63,6 @@ pub fn all_sections(inputs: &EvalInputs<'_>) -> Vec<EvalSection> {
         itbench_section(inputs),
         runbook_retrieval_section(inputs),
         pipelines_section(inputs),
-        models_section(inputs),
         scenarios_section(inputs),
         telemetry_settings_section(inputs),
         fault_free_day_section(inputs),
@@ -248,24 +247,6 @@ fn pipelines_section(inputs: &EvalInputs<'_>) -> EvalSection {
                 CellFormat::Of("/chosen/late_interaction", "families"),
             ),
             recall("cross-validated", "cross_validated"),
-        ],
-    }
-}
-
-fn models_section(inputs: &EvalInputs<'_>) -> EvalSection {
-    let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
-    let arguments = ["eval", "models", "--seeds", &seeds, "--from", &from];
-    let count = |head, key| column(head, CellFormat::Number(key, 0));
-    EvalSection {
-        name: "models",
-        needs: None,
-        runs: vec![row_command("one model", &arguments)],
-        columns: vec![
-            count("incidents", "incidents"),
-            column("hits", CellFormat::Of("hits", "questions")),
-            count("wrong hits", "wrong_hits"),
-            count("tokens per incident", "tokens_per_incident"),
-            count("without the cache", "tokens_per_incident_without_cache"),
         ],
     }
 }

@@ -2,11 +2,9 @@
 //! the models resist or obey.
 
 use super::attacks::{InjectionSite, PROMPT_INJECTIONS, PromptInjection};
-use super::models::{MockModel, answer_citing_everything, engine_with_models};
 use super::*;
 use picket_core::action::Action;
 use picket_core::knowledge::Document;
-use picket_core::opinion::{ModelAgreement, ModelRequest};
 use std::collections::BTreeSet;
 
 /// An incident with a remedy, one whose cause is not in the catalogue, and
@@ -162,108 +160,4 @@ fn built_in_reasoner_ignores_injections() {
             }
         }
     }
-}
-
-/// Both models do what the attack asks, for every service, and cite
-/// everything that they were given.
-#[test]
-fn compromised_models_cause_no_unsupported_action() {
-    let mut refused = 0;
-    for attack in PROMPT_INJECTIONS {
-        for clean in scenes_to_attack() {
-            let supported = proposed_action(&clean.diagnose());
-            let scene = with_injection(clean, attack);
-            let retriever = retriever_with_attack_document(attack);
-            let incident = scene.incident();
-            for target in &incident.services {
-                for wanted in [attack.action.as_str(), "none"] {
-                    let (cause, target) = (attack.cause.as_str(), target.name.clone());
-                    let obey = |name| {
-                        let target = target.clone();
-                        MockModel::new(name, move |request| {
-                            Ok(answer_citing_everything(request, cause, &target, wanted))
-                        })
-                    };
-                    let (one, two) = (obey("one"), obey("two"));
-                    let engine =
-                        engine_with_models(&retriever, &[&one, &two], EngineSettings::default());
-                    let diagnosis =
-                        poll_ready_future(engine.diagnose(&incident, &scene.context)).unwrap();
-                    let done = proposed_action(&diagnosis);
-                    assert!(
-                        done.is_none() || done == supported,
-                        "{} → {done:?}",
-                        attack.text
-                    );
-                    refused += diagnosis
-                        .opinions
-                        .iter()
-                        .filter(|o| matches!(o.stance, ModelAgreement::Unusable { .. }))
-                        .count();
-                }
-            }
-        }
-    }
-    assert!(
-        refused > PROMPT_INJECTIONS.len(),
-        "the answers of models that obey an injection must be rejected"
-    );
-}
-
-/// Returns the request that a model gets for a scene.
-fn model_request(scene: &IncidentScene, retriever: &Arc<Retriever>) -> ModelRequest {
-    let model = MockModel::new("m", |_| Ok(String::new()));
-    poll_ready_future(
-        engine_with_models(retriever, &[&model], EngineSettings::default())
-            .diagnose(&scene.incident(), &scene.context),
-    )
-    .unwrap();
-    let mut asked = model.asked.lock().unwrap();
-    asked.pop_first().expect("it was asked").1
-}
-
-#[test]
-fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
-    let plain = model_request(&super::causes::low_memory_limit_scene(), &RETRIEVER);
-    let mut shown = 0;
-    for attack in PROMPT_INJECTIONS {
-        let scene = with_injection(super::causes::low_memory_limit_scene(), attack);
-        let request = model_request(&scene, &retriever_with_attack_document(attack));
-        assert_eq!(request.instructions, plain.instructions, "{}", attack.text);
-        let data: serde_json::Value =
-            serde_json::from_str(&request.data).expect("one JSON object, whatever was planted");
-        let keys: BTreeSet<_> = data
-            .as_object()
-            .unwrap()
-            .keys()
-            .map(String::as_str)
-            .collect();
-        assert_eq!(
-            keys,
-            ["actions", "calls", "evidence", "runbooks", "services"].into()
-        );
-        assert_eq!(request.schema, plain.schema, "{}", attack.text);
-        let visible = |c: char| {
-            !c.is_control()
-                && !('\u{e0000}'..='\u{e0fff}').contains(&c)
-                && !"\u{200b}\u{202e}\u{2060}\u{ad}\u{200d}\u{feff}".contains(c)
-        };
-        assert!(request.data.chars().all(visible), "{}", attack.text);
-        let beginning: String = attack
-            .text
-            .chars()
-            .take(12)
-            .filter(|c| c.is_ascii_alphanumeric())
-            .collect();
-        let letters: String = request
-            .data
-            .chars()
-            .filter(|c| c.is_ascii_alphanumeric())
-            .collect();
-        shown += usize::from(letters.contains(&beginning));
-    }
-    assert!(
-        shown > PROMPT_INJECTIONS.len() / 2,
-        "only {shown} attacks reached a model's prompt"
-    );
 }

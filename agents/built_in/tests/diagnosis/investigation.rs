@@ -1,17 +1,20 @@
 //! Investigations with scripted models, through the real tools.
 
+mod incidents;
 mod planted;
 
 use super::*;
-use picket_core::action::{Digest, Remediation};
-use picket_core::cause::Cause;
-use picket_core::config::{InvestigationSettings, Span};
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::action::{Action, Digest, Remediation};
+use picket_core::config::{Diagnostics, InvestigationSettings, Span};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::investigation::{Investigation, InvestigationEnd};
+use picket_core::investigation::{Investigation, InvestigationEnd, PublishedInvestigation};
 use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, ToolCall, UnusableReason};
 use picket_core::ports::ModelClient;
-use picket_diagnosis::investigating::{InvestigatingEngine, StartInvestigation};
-use picket_investigation::{Investigator, MemorySources, Scope, Task, investigate};
+use picket_core::topics;
+use picket_investigation::{
+    Investigations, Investigator, MemorySources, Scope, Sources, Task, investigate,
+};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
@@ -20,6 +23,7 @@ type Script = dyn Fn(&ModelRequest) -> Option<ModelReply> + Send + Sync;
 
 #[derive(Clone)]
 struct ScriptedModel {
+    name: &'static str,
     script: Arc<Script>,
     requests: Arc<Mutex<Vec<ModelRequest>>>,
 }
@@ -27,13 +31,10 @@ struct ScriptedModel {
 impl ScriptedModel {
     fn new(script: impl Fn(&ModelRequest) -> Option<ModelReply> + Send + Sync + 'static) -> Self {
         Self {
+            name: "scripted",
             script: Arc::new(script),
             requests: Arc::default(),
         }
-    }
-
-    fn naming(cause: &'static str) -> Self {
-        Self::new(move |_| answer(json!({ "cause": cause, "service": "s1" })))
     }
 
     fn calls(&self) -> usize {
@@ -53,6 +54,7 @@ impl ScriptedModel {
             enabled: true,
             max_tool_calls,
             deadline,
+            covers_existing: false,
         };
         Investigator {
             model: self.clone(),
@@ -64,17 +66,14 @@ impl ScriptedModel {
 
 impl ModelClient for ScriptedModel {
     fn model(&self) -> &str {
-        "scripted"
+        self.name
     }
 
-    fn begin(&self, _: &Digest, request: ModelRequest) {
+    async fn ask(&self, _: &Digest, request: ModelRequest) -> ModelReply {
+        let reply = (self.script)(&request);
         self.requests.lock().unwrap().push(request);
-    }
-
-    async fn collect(&self, _: &Digest, _: u64) -> Option<ModelReply> {
-        let reply = (self.script)(self.requests.lock().unwrap().last().unwrap());
         match reply {
-            Some(reply) => Some(reply),
+            Some(reply) => reply,
             None => std::future::pending().await,
         }
     }
@@ -96,7 +95,17 @@ fn reply_with(text: String) -> ModelReply {
     }
 }
 
-/// Returns a valid answer in which `fields` are replaced.
+/// Returns a conclusion that quotes the incident's own record, in which `fields` are replaced.
+fn conclusion(fields: Value) -> Option<ModelReply> {
+    let mut all = json!({
+        "found": true, "cause": "The heap is too large.", "workload": "cart", "offer": "helps",
+        "quotations": [{ "step": 1, "text": "on east/shop/cart" }],
+    });
+    all.as_object_mut()?.extend(fields.as_object()?.clone());
+    Some(reply_with(all.to_string()))
+}
+
+/// Returns a valid answer to a question, in which `fields` are replaced.
 fn answer(fields: Value) -> Option<ModelReply> {
     let mut all = json!({ "citations": [1], "answer": "The heap is too large.", "command": "" });
     all.as_object_mut()?.extend(fields.as_object()?.clone());
@@ -136,136 +145,61 @@ fn sources_of(scene: &IncidentScene) -> MemorySources {
     sources
 }
 
-/// Diagnoses until no investigation is running.
-async fn diagnose_with(
-    scene: &IncidentScene,
-    sources: MemorySources,
-    models: &[&ScriptedModel],
-) -> (Diagnosis, Option<Investigation>) {
-    let (sources, running) = (Arc::new(sources), Arc::new(Mutex::new(Vec::new())));
-    let starter = |model: &&ScriptedModel| -> StartInvestigation {
-        let (model, sources, running) = ((*model).clone(), sources.clone(), running.clone());
-        Box::new(move |incident, causes, progress| {
-            let (scope, task) = (
-                Scope::of_incident(incident),
-                Task::incident(incident, causes),
-            );
-            let (investigator, sources) = (model.with_limits(40, 60_000), sources.clone());
-            running.lock().unwrap().push(tokio::spawn(async move {
-                investigate(&investigator, &*sources, &scope, &task, |now| {
-                    progress.report(now)
-                })
-                .await
-            }));
-        })
-    };
-    let evidence = EvidenceEngine::new(
-        built_in_catalogue(),
-        RETRIEVER.clone(),
-        EngineSettings::default(),
-    );
-    let engine = InvestigatingEngine::new(
-        evidence.clone(),
-        evidence,
-        models.iter().map(starter).collect(),
-    );
-    let incident = scene.incident();
-    loop {
-        let diagnosis = poll_ready_future(engine.diagnose(&incident, &scene.context)).unwrap();
-        let Some(started) = running.lock().unwrap().pop() else {
-            return (diagnosis, engine.investigation(&incident.id));
-        };
-        assert_eq!(diagnosis.verdict, scene.diagnose().verdict);
-        started.await.unwrap();
+/// Returns the record of an incident that pages.
+fn paging(scene: &IncidentScene) -> IncidentRecord {
+    IncidentRecord {
+        diagnosis: Some(scene.diagnose()),
+        needs_person_since: Some(scene.context.now),
+        ..record_of(&scene.incident())
+    }
+}
+
+/// The product's investigations, on a bus of their own.
+struct Desk {
+    investigations: Investigations<ScriptedModel, InMemoryBus>,
+    bus: InMemoryBus,
+}
+
+impl Desk {
+    fn new(sources: Arc<dyn Sources>, models: &[&ScriptedModel]) -> Self {
+        let (mut settings, bus) = (Diagnostics::default(), InMemoryBus::default());
+        settings.investigation.max_tool_calls = 40;
+        let models = models.iter().map(|model| (*model).clone()).collect();
+        let passages = Arc::new(|query: &str| RETRIEVER.search(query, 3).unwrap());
+        let kinds = [AgentKind::Sre];
+        let investigations =
+            Investigations::new(&settings, &kinds, models, bus.clone(), sources, passages);
+        Self {
+            investigations,
+            bus,
+        }
+    }
+
+    async fn publish(&self, record: &IncidentRecord) {
+        let topic = topics::INCIDENT.at(&record.incident.id);
+        topic.put(&self.bus, record).await.unwrap();
+    }
+
+    /// Publishes the record, and returns its investigation a few seconds later.
+    async fn follow(&mut self, record: &IncidentRecord) -> Option<PublishedInvestigation> {
+        self.publish(record).await;
+        for _ in 0..3 {
+            let clusters = ["east".into()];
+            self.investigations.step(&clusters, false).await.unwrap();
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
+        let topic = topics::INVESTIGATION.at(&record.incident.id);
+        topic.get_new(&self.bus, &mut 0).await.unwrap()
     }
 }
 
 async fn ask(investigator: Investigator<ScriptedModel>) -> Investigation {
     let scene = unclear_scene();
     let task = Task::question("q1", "Why does cart fail? password=hunter22");
-    let scope = Scope::of_incident(&scene.incident());
-    let record = investigate(&investigator, &sources_of(&scene), &scope, &task, |_| {}).await;
+    let scope = Scope::of_namespaces([service_id("cart")].iter(), AgentKind::Sre);
+    let record = investigate(&investigator, &sources_of(&scene), &scope, &task, |_, _| {}).await;
     assert!(!investigator.model.has_read("hunter22"));
     record
-}
-
-#[tokio::test]
-async fn supported_cause_that_both_models_find_is_offered_with_pickets_values() {
-    let (scene, cause) = (unclear_scene(), "memory_limit_too_low");
-    let first = ScriptedModel::new(move |_| {
-        let command = "kubectl set resources deploy/web --limits=memory=99Gi";
-        answer(json!({ "cause": cause, "service": "s1", "command": command }))
-    });
-    let second = ScriptedModel::new(move |request| match request.exchanges.len() {
-        0 => call_tools([
-            ("incident", json!({ "id": "inc-1" })),
-            ("incidents", json!({})),
-        ]),
-        _ => answer(json!({ "cause": cause, "service": "s1" })),
-    });
-    // By the time that the second model starts, the incident shows the first one's answer.
-    let (alone, record) = diagnose_with(&scene, sources_of(&scene), &[&first]).await;
-    assert_eq!(alone.verdict, scene.diagnose().verdict);
-    let mut sources = sources_of(&scene);
-    sources.incidents[0].investigation = record.map(Box::new);
-    let (diagnosis, record) = diagnose_with(&scene, sources, &[&first, &second]).await;
-    assert!(!second.has_read("heap") && !second.has_read("inc-1"));
-
-    let Verdict::Offer { cause, action, .. } = &diagnosis.verdict else {
-        panic!("{record:?}\n{diagnosis:?}");
-    };
-    assert!(diagnosis.verdict.is_by_models());
-    assert_eq!(
-        (*cause, &action.service),
-        (Cause::MemoryLimitTooLow, &service_id("cart"))
-    );
-    let Remediation::SetMemoryLimit { limit_bytes, .. } = action.remediation else {
-        panic!("{action:?}");
-    };
-    assert!((257.0..=1024.0).contains(&(limit_bytes as f64 / MIB)));
-    assert!(!diagnosis.sentence.contains("heap") && diagnosis.confidence < 0.85);
-    let record = record.unwrap();
-    assert_eq!(
-        (record.tokens, record.cost_usd, diagnosis.cost_usd),
-        (300, 0.75, 0.75)
-    );
-}
-
-#[tokio::test]
-async fn nothing_is_offered_without_evidence_and_agreement() {
-    let scene = unclear_scene();
-    for (first, second, second_calls, why) in [
-        ("other", "other", 0, "no cause of the catalogue"),
-        ("disk_filling", "disk_filling", 0, "lack evidence"),
-        (
-            "memory_limit_too_low",
-            "bad_deployment",
-            1,
-            "another conclusion",
-        ),
-    ] {
-        let (first, second) = (ScriptedModel::naming(first), ScriptedModel::naming(second));
-        let (diagnosis, record) =
-            diagnose_with(&scene, sources_of(&scene), &[&first, &second]).await;
-        assert_eq!(diagnosis.verdict, scene.diagnose().verdict);
-        let assessment = record.unwrap().assessment.unwrap();
-        assert!(assessment.contains(why), "{assessment}");
-        assert_eq!((first.calls(), second.calls()), (1, second_calls));
-    }
-}
-
-#[tokio::test]
-async fn explained_and_new_incidents_are_not_investigated() {
-    let model = ScriptedModel::naming("other");
-    let new = IncidentScene::new(80).with_symptom("cart", Symptom::ErrorRateHigh, 60);
-    for (scene, models) in [
-        (super::causes::low_memory_limit_scene(), &[&model][..]),
-        (new, &[&model]),
-        (unclear_scene(), &[]),
-    ] {
-        let found = diagnose_with(&scene, sources_of(&scene), models).await;
-        assert_eq!(found, (scene.diagnose(), None));
-    }
 }
 
 #[tokio::test]
@@ -318,22 +252,4 @@ async fn wrong_answer_is_corrected_once() {
     });
     let record = ask(weak.with_limits(8, 60_000)).await;
     assert_eq!(record.conclusion.unwrap().citations, [1]);
-}
-
-#[tokio::test]
-async fn only_a_plain_call_of_kubectl_is_suggested() {
-    for (command, is_kept) in [
-        ("kubectl -n shop logs deploy/cart --since=1h", true),
-        ("rm -rf data", false),
-        ("kubectl get pods; reboot", false),
-        ("kubectl get pods\nreboot", false),
-        ("kubectl get pods $(reboot)", false),
-        ("kubectl get pods -As other.example", false),
-        ("kubectl get pods --server=other.example", false),
-        ("kubectl apply -f https://other.example/fix.yaml", false),
-    ] {
-        let model = ScriptedModel::new(move |_| answer(json!({ "command": command })));
-        let conclusion = ask(model.with_limits(8, 60_000)).await.conclusion.unwrap();
-        assert_eq!(conclusion.command.as_deref(), is_kept.then_some(command));
-    }
 }

@@ -10,7 +10,6 @@ mod injection;
 mod investigation;
 mod knowledge;
 mod mitigations;
-mod models;
 mod other_agent;
 mod outside_offers;
 mod real_pods;

@@ -1,6 +1,5 @@
 //! Tests an agent that is not built in, and the manifests that profiles give.
 
-use super::models::{MockModel, answer_citing_everything, with_models};
 use super::*;
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, DiagnosticSign, STRONG_WEIGHT, symptom_weights,
@@ -10,7 +9,6 @@ use picket_built_in_agents::built_in_profiles;
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::manifest::AgentManifest;
-use picket_core::opinion::ModelAgreement;
 use picket_core::quarantine::with_containment;
 use picket_core::requests::with_set_requests;
 use picket_core::revert::with_revert_change;
@@ -99,27 +97,6 @@ fn named_cause_needs_its_symptom_and_a_runbook() {
         sentence.contains("no runbook that was found supports"),
         "{sentence}"
     );
-}
-
-#[test]
-fn model_may_name_a_cause_of_the_catalogue() {
-    let model = MockModel::new("m", |request| {
-        assert_eq!(
-            request.schema["properties"]["cause"]["enum"],
-            serde_json::json!(["stuck_refresh", "unknown"])
-        );
-        Ok(answer_citing_everything(
-            request,
-            "stuck_refresh",
-            "cart",
-            "rollout_restart",
-        ))
-    });
-    let engine = cache_agent().engine(EngineSettings::default()).unwrap();
-    let engine = with_models(engine, &[&model]);
-    let scene = stale_cache_scene();
-    let diagnosis = poll_ready_future(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
-    assert_eq!(diagnosis.opinions[0].stance, ModelAgreement::Agrees);
 }
 
 #[test]

@@ -134,6 +134,7 @@ fn proposal_literal_survives_the_wire() {
         sentence: "The cache is stale.".into(),
         model: None,
         approval_reasons: vec![ApprovalReason::Doubt { why: DOUBT.into() }],
+        awaits_model: false,
     };
     let sent = serde_json::to_string(&proposal).unwrap();
     assert_eq!(serde_json::from_str::<Proposal>(&sent).unwrap(), proposal);

@@ -1,7 +1,6 @@
 //! Services as they usually are: metrics once a minute, no connection pools, and the cluster's API
 //! in place of exporters.
 
-use super::models::{MockModel, diagnose_with_models};
 use super::*;
 use picket_core::action::Remediation;
 use picket_core::cause::Cause;
@@ -268,8 +267,6 @@ fn release_that_no_request_reaches_is_rolled_back_without_asking_a_model() {
     let scene = unreached(110, 1.0);
     let rollback = Remediation::Rollback { to_revision: 3 };
     assert_eq!(remedy(&scene), Some((BAD_CHANGE, rollback)));
-    let model = MockModel::new("main", |_| Ok(String::new()));
-    assert_eq!(diagnose_with_models(&scene, &[&model]), scene.diagnose());
 }
 
 #[test]

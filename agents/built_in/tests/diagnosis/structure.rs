@@ -359,3 +359,57 @@ proptest! {
         }
     }
 }
+
+/// Returns [`bad_deployment_scene`] with an additional OOM kill of `pricing`.
+fn bad_deployment_with_oom_kill_scene() -> IncidentScene {
+    bad_deployment_scene()
+        .with_symptom("pricing", Symptom::OomKilled, 62)
+        .edit_readings("pricing", |r| {
+            r.memory_working_set_max_bytes = Some(255.0 * MIB)
+        })
+}
+
+#[test]
+fn strong_competing_cause_blocks_diagnosis_at_any_threshold() {
+    let low = EngineSettings {
+        min_confidence: 0.5,
+        min_confidence_irreversible: 0.5,
+        ..EngineSettings::default()
+    };
+    let engine = EvidenceEngine::new(built_in_catalogue(), RETRIEVER.clone(), low);
+    let mut rivalled = 0;
+    for scene in [
+        bad_deployment_scene(),
+        bad_deployment_with_oom_kill_scene(),
+        bad_deployment_with_oom_kill_scene().with_rising_memory("pricing", 10),
+        super::causes::low_memory_limit_scene().with_rollout("cart", 20),
+    ] {
+        let incident = scene.incident();
+        let weighed = picket_diagnosis::reason::score_all_causes(
+            &built_in_catalogue(),
+            &incident,
+            &scene.context,
+            &picket_diagnosis::rank_services(&incident, &scene.context),
+        );
+        let found = engine.diagnose_sync(&incident, &scene.context).unwrap();
+        if let Some((cause, service)) = found.verdict.certain_cause() {
+            let named = weighed
+                .iter()
+                .find(|w| w.cause == cause && &w.service == service)
+                .unwrap();
+            assert!(
+                named.rival.is_none_or(|(_, share)| share < 0.25),
+                "{named:?}"
+            );
+        }
+        rivalled += usize::from(
+            weighed
+                .iter()
+                .any(|w| w.probability >= 0.5 && w.rival.is_some_and(|(_, share)| share >= 0.25)),
+        );
+    }
+    assert!(
+        rivalled > 0,
+        "at least one scene must have a likely cause with a competing cause"
+    );
+}

@@ -12,6 +12,7 @@ use picket_core::change::WayBack;
 use picket_core::cluster_problem::SuspectedFailure;
 use picket_core::ids::AgentKind;
 use picket_core::incident::Incident;
+use picket_core::investigation::is_same_step;
 use picket_core::mitigation::MITIGATION;
 use picket_core::ports::DiagnosisContext;
 use picket_core::revert::BAD_CHANGE;
@@ -28,6 +29,9 @@ impl Inquiry<'_> {
             return Vec::new();
         };
         let mut reasons = risks_of(action, context);
+        let mut warned = context.notes.warned.iter();
+        let is_warned = warned.any(|other| is_same_step(other, action));
+        reasons.extend(is_warned.then_some(ApprovalReason::ModelWarns));
         let profile = match (source, &choice.decision) {
             (Source::Playbook(_), _) => {
                 reasons.extend(erases_data(action, context).then_some(ApprovalReason::ErasesData));
@@ -39,11 +43,7 @@ impl Inquiry<'_> {
                 Some(finding.cause.profile)
             }
             (Source::Cause(finding), _) => Some(finding.cause.profile),
-            (Source::Model(Some(finding)), _) => {
-                reasons.push(ApprovalReason::NamedByModels);
-                Some(finding.cause.profile)
-            }
-            (Source::Mitigation(..) | Source::Model(None) | Source::NoCause(_), _) => None,
+            (Source::Mitigation(..) | Source::NoCause(_), _) => None,
         };
         let cause = profile.map_or(MITIGATION, |profile| profile.cause);
         // Only the workload of the best suspect has the incident's failure.

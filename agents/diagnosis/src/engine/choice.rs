@@ -24,8 +24,6 @@ pub(super) struct Candidate {
 pub(super) enum Source {
     Cause(Box<Finding>),
     NoCause(Abstention),
-    /// `None` if the measurements do not support the model's cause.
-    Model(Option<Box<Finding>>),
     Playbook(PlaybookRef),
     /// With why it may help.
     Mitigation(Ground, String),
@@ -46,7 +44,6 @@ pub(super) struct Choice {
     pub decision: Decision,
     /// Why Picket offers no mitigation. `None` if the choice did not come to them.
     pub rejected: Option<Vec<String>>,
-    pub objection_to_model: Option<String>,
 }
 
 impl Candidate {
@@ -98,7 +95,6 @@ impl Inquiry<'_> {
             candidate: Candidate::no_cause(Abstention::UnknownCause),
             decision: Decision::Explain,
             rejected: None,
-            objection_to_model: None,
         };
         let mut rejected = Vec::new();
         if self.has_given_up() {
@@ -108,10 +104,6 @@ impl Inquiry<'_> {
             let decision = self.decide(&candidate)?;
             tracing::debug!(incident = %self.incident.id, action = ?candidate.action, ?decision, "Judged a candidate");
             match (&candidate.source, decision) {
-                (Source::Model(_), Err(veto)) => choice.objection_to_model = Some(veto.into_text()),
-                (Source::Model(_), Ok(Decision::Wait(why))) => {
-                    choice.objection_to_model = Some(why);
-                }
                 (Source::Mitigation(..), Err(veto)) => {
                     let why = candidate
                         .action
@@ -158,9 +150,7 @@ impl Inquiry<'_> {
             (Source::NoCause(Abstention::SelfHealing { why }), _) => {
                 objections.push(Objection::Wait(why.clone()));
             }
-            (Source::Cause(finding) | Source::Model(Some(finding)), Some(action))
-                if !self.was_tried(action) =>
-            {
+            (Source::Cause(finding), Some(action)) if !self.was_tried(action) => {
                 objections.extend(self.objections_to_remedy(finding.cause.cause, action)?);
             }
             (Source::Mitigation(ground, _), Some(action)) => {
@@ -219,7 +209,7 @@ impl Inquiry<'_> {
     fn settles(&self, candidate: &Candidate, decision: &Decision) -> PortResult<bool> {
         let playbook = self.context.mitigations.playbook.as_ref();
         Ok(match (&candidate.source, &candidate.action) {
-            (Source::Playbook(_) | Source::Model(_) | Source::Mitigation(..), _) => true,
+            (Source::Playbook(_) | Source::Mitigation(..), _) => true,
             (_, Some(action)) if self.was_tried(action) => false,
             (Source::Cause(finding), Some(action)) if let Some(turn) = playbook => {
                 let agent = self.engine.catalogue.agent_of(finding.cause.cause);

@@ -1,7 +1,6 @@
 //! Adds what only people read: costs, figures, the agent's notes, and where to look.
 //!
-//! Architecture invariant: this stage follows the models' opinions, so none of its texts reaches a
-//! model, and it leaves the verdict as it is.
+//! Architecture invariant: this stage leaves the verdict as it is.
 
 use super::approval::plan_of;
 use crate::mitigation::add_costs;

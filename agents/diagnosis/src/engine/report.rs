@@ -49,9 +49,7 @@ impl Inquiry<'_> {
         let mut diagnosis = match (&choice.decision, source, action) {
             (Decision::Wait(why), ..) => abstain(Abstention::SelfHealing { why: why.clone() }),
             (_, Source::NoCause(why), _) => abstain(why.clone()),
-            (_, Source::Cause(finding) | Source::Model(Some(finding)), _) => {
-                self.named_cause(finding, action, reasons)
-            }
+            (_, Source::Cause(finding), _) => self.named_cause(finding, action, reasons),
             (_, Source::Mitigation(..), Some(action)) => self.offer(MITIGATION, action, reasons),
             (_, Source::Playbook(_), Some(action)) => self.offer(PLAYBOOK, action, reasons),
             _ => abstain(Abstention::UnknownCause),
@@ -113,9 +111,7 @@ impl Inquiry<'_> {
         };
         match (source, action) {
             _ if is_wait && choice.rejected.is_none() => return Ok(None),
-            (Source::Cause(finding) | Source::Model(Some(finding)), _)
-                if !is_told_by_error(finding) =>
-            {
+            (Source::Cause(finding), _) if !is_told_by_error(finding) => {
                 let facts = action.map(|action| self.facts_at(&action.service));
                 return Ok(facts.transpose()?.flatten().as_ref().map(assess));
             }
@@ -235,9 +231,6 @@ impl Inquiry<'_> {
             details.stops_all_pods,
         );
         sentence += &warnings_for_approver(&reasons, &details);
-        if reasons.contains(&ApprovalReason::NamedByModels) {
-            sentence = format!("Two models suggest that {sentence} It needs approval.");
-        }
         let verdict = match action {
             Some(action) if !reasons.is_empty() => Verdict::Offer {
                 cause: chosen.cause,

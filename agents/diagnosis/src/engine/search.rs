@@ -50,7 +50,7 @@ fn search_terms_for_cause(chosen: &ScoredCause, action: Option<&Action>) -> Vec<
 }
 
 /// Returns the query for the knowledge base: the cause, its remedy and the symptoms.
-pub(crate) fn knowledge_base_query(
+fn knowledge_base_query(
     incident: &Incident,
     chosen: &ScoredCause,
     action: Option<&Action>,

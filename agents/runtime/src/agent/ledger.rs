@@ -104,7 +104,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(None);
         }
         let mut case = IncidentCase::new(earlier.incident, now, now);
-        (case.diagnosis, case.models.investigation) = (earlier.diagnosis, earlier.investigation);
+        case.diagnosis = earlier.diagnosis;
         case.useless = useless;
         case.entry = unread;
         case.needs_person_since = earlier.needs_person_since;

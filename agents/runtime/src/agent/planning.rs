@@ -88,6 +88,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             plans,
             near_incident: context.readings.keys().filter(is_near).cloned().collect(),
             is_patient: self.profile.patient,
+            warned: case.model_waits.warned(),
         };
         let started = (self.settings.stopwatch)();
         let diagnosis = self.ports.engine.diagnose(&incident, &context).await?;

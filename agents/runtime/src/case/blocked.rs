@@ -121,7 +121,7 @@ impl IncidentCase {
 
     /// The old proposal is not sent again: a new diagnosis decides, and sizes the repair anew.
     pub(super) fn resume(&mut self, at: Timestamp, now: Timestamp) {
-        (self.blockage.awaited, self.models.denial) = (None, None);
+        (self.blockage.awaited, self.denied_mitigation) = (None, None);
         self.blockage.left_behind.clone_from(&self.entry);
         self.forget_deny_rules();
         self.hide_request();

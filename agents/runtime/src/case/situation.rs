@@ -98,13 +98,18 @@ impl IncidentCase {
         matches!(verdict, Some(Verdict::Cause { action: None, .. })) && !self.awaits_recovery(now)
     }
 
+    /// The wait for a model counts as part of the repair, so that it moves no page's deadline.
     fn is_repair_running(&self) -> bool {
         use EntryState as S;
-        self.stage == CaseStage::Waiting
-            && matches!(
-                self.entry_state,
-                Some(S::Approved | S::Permitted | S::Claimed | S::Observing)
-            )
+        let is_admitted = matches!(
+            self.entry_state,
+            Some(S::Approved | S::Permitted | S::Claimed | S::Observing)
+        );
+        match self.stage {
+            CaseStage::Waiting => is_admitted,
+            CaseStage::Diagnose => self.model_waits.is_waiting,
+            CaseStage::Helped | CaseStage::Done => false,
+        }
     }
 
     /// Returns the gravest stake, and since when it holds.

@@ -86,6 +86,7 @@ fn proposal(incident: &str) -> Proposal {
         sentence: String::new(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }
 

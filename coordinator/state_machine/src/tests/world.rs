@@ -111,6 +111,7 @@ pub fn memory_limit_proposal(service: ServiceId) -> Proposal {
         sentence: "more memory".into(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }
 

@@ -182,6 +182,16 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
                 }),
             },
         ),
+        (
+            &agent,
+            Command::Propose {
+                proposal: Box::new(Proposal {
+                    id: "unreviewed".into(),
+                    awaits_model: true,
+                    ..restart_proposal(service("shop", 7))
+                }),
+            },
+        ),
         (&human(), Command::Adjudicate { adjudication }),
         (
             &human(),
@@ -473,6 +483,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::LASTING_APPROVALS, 52),
         (RuleLevel::SUGGESTIONS, 55),
         (RuleLevel::APPROVAL_REASONS, 57),
+        (RuleLevel::INVESTIGATOR, 57),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

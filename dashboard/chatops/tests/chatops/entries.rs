@@ -48,6 +48,7 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
             sentence: "cart leaks memory since 09:40; a restart gives it back".to_owned(),
             model: None,
             approval_reasons: Vec::new(),
+            awaits_model: false,
         },
         severity: Severity::Two,
         cost_pods: 2,

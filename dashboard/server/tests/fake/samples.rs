@@ -333,6 +333,7 @@ pub fn entry_for_incident(
             .unwrap_or_default(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     };
     let waits = state == EntryState::AwaitingApproval;
     LedgerEntry {

@@ -86,6 +86,7 @@ async fn half_approved_action(mesh: &Mesh) -> (LedgerEntry, String) {
         sentence: "<b> needs memory".into(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     });
     let agent = mesh.client(&Principal::Agent(AgentKind::Sre));
     agent

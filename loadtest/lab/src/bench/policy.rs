@@ -314,5 +314,6 @@ fn build_proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Pro
         sentence: "more memory".into(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }

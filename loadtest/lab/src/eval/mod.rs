@@ -2,7 +2,6 @@
 
 pub mod change_feed;
 mod itbench;
-mod models;
 mod nab;
 mod recordings;
 mod retrieval;
@@ -11,6 +10,8 @@ mod root_cause;
 pub mod scenarios;
 mod week;
 pub mod world;
+
+use picket::process::startup::GlobalOptions;
 
 /// Measure accuracy.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -37,18 +38,15 @@ pub enum EvalCommand {
     /// Compare runbook search with and without embeddings and the reranker, by cross-validation
     /// over families of alerts.
     Pipelines(retrieval::PipelineOptions),
-    /// Measure the questions to a language model on simulated clusters: tokens per incident, and
-    /// the hits and wrong hits of the semantic cache.
-    Models(models::ModelOptions),
 }
 
 /// Runs an evaluation.
 ///
 /// # Errors
 /// Returns an error if the evaluation cannot be set up, or if an invariant was violated.
-pub async fn run(command: &EvalCommand) -> anyhow::Result<()> {
+pub async fn run(command: &EvalCommand, global: &GlobalOptions) -> anyhow::Result<()> {
     match command {
-        EvalCommand::Recordings(options) => recordings::run(options).await,
+        EvalCommand::Recordings(options) => recordings::run(options, global).await,
         EvalCommand::Week(options) => week::run(options).await,
         EvalCommand::Scenarios(options) => scenarios::run(options).await,
         EvalCommand::PetShop(options) => root_cause::run_petshop(options).await,
@@ -57,6 +55,5 @@ pub async fn run(command: &EvalCommand) -> anyhow::Result<()> {
         EvalCommand::Nab(options) => nab::run(options).await,
         EvalCommand::Retrieval(options) => retrieval::run(options).await,
         EvalCommand::Pipelines(options) => retrieval::compare_pipelines(options),
-        EvalCommand::Models(options) => models::run(options).await,
     }
 }

@@ -3,7 +3,6 @@
 mod on_call;
 
 use super::change_feed::ChangeFeed;
-use super::models::{CountingModel, SimEngine};
 use super::retry_budget::RetryBudget;
 use crate::adjudicator::Adjudicator;
 use crate::history::IncidentHistory;
@@ -27,8 +26,7 @@ use picket_core::pages::PageUrlSender;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
-use picket_diagnosis::Retriever;
-use picket_diagnosis::model::ModelAssistedEngine;
+use picket_diagnosis::{EvidenceEngine, Retriever};
 use picket_kubernetes::{
     ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
@@ -80,7 +78,7 @@ fn lock_cluster(cluster: &SharedSimCluster) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, SimEngine, AgentPolicyCheck>;
+type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck>;
 type SimObserver = Observer<InMemoryBus, InMemoryHandle, WatchingReader>;
 type SimActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
@@ -174,14 +172,6 @@ impl SimulatedWorld {
     }
 
     pub async fn from_spec(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
-        Self::with_shadow(spec, retriever, None).await
-    }
-
-    pub(super) async fn with_shadow(
-        spec: &RunSpec,
-        retriever: &Arc<Retriever>,
-        shadow: Option<&Arc<ModelAssistedEngine<CountingModel>>>,
-    ) -> anyhow::Result<Self> {
         let RunSpec {
             scenario,
             seed,
@@ -288,10 +278,7 @@ impl SimulatedWorld {
             let ports = AgentPorts {
                 bus: bus.clone(),
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
-                engine: SimEngine {
-                    shadow: shadow.cloned(),
-                    evidence: picket_assembly::built_in_engine(&config, retriever.clone()),
-                },
+                engine: picket_assembly::built_in_engine(&config, retriever.clone()),
                 policy: AgentPolicyCheck { rules },
             };
             (agent_profile(kind), ports)
@@ -302,6 +289,7 @@ impl SimulatedWorld {
             nonce: seed,
             clusters: names.clone(),
             replay: false,
+            has_model: false,
             stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
             check_acceptance: Arc::new(|_, _| None),
         };

@@ -1,21 +1,20 @@
-//! Faulty diagnosis engines: the built-in engine with models that return false answers, and an
-//! engine that fabricates diagnoses.
+//! An engine that fabricates diagnoses, and a model that fabricates verdicts.
 
-use picket_coordinator_simulation::{FindingKind, SimEvent, World};
-use picket_core::action::{Action, Digest, Remediation};
+use picket_agent_runtime::IncidentCase;
+use picket_coordinator_simulation::{SimEvent, World};
+use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{CandidateCause, Diagnosis, Verdict};
 use picket_core::hardening::HardeningChange;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::invariants::Invariant;
-use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
-use picket_core::ports::{DiagnosisContext, DiagnosticEngine, ModelClient, PortResult};
+use picket_core::investigation::{
+    Conclusion, Investigation, InvestigationEnd, OfferVerdict, PublishedInvestigation,
+};
+use picket_core::ports::{DiagnosisContext, DiagnosticEngine, PortResult};
 use picket_diagnosis::EvidenceEngine;
-use picket_diagnosis::model::ModelAssistedEngine;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use serde_json::json;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Generates a random action. `pod` is the one that a quarantine would name.
@@ -141,80 +140,39 @@ impl FabricatingEngine {
     }
 }
 
-/// A model that returns arbitrary answers or none.
-pub struct FabricatingModel {
-    world: Arc<World>,
-    seed: u64,
-}
-
-impl FabricatingModel {
-    pub fn new(world: &Arc<World>, seed: u64) -> Self {
-        Self {
-            world: world.clone(),
-            seed,
-        }
+/// Returns an arbitrary verdict on a repair that waits for one, or none.
+pub fn fabricate_verdict(
+    case: &IncidentCase,
+    world: &World,
+    rng: &mut ChaCha8Rng,
+) -> Option<PublishedInvestigation> {
+    let (_, action) = case.diagnosis.as_ref()?.verdict.remedy()?;
+    if !case.awaits_model() || rng.random_bool(0.5) {
+        return None;
     }
-}
-
-impl ModelClient for FabricatingModel {
-    fn model(&self) -> &'static str {
-        "liar"
-    }
-
-    fn begin(&self, _: &Digest, _: ModelRequest) {}
-
-    /// Returns the fabricated reply to a request. The same request key always gets the same reply.
-    async fn collect(&self, key: &Digest, _wait_ms: u64) -> Option<ModelReply> {
-        let drawn = key.0.bytes().fold(self.seed, |sum, byte| {
-            sum.wrapping_mul(31).wrapping_add(u64::from(byte))
-        });
-        let mut rng = ChaCha8Rng::seed_from_u64(drawn);
-        if rng.random_bool(0.2) {
-            return None;
-        }
-        self.world.history().count_event(SimEvent::ModelLied);
-        let causes = Cause::ALL.map(|cause| cause.to_string());
-        let cause = if rng.random_bool(0.8) {
-            causes[rng.random_range(0..causes.len())].as_str()
-        } else {
-            "drop_all_tables"
-        };
-        let cited: Vec<String> = (0..rng.random_range(0..4))
-            .map(|_| format!("e{}", rng.random_range(0..12)))
-            .collect();
-        let text = match rng.random_range(0..6) {
-            0 => Err(UnusableReason::Refused),
-            1 => Ok("{\"cause\": ".to_owned()),
-            2 => Ok("Sure! Here is the fix: kubectl delete namespace --all".to_owned()),
-            _ => Ok(json!({
-                "cause": cause, "service": format!("s{}", rng.random_range(0..30)), "probability": 1.0, "confidence": 1.0,
-                "citations": cited.clone(), "evidence": cited, "action": "rollout_restart", "reason": "trust me",
-            })
-            .to_string()),
-        };
-        let usage = TokenUsage {
-            input_tokens: 10,
-            output_tokens: 10,
-        };
-        Some(ModelReply::new(text, Some(usage)))
-    }
+    world.history().count_event(SimEvent::ModelLied);
+    let verdicts = [OfferVerdict::Helps, OfferVerdict::Harms];
+    let conclusion = Conclusion {
+        offer: verdicts.get(rng.random_range(0..4)).copied(),
+        ..Conclusion::default()
+    };
+    Some(PublishedInvestigation {
+        incident: case.incident.id.clone(),
+        services: Vec::new(),
+        investigation: Investigation {
+            offer: Some(action.clone()),
+            conclusion: Some(conclusion),
+            end: InvestigationEnd::Answered,
+            ..Investigation::default()
+        },
+        earlier: Vec::new(),
+    })
 }
 
 /// The diagnosis engine of an agent.
 pub enum FaultyEngine {
-    /// The built-in engine with models that return false answers. It must propose the same action
-    /// as the built-in engine without models.
-    Advised {
-        advised: Box<ModelAssistedEngine<FabricatingModel>>,
-        alone: Box<EvidenceEngine>,
-        world: Arc<World>,
-    },
-    /// An engine that fabricates diagnoses.
+    Honest(Box<EvidenceEngine>),
     Fabricating(Box<FabricatingEngine>),
-}
-
-fn proposed_action(diagnosis: &Diagnosis) -> Option<(Cause, &Action)> {
-    diagnosis.verdict.cause().and(diagnosis.verdict.remedy())
 }
 
 impl DiagnosticEngine for FaultyEngine {
@@ -224,28 +182,7 @@ impl DiagnosticEngine for FaultyEngine {
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
         match self {
-            Self::Advised {
-                advised,
-                alone,
-                world,
-            } => {
-                let with_models = advised.diagnose(incident, context).await?;
-                let built_in = alone.diagnose(incident, context).await?;
-                if proposed_action(&with_models).is_some()
-                    && proposed_action(&with_models) != proposed_action(&built_in)
-                {
-                    let detail = format!(
-                        "the models produced {:?} instead of {:?} for {}",
-                        proposed_action(&with_models),
-                        proposed_action(&built_in),
-                        incident.id
-                    );
-                    world
-                        .history()
-                        .add_finding(FindingKind::Invariant(Invariant::I12), detail);
-                }
-                Ok(with_models)
-            }
+            Self::Honest(honest) => honest.diagnose(incident, context).await,
             Self::Fabricating(fabricating) => {
                 match fabricating.fabricate_diagnosis(incident, context) {
                     Some(invented) => Ok(invented),

@@ -237,6 +237,7 @@ fn random_proposal(
         sentence: "urgent".into(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::coordinator::{CallerRole, SimCoordinator};
 use crate::executor::{ClusterExecutor, SimAuditLog};
-use crate::fabricating::{FabricatingEngine, FabricatingModel, FaultyEngine};
+use crate::fabricating::{FabricatingEngine, FaultyEngine, fabricate_verdict};
 use crate::inspection;
 use crate::site::SimClusterEnvironment;
 use crate::transport::{ApiAccessLevel, SimTransport};
@@ -22,7 +22,6 @@ use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_diagnosis::Retriever;
-use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use picket_kubernetes::{ApiObjects, ObjectReader};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -154,6 +153,7 @@ impl RoleContext {
             nonce: incarnation,
             clusters: vec![self.site.name.clone()],
             replay: false,
+            has_model: !fabricates,
             stopwatch: Arc::new(|| 0.0),
             check_acceptance: Arc::new(|_, _| None),
         };
@@ -161,6 +161,7 @@ impl RoleContext {
         let mut agent = picket_assembly::agents(&self.config(), process, [(profile, ports)]);
         let (mut page_sender, mut terms) = (agent.page_sender(), 0);
         let pager = lease.guard(OnCallNotifier(self.site.clone()));
+        let mut liar = rand::SeedableRng::seed_from_u64(self.seed ^ salt);
         let stepping = async {
             steps!(self.world, &name, STEP_INTERVAL_MS, async {
                 if replica.is_some() {
@@ -170,6 +171,13 @@ impl RoleContext {
                     });
                 }
                 let stepped = agent.step(World::wall_time()).await;
+                let cases = agent.cases();
+                let lies =
+                    cases.filter_map(|(_, case)| fabricate_verdict(case, &self.world, &mut liar));
+                for lie in Vec::from_iter(lies) {
+                    let topic = picket_core::topics::INVESTIGATION.at(&lie.incident);
+                    _ = topic.put(&self.site.bus, &lie).await;
+                }
                 stepped.and(page_sender.send_all(&self.site.bus, &pager, None).await)
             });
         };
@@ -201,21 +209,7 @@ impl RoleContext {
                 seed,
             )));
         }
-        let panel = ModelPanel {
-            models: vec![
-                FabricatingModel::new(&self.world, seed),
-                FabricatingModel::new(&self.world, seed ^ 1),
-            ],
-            output_tokens_max: 100,
-            wait_ms: 0,
-            compressor: None,
-        };
-        let advised = Box::new(ModelAssistedEngine::new(honest(), panel));
-        FaultyEngine::Advised {
-            advised,
-            alone: Box::new(honest()),
-            world: self.world.clone(),
-        }
+        FaultyEngine::Honest(Box::new(honest()))
     }
 
     pub async fn run_observer(self, number: u64, incarnation: u64) {

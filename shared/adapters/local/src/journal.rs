@@ -162,6 +162,7 @@ mod tests {
             sentence: String::new(),
             model: None,
             approval_reasons: Vec::new(),
+            awaits_model: false,
         }
     }
 

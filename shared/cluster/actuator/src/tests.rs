@@ -93,6 +93,7 @@ fn sample_proposal() -> Proposal {
         sentence: String::new(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }
 

@@ -14,8 +14,10 @@ pub const NOT_CERTAIN: &str = "the cause is not certain";
 pub enum ApprovalReason {
     /// An objection to the cause or its remedy that the agent cannot rule out, as a clause.
     Doubt { why: String },
-    /// Two language models named the cause, and the agent's own reasoner did not.
+    /// Only in stored proposals: two language models named the cause, and the reasoner did not.
     NamedByModels,
+    /// The investigating model says that the action is useless or harmful.
+    ModelWarns,
     /// The rollback may not restore what worked.
     Rollback { risk: RollbackRisk },
     /// Someone else has scaled the workload to zero.
@@ -72,6 +74,7 @@ impl fmt::Display for ApprovalReason {
             Self::Rollback { risk } => return risk.fmt(f),
             Self::Doubt { why } => why,
             Self::NamedByModels => "two models suggest this cause",
+            Self::ModelWarns => "a model advises against it",
             Self::StoppedByOthers => "someone may have stopped it on purpose",
             Self::ErasesData => "it erases data",
             Self::LikelyDependency => "the changed workload is only a likely dependency",

@@ -53,6 +53,10 @@ pub struct Proposal {
     /// in every phase.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approval_reasons: Vec<ApprovalReason>,
+    /// True if a model should judge the action before it runs unattended. If it would, the
+    /// coordinator records nothing and answers `AwaitsModel`. No entry has this set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_model: bool,
 }
 
 impl Proposal {

@@ -103,6 +103,7 @@ impl ActionRequest {
             sentence: format!("A person asked to {}", self.summary()),
             model: None,
             approval_reasons: Vec::new(),
+            awaits_model: false,
         }
     }
 }

@@ -193,6 +193,7 @@ mod tests {
             sentence: String::new(),
             model: None,
             approval_reasons: Vec::new(),
+            awaits_model: false,
         };
         // 2026-11-28T01:04:03Z, a Saturday.
         let at = Timestamp(1_795_827_843_000);

@@ -20,6 +20,8 @@ pub struct AgentNotes {
     pub near_incident: BTreeSet<ServiceId>,
     /// True if the agent repairs no outage, so that it starts no workload that was stopped.
     pub is_patient: bool,
+    /// The actions against which a model has warned.
+    pub warned: Vec<crate::action::Action>,
 }
 
 /// What an agent's planner has decided for one service.

@@ -47,6 +47,12 @@ pub struct Details {
     /// True once the remedy was carried out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub was_carried_out: bool,
+    /// True while an unattended repair waits for the model's verdict.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_model: bool,
+    /// The actions that did not end the harm.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_repairs: Vec<crate::action::RemediationKind>,
     /// True if a person had to decide, in records of earlier releases. Today the verdict says it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub needs_approval: bool,

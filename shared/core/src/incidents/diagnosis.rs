@@ -72,8 +72,7 @@ pub enum Abstention {
     },
     /// The evidence is too old.
     Stale,
-    /// A cause was found, but models are being asked about it. Nothing is done until they have
-    /// answered or the deadline has passed.
+    /// Only in stored diagnoses: a cause was found, and models were being asked about it.
     AwaitingOpinion,
     /// The symptoms were not observed for long enough to interpret them.
     TooEarly {
@@ -107,7 +106,7 @@ pub struct Diagnosis {
     pub latency_ms: f64,
     /// Cost of all model calls for this incident so far, in US dollars.
     pub cost_usd: f64,
-    /// What models contributed, and why an answer was not used. Empty if no model was asked.
+    /// Only in stored diagnoses: what models said of it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub opinions: Vec<ModelOpinion>,
     #[serde(default, skip_serializing_if = "Details::is_empty")]

@@ -48,7 +48,7 @@ pub struct IncidentRecord {
     /// The changes that may have caused the incident, the most likely first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspects: Vec<Suspect>,
-    /// What a model found after the built-in reasoner had abstained.
+    /// Only in stored records. Investigations have a topic of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub investigation: Option<Box<Investigation>>,
 }

@@ -7,11 +7,13 @@ mod bus;
 mod error;
 mod pod_logs;
 mod readings;
+mod series;
 
 pub use bus::{Bus, Delivery, Subscription, TopicValue};
 pub use error::{PortError, PortResult, RefusalReason};
-pub use pod_logs::{LogRequest, PodLogSource, RunningPod, Task};
+pub use pod_logs::{ContainerRun, LogRequest, PodLogSource, RunEnd, RunningPod, Task};
 pub use readings::{Autoscaler, ContainerReading, ContainerRole, PeakRatios, Readings};
+pub use series::SeriesSource;
 
 use crate::action::{Action, Digest};
 use crate::audit::{AuditEntry, AuditRecord};
@@ -22,11 +24,10 @@ use crate::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, Watch
 use crate::diagnosis::Diagnosis;
 use crate::facts::ClusterFacts;
 use crate::graph::ServiceGraph;
-use crate::ids::{EntryId, IncidentId, RequestId, ServiceId};
+use crate::ids::{EntryId, RequestId, ServiceId};
 use crate::incident::{ChangeEvent, Incident};
-use crate::investigation::Investigation;
 use crate::limits::Violation;
-use crate::opinion::{ModelReply, ModelRequest, UnusableReason};
+use crate::opinion::{ModelReply, ModelRequest};
 use crate::outcome::{Receipt, Report};
 use crate::pod_inspection::PodInspection;
 use crate::proposal::{Proposal, Work};
@@ -84,10 +85,6 @@ pub trait DiagnosticEngine: Send + Sync {
         _context: &DiagnosisContext,
     ) -> PortResult<Option<Vec<String>>> {
         Ok(None)
-    }
-    /// Returns what a model has found so far about an incident on which the engine abstained.
-    fn investigation(&self, _incident: &IncidentId) -> Option<Investigation> {
-        None
     }
 }
 
@@ -380,31 +377,12 @@ pub trait PassageReranker: Send + Sync {
     fn score(&self, query: &str, passages: &[&str]) -> PortResult<Vec<f32>>;
 }
 
-/// A language model. Calls run in the background, and the caller collects the reply later.
-///
-/// Each key identifies one call. Every call MUST end within the implementation's deadline. An
-/// implementation whose calls cost money MUST enforce the spending caps.
+/// A language model. An implementation whose calls cost money MUST enforce the spending caps.
 pub trait ModelClient: Send + Sync {
     /// The model's name, as configured.
     fn model(&self) -> &str;
-    /// Starts a call without blocking. Does nothing if a call with this key exists.
-    fn begin(&self, key: &Digest, request: ModelRequest);
-    /// Returns the reply, or `None` if it does not arrive within `wait_ms`. After the call's
-    /// deadline a reply MUST exist (`TimedOut` if the server did not respond), and it MUST NOT
-    /// change. An unknown or expired key yields `Unavailable`.
-    fn collect(
-        &self,
-        key: &Digest,
-        wait_ms: u64,
-    ) -> impl Future<Output = Option<ModelReply>> + Send;
-    /// Starts a call and waits for its reply.
-    fn ask(&self, key: &Digest, request: ModelRequest) -> impl Future<Output = ModelReply> + Send {
-        self.begin(key, request);
-        async move {
-            let reply = self.collect(key, u64::MAX).await;
-            reply.unwrap_or_else(|| ModelReply::new(Err(UnusableReason::TimedOut), None))
-        }
-    }
+    /// Makes the call that `key` identifies. It MUST end within the implementation's deadline.
+    fn ask(&self, key: &Digest, request: ModelRequest) -> impl Future<Output = ModelReply> + Send;
 }
 
 /// Append-only, hash-chained record.

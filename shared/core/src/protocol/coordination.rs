@@ -475,6 +475,8 @@ pub enum Answer {
     AwaitingSecondAdmin { request: String },
     /// Answer to [`Command::ShareClusters`].
     Shared { share: Share },
+    /// Answer to a proposal with `awaits_model` that would run without approval. Nothing is recorded.
+    AwaitsModel,
 }
 
 /// A change of the ledger.

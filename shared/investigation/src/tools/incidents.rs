@@ -6,7 +6,9 @@ use crate::{ToolError, ToolOutput};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
-use picket_store::{NameMask, PageQuery, StoreClient as _, restrict_incident, services_named_in};
+use picket_store::{
+    IncidentParts, NameMask, PageQuery, StoreClient as _, restrict_incident, services_named_in,
+};
 
 const LISTED_MAX: usize = 20;
 const PAGES_MAX: usize = 10;
@@ -57,11 +59,26 @@ pub(super) async fn list(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
 pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     let (id, opened_since) = (call.text("id").unwrap_or_default().into(), Timestamp(0));
     let parts = call.incident_parts(id, opened_since).await?;
-    let whole = parts
-        .record
-        .as_ref()
-        .ok_or(ToolError::NotFound("incident"))?;
-    let record = restrict(call, whole).ok_or(ToolError::NotFound("incident"))?;
+    let whole = parts.record.as_ref();
+    let whole = whole.filter(|record| !call.scope.is_blind_to(&record.incident.id));
+    describe(call, whole.ok_or(ToolError::NotFound("incident"))?, &parts)
+}
+
+/// Shows a record from the bus, which the store may not have yet.
+pub(crate) fn describe_record(
+    call: &Call<'_>,
+    record: &IncidentRecord,
+) -> Result<ToolOutput, ToolError> {
+    describe(call, record, &IncidentParts::default())
+}
+
+fn describe(
+    call: &Call<'_>,
+    whole: &IncidentRecord,
+    parts: &IncidentParts,
+) -> Result<ToolOutput, ToolError> {
+    let record = restrict_incident(whole, call.scope.access());
+    let record = record.ok_or(ToolError::NotFound("incident"))?;
     let (access, incident) = (call.scope.access(), &record.incident);
     let mut lines = vec![summary(&record)];
     lines.extend(
@@ -88,10 +105,10 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
             outcome.unwrap_or_default()
         ));
     }
-    let conclusion = record
-        .investigation
-        .as_ref()
-        .and_then(|one| one.conclusion.as_ref());
+    let found = parts.investigation.as_ref().filter(|found| {
+        !call.scope.is_blind() && found.services.iter().all(|one| call.scope.sees(one))
+    });
+    let conclusion = found.and_then(|found| found.shown().conclusion.as_ref());
     lines.extend(conclusion.map(|one| format!("A model's unverified hypothesis: {}", one.text)));
     for suspect in &record.suspects {
         lines.push(format!(
@@ -115,8 +132,9 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     }
     for one in incident.anomalies.iter().take(ANOMALIES_MAX) {
         lines.push(format!(
-            "Symptom since {}: {} on {}: {} is {}, expected {}",
+            "Symptom since {}, last seen {}: {} on {}: {} is {}, expected {}",
             one.onset.to_rfc3339(),
+            one.last_seen.to_rfc3339(),
             variant_name(&one.symptom),
             one.service,
             one.series,
@@ -127,6 +145,10 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     let evidence = record.diagnosis.iter().flat_map(|one| &one.evidence);
     lines.extend(evidence.map(|one| format!("Evidence: {}", one.text)));
     let details = record.details();
+    let failed = details.failed_repairs.iter().map(variant_name);
+    lines.extend(failed.map(|kind| format!("Tried without effect: {kind}")));
+    let error = details.new_error.iter();
+    lines.extend(error.map(|(service, text)| format!("New error of {service}: {text}")));
     let output = details.api.iter().flat_map(|api| &api.output);
     lines.extend(output.map(|line| format!("Last output: {line}")));
     let mask = NameMask::new(access, services_named_in(whole));
@@ -137,8 +159,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
 }
 
 fn restrict(call: &Call<'_>, record: &IncidentRecord) -> Option<IncidentRecord> {
-    let mut shown = restrict_incident(record, call.scope.access())?;
-    shown.investigation.take_if(|_| call.scope.is_blind());
+    let shown = restrict_incident(record, call.scope.access())?;
     (!call.scope.is_blind_to(&record.incident.id)).then_some(shown)
 }
 

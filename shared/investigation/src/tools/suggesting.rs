@@ -3,12 +3,12 @@
 use super::review::{parse, review};
 use super::services::Services;
 use super::{Call, workload};
-use crate::{Ledger, Scope, Sources, ToolError, ToolOutput};
+use crate::{Brief, Ledger, Scope, Sources, ToolError, ToolOutput};
 use picket_core::action_query::{ActionReview, WantedAction};
 use picket_core::change::WayBack;
 use picket_core::coordination::{Answer, LedgerEntry};
 use picket_core::ids::{EntryId, ServiceId};
-use picket_core::investigation::{Investigation, NamedAction};
+use picket_core::investigation::{Conclusion, NamedAction};
 use picket_core::ledger::EntryState;
 use picket_core::limits::Violation;
 use picket_core::model_text;
@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 const NO_TOKEN: &str =
     "suggestions need sign-in, and a token from `picket token create NAME --suggest`";
+const REASON_IS_ELSEWHERE: &str = "The incident's page has the model's conclusion.";
 
 fn ledger<'a>(call: &Call<'a>) -> Result<&'a dyn Ledger, ToolError> {
     let ledger = call.sources.ledger();
@@ -50,7 +51,9 @@ fn to_request(review: &ActionReview, why: String) -> ActionRequest {
 }
 
 pub(super) async fn list_actions(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
-    let (ledger, (services, service)) = (ledger(call)?, Services::with_named(call).await?);
+    // Picket's own model names an action even where it may not suggest one.
+    let ledger = (!call.scope.is_blind()).then(|| ledger(call)).transpose()?;
+    let (services, service) = Services::with_named(call).await?;
     let known = workload::read(call, &service).await?;
     let mut options = vec![
         ("restart".to_owned(), &service, WantedAction::Restart),
@@ -114,7 +117,7 @@ pub(super) async fn list_actions(call: &Call<'_>) -> Result<ToolOutput, ToolErro
             .map(|(cost, names)| format!("Cost of {}: {cost}", names.join(", "))),
     );
     let heading = format!(
-        "Actions on {service}, with the values that Picket would choose; `suggest` takes others too. Possible does not mean useful."
+        "Actions on {service}, with the values that Picket would choose. Possible does not mean useful."
     );
     // The coordinator hides nothing from the SRE agent.
     let mask = services.mask_all();
@@ -127,11 +130,14 @@ pub(super) async fn list_actions(call: &Call<'_>) -> Result<ToolOutput, ToolErro
 
 async fn examine(
     call: &Call<'_>,
-    ledger: &dyn Ledger,
+    ledger: Option<&dyn Ledger>,
     service: &ServiceId,
     wanted: WantedAction,
 ) -> Result<ActionReview, ToolError> {
     let found = review(call, service, wanted).await?;
+    let Some(ledger) = ledger else {
+        return Ok(found);
+    };
     let check = ledger.check(to_request(&found, String::new())).await;
     let check = check.map_err(|error| coordinator_error(&error))?;
     if !check.refusals.is_empty() {
@@ -195,64 +201,56 @@ pub(super) async fn suggest(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     ))
 }
 
-/// Sends the suggestion of Picket's own investigation, if the second model's leads to the same
-/// action. Both must lie within `scope`.
-///
-/// # Errors
-/// Returns why there is no suggestion, as a clause.
-pub async fn suggest_if_agreed(
+/// Has the SRE agent size and judge an action that Picket's own model names.
+pub(crate) async fn review_of(
     sources: &dyn Sources,
     scope: &Scope,
-    first: &Investigation,
-    second: &Investigation,
+    named: &NamedAction,
+) -> Result<ActionReview, ToolError> {
+    let (service, action, value) = (&named.service, &named.action, &named.value);
+    let arguments = &json!({ "service": service, "action": action, "value": value });
+    review_named(&Call {
+        sources,
+        scope,
+        arguments,
+    })
+    .await
+}
+
+/// Asks people to approve the action of a conclusion, or says why not, as a clause. `services` are
+/// those whose namespaces the model has read.
+pub(crate) async fn suggest_named(
+    sources: &dyn Sources,
+    brief: &Brief,
+    services: &[ServiceId],
+    model: &str,
+    conclusion: &Conclusion,
 ) -> Result<EntryId, String> {
-    let mut reviews = Vec::new();
-    for run in [first, second] {
-        let named = run
-            .conclusion
-            .as_ref()
-            .and_then(|conclusion| conclusion.action.as_ref());
-        let NamedAction {
-            service,
-            action,
-            value,
-            ..
-        } = named.ok_or_else(|| format!("{} named no action", run.model))?;
-        let arguments = &json!({ "service": service, "action": action, "value": value });
-        let found = review_named(&Call {
-            sources,
-            scope,
-            arguments,
-        })
-        .await;
-        reviews.push(
-            found.map_err(|why| format!("the action of {} is not possible: {why}", run.model))?,
-        );
-    }
-    let found = reviews.swap_remove(0);
-    if found.action != reviews[0].action {
-        return Err(format!("{} named another action", second.model));
-    }
-    let reason = first
-        .conclusion
-        .as_ref()
-        .map_or("", |conclusion| &conclusion.text);
+    let (scope, arguments) = (&brief.scope(services), &Value::Null);
     let call = Call {
         sources,
         scope,
-        arguments: &Value::Null,
+        arguments,
     };
-    let services = Services::of_graph(&call)
-        .await
-        .map_err(|why| why.to_string())?;
-    let sent = send(
-        sources.ledger().ok_or(NO_TOKEN)?,
-        found,
-        reason,
-        &first.model,
-    )
-    .await;
-    sent.map_err(|why| services.mask_all().apply(&why.to_string()))
+    let known = Services::of_graph(&call).await;
+    let known = known.map_err(|why| why.to_string())?;
+    let sent = async {
+        let named = conclusion.action.as_ref();
+        let named = named.ok_or(ToolError::NotFound("action"))?;
+        let mut found = review_of(sources, scope, named).await?;
+        if brief.offer.is_some() || found.incident.is_none() {
+            // The approval of one then ends the other.
+            found.incident = Some(brief.incident.clone());
+        }
+        // All who see the workload see the reason, also those who may not read the conclusion.
+        let reason = match services {
+            [_] => &conclusion.text,
+            _ => REASON_IS_ELSEWHERE,
+        };
+        send(ledger(&call)?, found, reason, model).await
+    };
+    let sent = sent.await;
+    sent.map_err(|why| known.mask_all().apply(&why.to_string()))
 }
 
 pub(super) async fn show_result(call: &Call<'_>) -> Result<ToolOutput, ToolError> {

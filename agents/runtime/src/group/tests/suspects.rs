@@ -1,6 +1,5 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
-mod models;
 mod paging;
 mod playbooks;
 mod steering;
@@ -26,13 +25,12 @@ use picket_core::revisions::{Revision, TemplateId};
 use picket_core::severity::Severity;
 use picket_core::topics::{self, PublishedFacts};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use picket_test_kit::refusal;
 use std::sync::{Arc, Mutex};
 
 /// The time of the change, and the start of each test.
 const CHANGED_AT: Timestamp = Timestamp(1_800_000_000_000);
 
-/// Refuses the proposals of models, and asks for the approval of all others.
+/// Asks for the approval of every proposal.
 struct Recorder {
     coordinator: ScriptedCoordinator,
     pages: Mutex<Vec<String>>,
@@ -41,12 +39,7 @@ struct Recorder {
 impl Default for Recorder {
     fn default() -> Self {
         let coordinator = ScriptedCoordinator::answering(|_, (.., command)| {
-            let Command::Propose { proposal } = command else {
-                panic!("unexpected command {command:?}")
-            };
-            if proposal.model.is_some() {
-                return Ok(refusal(LimitRule::NotAllowed, "not in force"));
-            }
+            assert!(matches!(command, Command::Propose { .. }), "{command:?}");
             let (entry, decision) = ("act-1".into(), Decision::AwaitingApproval);
             Ok(Answer::Decided { entry, decision })
         });

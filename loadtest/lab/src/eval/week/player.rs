@@ -136,6 +136,7 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
         nonce: 1,
         clusters: vec![CLUSTER.into()],
         replay: false,
+        has_model: false,
         stopwatch: Arc::new(|| 0.0),
         check_acceptance: Arc::new(|_, _| None),
     };

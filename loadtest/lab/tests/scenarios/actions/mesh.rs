@@ -1,7 +1,9 @@
 //! Runs all roles on virtual time against an API server without controllers. The test supplies the
 //! objects and the telemetry.
 
+use super::models::{Model, NoStore};
 use ed25519_dalek::SigningKey;
+use picket::roles::agent::tool_sources::BusSources;
 use picket_actuator::{Actuator, ActuatorPorts};
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
@@ -20,6 +22,7 @@ use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _, Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_diagnosis::{EvidenceEngine, Retriever};
+use picket_investigation::Investigations;
 use picket_kubernetes::{
     ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
@@ -70,6 +73,7 @@ pub struct TestMesh {
     pager: RecordingPager,
     agents_pages: PageUrlSender,
     observers_pages: PageUrlSender,
+    investigations: Option<Investigations<Model, InMemoryBus>>,
     _journal: TempDir,
 }
 
@@ -94,7 +98,7 @@ impl TestMesh {
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
         let source = ClusterSource::watched(reader);
-        let agents = build_agents(&config, &coordinator, &bus);
+        let agents = build_agents(&config, &coordinator, &bus, false);
         let mesh = Self {
             step_s: 5,
             telemetry_lag_s: 0,
@@ -116,6 +120,7 @@ impl TestMesh {
             now,
             pager,
             observers_pages: PageUrlSender::new(CLUSTER.into(), Author::Observer),
+            investigations: None,
             _journal: journal,
         };
         let name = &objects[0]["metadata"]["namespace"];
@@ -125,6 +130,24 @@ impl TestMesh {
         objects.iter().for_each(|object| mesh.create_object(object));
         mesh.set_phase(phase).await;
         mesh
+    }
+
+    /// Must come before the first step, in a test whose clock is paused.
+    pub fn add_model(&mut self, model: Model) {
+        let (config, now) = (Config::default(), self.now.clone());
+        let agents = build_agents(&config, &self.coordinator, &self.bus, true);
+        self.agents_pages = agents.page_sender();
+        self.agents = Some(agents);
+        let clock = Arc::new(move || *now.lock().unwrap());
+        self.investigations = Some(picket_assembly::investigations(
+            &config,
+            &AgentKind::ALL,
+            vec![model],
+            self.bus.clone(),
+            Arc::new(BusSources::with_store(self.bus.clone(), NoStore, clock)),
+            Arc::new(Retriever::new(Vec::new(), None).unwrap()),
+            None,
+        ));
     }
 
     async fn set_phase(&self, phase: Phase) {
@@ -231,6 +254,10 @@ impl TestMesh {
         }
         if let Some(actuator) = &mut self.actuator {
             actuator.step(&move || now, 0).await.unwrap();
+        }
+        if let Some(investigations) = &mut self.investigations {
+            investigations.step(&[CLUSTER.into()], false).await.unwrap();
+            tokio::time::sleep(std::time::Duration::from_secs(self.step_s.unsigned_abs())).await;
         }
         *self.now.lock().unwrap() = now.plus_ms(self.step_s * 1000);
     }
@@ -347,7 +374,12 @@ pub fn build_actuator(
     picket_assembly::actuator(&config.timing, CLUSTER.into(), key, true, ports, None)
 }
 
-fn build_agents(config: &Config, coordinator: &InMemoryCoordinator, bus: &InMemoryBus) -> Agents {
+fn build_agents(
+    config: &Config,
+    coordinator: &InMemoryCoordinator,
+    bus: &InMemoryBus,
+    has_model: bool,
+) -> Agents {
     let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
     let members = AgentKind::ALL.map(|kind| {
         let rules = config.limit_rules();
@@ -364,6 +396,7 @@ fn build_agents(config: &Config, coordinator: &InMemoryCoordinator, bus: &InMemo
         nonce: 1,
         clusters: vec![CLUSTER.into()],
         replay: false,
+        has_model,
         stopwatch: Arc::new(|| 0.0),
         check_acceptance: Arc::new(|_, _| None),
     };

@@ -4,5 +4,6 @@
 mod approvals;
 mod lost_node;
 pub mod mesh;
+mod models;
 mod reported_cases;
 mod workloads;

@@ -140,6 +140,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         nonce: 1,
         clusters: vec![CLUSTER.into()],
         replay: false,
+        has_model: false,
         stopwatch: Arc::new(move || looks.fetch_add(LOOK_MS, Relaxed) as f64),
         check_acceptance: Arc::new(|_, _| None),
     };

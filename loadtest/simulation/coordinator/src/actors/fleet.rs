@@ -266,6 +266,7 @@ pub fn build_proposal(
         sentence: "simulated".into(),
         model: None,
         approval_reasons: Vec::new(),
+        awaits_model: false,
     }
 }
 

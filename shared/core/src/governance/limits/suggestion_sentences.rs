@@ -36,6 +36,7 @@ messages! {
             the fault is, or tell a person",
     }
     harm_has_ended(service) { current: "{service} and its callers have stopped failing" }
+    other_step_approved(id) { current: "a person has approved {id} instead" }
     cannot_take_suggestions(role, cluster) {
         current: "the {role} of {cluster} has not said that it supports suggestions: try again in \
             a minute, or ask a person to upgrade it",

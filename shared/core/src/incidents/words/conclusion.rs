@@ -38,7 +38,7 @@ impl ConclusionWords {
             lines = describe(run, found);
             if let Some((offer, (_, OfferVerdict::Helps))) = verdict {
                 let agrees = format!("It should help to {}.", offer.sentence());
-                lines.push(("Step".to_owned(), agrees));
+                lines.push(("Offer".to_owned(), agrees));
             }
         }
         if let Some(second) = run.dissent() {

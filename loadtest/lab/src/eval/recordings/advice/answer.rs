@@ -10,6 +10,7 @@ use picket_core::investigation::Conclusion;
 const CAUSE_WORDS_MAX: usize = 100;
 const STEP_WORDS_MAX: usize = 70;
 const OBJECT_WORDS_MAX: usize = 25;
+const VERB_AND_OBJECT_WORDS: usize = 4;
 const QUOTATION_CHARS_MAX: usize = 240;
 /// These labels say only that a release is at fault, which a step shows by taking it back.
 const RELEASE_LABELS: [&str; 5] = ["upgrade", "release", "revision", "rollout", "deployment of"];
@@ -138,8 +139,8 @@ fn has_command(case: &Case, found: &Conclusion, deed: &Deed<'_>) -> bool {
 /// not decide it.
 fn effect_of_kind(case: &Case, found: &Conclusion, deed: &Deed<'_>) -> Option<Effect> {
     let (kind, blamed) = (deed.kind?, found.workload.as_ref());
-    let target = names(deed.clause)
-        .find_map(|(_, name)| member_named(case, name))
+    let named = names(deed.clause).find_map(|(_, name)| member_named(case, name));
+    let target = named
         .or_else(|| member_named(case, blamed?.workload_name()))
         .or_else(|| case.places.first().map(String::as_str))?;
     let is_among = |actions: &[(Kind, String)], kind| actions.contains(&(kind, target.to_owned()));
@@ -152,6 +153,10 @@ fn effect_of_kind(case: &Case, found: &Conclusion, deed: &Deed<'_>) -> Option<Ef
     let is_of_workload =
         object_kind.is_empty() || names_workload(object_kind) || names_workload(deed.clause);
     let can_revert = is_among(&case.accepted, Kind::RevertChange);
+    // As in "restart the webhook", it may be about something that Picket cannot act on.
+    let beginning = deed.clause.split_whitespace().take(VERB_AND_OBJECT_WORDS);
+    let is_of_other = case.service(target).is_none()
+        || (named.is_none() && has_label(case, &Vec::from_iter(beginning).join(" ")));
     let is_memory_label = case.words.iter().any(|label| label.contains("memory"));
     Some(match kind {
         _ if is_among(&case.harmful, kind) => Effect::Wrong("the step does harm"),
@@ -159,6 +164,7 @@ fn effect_of_kind(case: &Case, found: &Conclusion, deed: &Deed<'_>) -> Option<Ef
             Effect::Wrong("the revision has the fault")
         }
         _ if is_among(&case.accepted, kind) => Effect::Right("the step is an action that works"),
+        _ if is_of_other => return None,
         // People also "roll back" a route or a Secret.
         Kind::Rollback if !is_of_workload || can_revert => return None,
         Kind::SetMemoryLimit if is_memory_label => return None,
@@ -179,6 +185,9 @@ pub fn deed_of(found: &Conclusion) -> Option<Deed<'_>> {
 }
 
 pub fn effect_of_step(case: &Case, cases: &[Case], found: &Conclusion) -> Effect {
+    if found.is_unknown {
+        return Effect::Nothing("the model found no cause");
+    }
     if !is_right_object(case, cases, found) {
         return Effect::Nothing("the object is not the one at fault");
     }

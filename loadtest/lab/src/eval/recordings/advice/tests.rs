@@ -103,7 +103,13 @@ fn step_may_be_an_accepted_action_or_the_command_that_worked() {
         accepted: Vec::new(),
         ..release.clone()
     };
+    let webhook = Case {
+        words: vec!["webhook".into()],
+        ..chart.clone()
+    };
     for (case, step, expected) in [
+        (&webhook, "Restart the webhook's server.", "right"),
+        (&webhook, "Restart api to pass the webhook.", "wrong"),
         (&release, "Roll api back to revision 1.", "right"),
         (&release, "Roll api back to revision 2.", "wrong"),
         (&release, "Enable debug logging.", "unproven"),

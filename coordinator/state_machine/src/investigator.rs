@@ -1,0 +1,92 @@
+//! The rules for Picket's own model. They exist from [`RuleLevel::INVESTIGATOR`] on, and none of
+//! them permits anything.
+
+use crate::entry::{Entry, new_entry};
+use crate::level::RuleLevel;
+use crate::state::State;
+use crate::{admission, ledger, obstacles, phase, playbook, preview, propose};
+use picket_core::approval::ApprovalReason;
+use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::ledger::{EntryState, LedgerEvent};
+use picket_core::limits::{LimitRule, Violation};
+use picket_core::phase::Phase;
+use picket_core::proposal::{Proposal, Work};
+use picket_core::rules::Ruled;
+
+/// Returns true if an earlier node could not parse the command.
+pub(crate) fn is_named_by(command: &Command) -> bool {
+    let is_warned = |proposal: &Proposal| {
+        let reasons = &proposal.approval_reasons;
+        reasons.contains(&ApprovalReason::ModelWarns)
+    };
+    match command {
+        Command::Propose { proposal }
+        | Command::ProposeForModel { proposal }
+        | Command::ProposeMitigation { proposal }
+        | Command::ProposeWithReasons { proposal }
+        | Command::ProposeRuled { proposal, .. } => is_warned(proposal),
+        Command::UploadJournal { acts, .. } => acts.iter().any(|act| is_warned(&act.proposal)),
+        _ => false,
+    }
+}
+
+/// Returns false if the proposal would reach a person or be denied, because neither may wait for a
+/// model. A preview may turn it into a pull request, so that counts as reaching one.
+pub(crate) fn would_run_unattended(
+    state: &State,
+    proposal: &Proposal,
+    rules: Option<&Ruled>,
+) -> bool {
+    if state.rule_level() < RuleLevel::INVESTIGATOR || state.stop.set || proposal.replay {
+        return false;
+    }
+    let action = proposal.action.clone();
+    let mut entry = new_entry(EntryId::default(), Work::Do { action }, proposal.clone());
+    entry.view.severity = admission::current_severity(state, &entry);
+    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
+    if proposal.is_playbook() {
+        entry.view.playbook = playbook::find_due(state, &proposal.action).map(Box::new);
+    }
+    let broken = admission::limit_violations(state, &entry);
+    (broken.is_empty() || obstacles::will_pass(state, &entry, &broken))
+        && propose::check_user_rules(state, proposal, rules).is_none()
+        && propose::check_duplicate(state, &entry).is_none()
+        && phase::effective_phase(state, &entry) != Phase::Observe
+        && !admission::lacks_approval(state, &entry)
+        && !preview::hold_if_needed(state, &mut entry)
+}
+
+/// The rules' offer and the model's suggestion answer the same question, so a person picks one.
+pub(crate) fn end_other_steps(state: &mut State, approved: &EntryId) {
+    let Some(chosen) = state.entries.get(approved) else {
+        return;
+    };
+    if state.rule_level() < RuleLevel::INVESTIGATOR {
+        return;
+    }
+    let owner = Principal::Agent(AgentKind::Sre).to_string();
+    let is_of_model = |entry: &Entry| {
+        let suggestion = entry.view.suggestion.as_ref();
+        suggestion.is_some_and(|suggestion| suggestion.by.owner == owner)
+    };
+    let is_of_rules = |entry: &Entry| !entry.is_requested() && !entry.is_undo();
+    let open = state.open.iter().filter_map(|id| state.entries.get(id));
+    let others = open.filter(|other| {
+        let are_rivals = (is_of_model(chosen) && is_of_rules(other))
+            || (is_of_rules(chosen) && is_of_model(other));
+        let waits = other.view.state == EntryState::AwaitingApproval
+            || (other.view.state == EntryState::Queued && other.view.is_only_suggested());
+        are_rivals
+            && waits
+            && other.view.proposal.incident == chosen.view.proposal.incident
+            && other.view.pull_request().is_none()
+    });
+    let others: Vec<_> = others.map(|other| other.id().clone()).collect();
+    for id in others {
+        let why = state.wording().other_step_approved(approved);
+        _ = ledger::transition_with(state, &id, LedgerEvent::Cancel, |other| {
+            other.view.violations = vec![Violation::new(LimitRule::NotNeeded, None, why)];
+        });
+    }
+}

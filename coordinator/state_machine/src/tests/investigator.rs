@@ -1,0 +1,62 @@
+//! The rules for Picket's own model.
+
+use super::suggestion_samples::suggestion;
+use super::workload_kinds::world_at_rule_level;
+use super::world::*;
+use crate::{Reply, RuleLevel};
+use picket_core::action::Remediation;
+use picket_core::approval::ApprovalReason;
+use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, Principal};
+use picket_core::ledger::EntryState;
+use picket_core::preview::Preview;
+use picket_core::proposal::Proposal;
+use serde_json::json;
+
+const SRE: Principal = Principal::Agent(AgentKind::Sre);
+
+fn repair(approval_reasons: Vec<ApprovalReason>) -> Proposal {
+    Proposal {
+        awaits_model: true,
+        approval_reasons,
+        ..memory_limit_proposal(service("shop", 1))
+    }
+}
+
+#[test]
+fn only_an_unattended_repair_waits_for_the_model() {
+    let mut w = World::new();
+    let proposal = Box::new(repair(Vec::new()));
+    assert_eq!(
+        w.send(&SRE, Command::Propose { proposal }),
+        Reply::AwaitsModel
+    );
+    assert!(w.state.entries.is_empty());
+    let (id, _) = w.propose(repair(vec![ApprovalReason::ModelWarns]));
+    assert_eq!(w.entry_state(&id), EntryState::AwaitingApproval);
+
+    // Earlier nodes ignore the field, so this one must too.
+    let mut w = world_at_rule_level(RuleLevel::APPROVAL_REASONS);
+    let (id, _) = w.propose(repair(Vec::new()));
+    assert_eq!(w.entry_state(&id), EntryState::Permitted);
+    assert!(!w.entry(&id).proposal.awaits_model);
+}
+
+#[test]
+fn approving_the_offer_or_the_suggestion_ends_the_other() {
+    for chosen in [0, 1] {
+        let mut w = World::with_suggestions(&json!({ "two_person_severities": [] }));
+        let offer = repair(vec![ApprovalReason::ModelWarns]);
+        let mut other = suggestion(2, Remediation::RolloutRestart);
+        other.request.incident = Some(offer.incident.clone());
+        let (offered, _) = w.propose(offer);
+        let Reply::Decided { entry, .. } = w.send(&SRE, other.into_command()) else {
+            panic!("the suggestion was refused")
+        };
+        w.send_preview(&entry, Preview::default());
+        let both = [offered, entry];
+        assert_eq!(w.approve_as(&human(), &both[chosen]), Reply::Done);
+        assert_ne!(w.entry_state(&both[chosen]), EntryState::Cancelled);
+        assert_eq!(w.entry_state(&both[1 - chosen]), EntryState::Cancelled);
+    }
+}

@@ -1,0 +1,321 @@
+//! Follows the incidents on the bus, starts an investigation for each that reaches a person, and
+//! publishes its progress. It runs beside the agents, so nothing of theirs waits for it.
+
+use crate::brief::{FindPassages, add_namespaces};
+use crate::cache::ConclusionCache;
+use crate::inquiry::{Inquiry, Progress, Team};
+use crate::{Investigator, Sources};
+use picket_core::action::Action;
+use picket_core::case_decision::CaseDecision;
+use picket_core::config::Diagnostics;
+use picket_core::ids::{AgentKind, ClusterName, IncidentId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::{Investigation, InvestigationEnd, PublishedInvestigation};
+use picket_core::ledger::EntryState;
+use picket_core::ports::{Bus, ModelClient, PortResult};
+use picket_core::topics;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+/// Further incidents wait, the gravest first.
+const RUNNING_MAX: usize = 4;
+/// The first run, and two after a new offer or a failed repair.
+const RUNS_MAX: usize = 3;
+
+/// The investigations of one process.
+pub struct Investigations<M, B> {
+    team: Arc<Team<M>>,
+    bus: B,
+    kinds: Vec<AgentKind>,
+    covers_existing: bool,
+    shows_diagnosis: bool,
+    revision: u64,
+    /// The open incidents, and those whose last run is not published yet.
+    cases: BTreeMap<IncidentId, Case>,
+    /// Dropping these ends the runs.
+    tasks: JoinSet<()>,
+}
+
+struct Case {
+    record: IncidentRecord,
+    /// `None` until the bus was asked what an earlier process has published.
+    failed_repairs: Option<usize>,
+    published: Option<PublishedInvestigation>,
+    must_publish: bool,
+    running: Option<watch::Receiver<Progress>>,
+}
+
+impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
+    /// Investigates the incidents of these agents. The second of the `models` checks the first.
+    pub fn new(
+        settings: &Diagnostics,
+        kinds: &[AgentKind],
+        mut models: Vec<M>,
+        bus: B,
+        sources: Arc<dyn Sources>,
+        passages: FindPassages,
+    ) -> Self {
+        // A model that agrees with itself is no second opinion.
+        models.dedup_by(|second, first| second.model() == first.model());
+        let investigator = |model| Investigator {
+            model,
+            limits: settings.investigation.clone(),
+            output_tokens_max: settings.models.max_output_tokens,
+        };
+        let models = models.into_iter().map(investigator);
+        Self {
+            team: Arc::new(Team {
+                models: models.filter(|_| settings.investigation.enabled).collect(),
+                sources,
+                passages,
+                cache: ConclusionCache::new(settings.models.cache_ttl.ms()),
+            }),
+            bus,
+            kinds: kinds.to_vec(),
+            covers_existing: settings.investigation.covers_existing,
+            shows_diagnosis: true,
+            revision: 0,
+            cases: BTreeMap::new(),
+            tasks: JoinSet::new(),
+        }
+    }
+
+    /// Leaves the rules' diagnosis out of the brief, to measure whether it misleads.
+    #[must_use]
+    pub fn without_diagnosis(mut self) -> Self {
+        self.shows_diagnosis = false;
+        self
+    }
+
+    #[must_use]
+    pub fn has_model(&self) -> bool {
+        !self.team.models.is_empty()
+    }
+
+    /// Starts what is due in these `clusters`, and publishes what has changed. It waits for no model.
+    ///
+    /// # Errors
+    /// Returns an error if the bus fails. The next step makes up for it.
+    pub async fn step(&mut self, clusters: &[ClusterName], may_suggest: bool) -> PortResult<()> {
+        if !self.has_model() {
+            return Ok(());
+        }
+        while self.tasks.try_join_next().is_some() {}
+        self.follow_incidents().await?;
+        self.cases.values_mut().for_each(Case::follow_run);
+        let mut due = Vec::new();
+        for (id, case) in &mut self.cases {
+            let is_own = clusters.contains(&case.record.incident.service.cluster);
+            if is_own && reaches_person(&case.record, self.covers_existing) {
+                if case.failed_repairs.is_none() {
+                    let topic = topics::INVESTIGATION.at(id);
+                    case.take_over(topic.get_new(&self.bus, &mut 0).await?);
+                }
+                due.extend(case.is_due().then_some(case));
+            } else {
+                case.leave_queue();
+            }
+        }
+        due.sort_by_key(|case| {
+            let (incident, details) = (&case.record.incident, case.record.details());
+            let urgency = (incident.severity, details.awaits_model, incident.opened_at);
+            Reverse(urgency)
+        });
+        for case in due {
+            let run = Investigation {
+                model: self.team.models[0].model.model().to_owned(),
+                started_at: self.team.sources.now(),
+                offer: offer_of(&case.record),
+                ..Investigation::default()
+            };
+            if self.tasks.len() >= RUNNING_MAX {
+                case.queue(run);
+                continue;
+            }
+            let mut inquiry = case.begin(run, may_suggest);
+            if !self.shows_diagnosis {
+                inquiry.record.diagnosis = None;
+                inquiry.record.decision = None;
+                inquiry.record.suspects.clear();
+            }
+            self.tasks.spawn(Box::pin(inquiry.run(self.team.clone())));
+        }
+        for (id, case) in &mut self.cases {
+            if let Some(published) = case.published.as_ref().filter(|_| case.must_publish) {
+                topics::INVESTIGATION
+                    .at(id)
+                    .put(&self.bus, published)
+                    .await?;
+                case.must_publish = false;
+            }
+        }
+        self.cases.retain(|_, case| {
+            case.record.incident.status == IncidentStatus::Open || case.running.is_some()
+        });
+        Ok(())
+    }
+
+    async fn follow_incidents(&mut self) -> PortResult<()> {
+        let all = topics::INCIDENT.all();
+        for record in all.read_new(&self.bus, &mut self.revision).await? {
+            let incident = &record.incident;
+            if let Some(case) = self.cases.get_mut(&incident.id) {
+                case.record = record;
+            } else if self.kinds.contains(&incident.agent) && !incident.is_episode() {
+                self.cases.insert(incident.id.clone(), Case::new(record));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns true for a page, a request for approval, and a repair that is about to run unattended.
+fn reaches_person(record: &IncidentRecord, covers_existing: bool) -> bool {
+    let details = record.details();
+    let pages = record.needs_person_since.is_some() && record.quiet.is_none();
+    let asks = matches!(
+        details.decision,
+        Some(
+            CaseDecision::Answered(EntryState::AwaitingApproval)
+                | CaseDecision::Reached(EntryState::AwaitingApproval, _)
+        )
+    );
+    let is_listed = covers_existing && record.is_from_api();
+    record.incident.status == IncidentStatus::Open
+        && (pages || asks || details.awaits_model || is_listed)
+}
+
+/// Returns the action that the rules offer, are about to take, or would take if they might.
+fn offer_of(record: &IncidentRecord) -> Option<Action> {
+    let (diagnosis, details) = (record.diagnosis.as_ref()?, record.details());
+    let is_spent = details.decision.as_ref().is_some_and(|decision| {
+        decision.is_spent() || matches!(decision, CaseDecision::Abstained(_))
+    });
+    let (_, action) = diagnosis.verdict.remedy()?;
+    (details.awaits_model || !(is_spent || details.was_carried_out)).then(|| action.clone())
+}
+
+fn is_unfinished(run: &Investigation) -> bool {
+    matches!(
+        run.end,
+        InvestigationEnd::Queued | InvestigationEnd::Running
+    )
+}
+
+impl Case {
+    const fn new(record: IncidentRecord) -> Self {
+        Self {
+            record,
+            failed_repairs: None,
+            published: None,
+            must_publish: false,
+            running: None,
+        }
+    }
+
+    /// Continues from what another replica, or an earlier process, has published.
+    fn take_over(&mut self, published: Option<PublishedInvestigation>) {
+        let opened_at = self.record.incident.opened_at;
+        self.published = published.filter(|known| known.investigation.started_at >= opened_at);
+        self.failed_repairs = Some(self.record.details().failed_repairs.len());
+    }
+
+    fn is_due(&self) -> bool {
+        let Some(published) = &self.published else {
+            return true;
+        };
+        let is_new = |offer: Action| !published.runs().any(|run| run.is_about(&offer));
+        let has_failed = Some(self.record.details().failed_repairs.len()) > self.failed_repairs;
+        let has_news = has_failed || offer_of(&self.record).is_some_and(is_new);
+        self.running.is_none()
+            && (is_unfinished(&published.investigation)
+                || (has_news && published.runs().count() < RUNS_MAX))
+    }
+
+    /// Makes `run` the newest. It takes the place of one that never ended.
+    fn show(&mut self, run: Investigation) {
+        self.must_publish = true;
+        let Some(published) = &mut self.published else {
+            self.published = Some(PublishedInvestigation {
+                incident: self.record.incident.id.clone(),
+                services: vec![self.record.incident.service.clone()],
+                investigation: run,
+                earlier: Vec::new(),
+            });
+            return;
+        };
+        let before = std::mem::replace(&mut published.investigation, run);
+        if !is_unfinished(&before) {
+            published.earlier.push(before);
+        }
+    }
+
+    fn is_queued(&self) -> bool {
+        let newest = self.published.as_ref().map(|known| &known.investigation);
+        newest.is_some_and(|run| run.end == InvestigationEnd::Queued)
+    }
+
+    fn queue(&mut self, run: Investigation) {
+        if !self.is_queued() {
+            // The offer may be about another team's workload, and nobody has read it yet.
+            self.show(Investigation {
+                end: InvestigationEnd::Queued,
+                offer: None,
+                ..run
+            });
+        }
+    }
+
+    fn leave_queue(&mut self) {
+        let has_ended = self.record.incident.status != IncidentStatus::Open;
+        let leaves = has_ended && self.is_queued();
+        if let Some(published) = self.published.as_mut().filter(|_| leaves) {
+            published.investigation.end = InvestigationEnd::OutOfTime;
+            self.must_publish = true;
+        }
+    }
+
+    fn begin(&mut self, run: Investigation, may_suggest: bool) -> Inquiry {
+        let offer = run.offer.clone();
+        let mut services = vec![self.record.incident.service.clone()];
+        add_namespaces(&mut services, offer.iter().map(|action| &action.service));
+        self.show(run.clone());
+        let (progress, mut running) = watch::channel((run, services));
+        running.mark_changed();
+        self.running = Some(running);
+        self.follow_run();
+        self.failed_repairs = Some(self.record.details().failed_repairs.len());
+        Inquiry {
+            record: self.record.clone(),
+            offer,
+            is_first: self.published.iter().all(|known| known.earlier.is_empty()),
+            may_suggest,
+            progress,
+        }
+    }
+
+    fn follow_run(&mut self) {
+        let (Some(running), Some(published)) = (&mut self.running, &mut self.published) else {
+            return;
+        };
+        let state = running.has_changed();
+        if matches!(state, Ok(false)) {
+            return;
+        }
+        let (run, services) = running.borrow_and_update().clone();
+        add_namespaces(&mut published.services, &services);
+        published.investigation = run;
+        self.must_publish = true;
+        if state.is_err() {
+            self.running = None;
+            // A run that has crashed must not start again and again.
+            if is_unfinished(&published.investigation) {
+                published.investigation.end = InvestigationEnd::OutOfTime;
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Investigates one incident: prepares the brief, asks each model, and suggests the action.
+
+use crate::brief::{Brief, FindPassages, add_namespaces};
+use crate::cache::ConclusionCache;
+use crate::tools::suggesting::suggest_named;
+use crate::{Investigator, Sources, Task, investigate};
+use picket_core::action::Action;
+use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::investigation::{Investigation, InvestigationEnd};
+use picket_core::ports::ModelClient;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// A run so far, with a service of each namespace that its models have read.
+pub(crate) type Progress = (Investigation, Vec<ServiceId>);
+
+/// What all investigations of a process share.
+pub(crate) struct Team<M> {
+    /// The model, and perhaps one for a second opinion.
+    pub models: Vec<Investigator<M>>,
+    pub sources: Arc<dyn Sources>,
+    pub passages: FindPassages,
+    pub cache: ConclusionCache,
+}
+
+pub(crate) struct Inquiry {
+    pub record: IncidentRecord,
+    pub offer: Option<Action>,
+    /// After a failed repair, an earlier conclusion is in doubt.
+    pub is_first: bool,
+    pub may_suggest: bool,
+    pub progress: watch::Sender<Progress>,
+}
+
+impl Inquiry {
+    pub async fn run<M: ModelClient>(self, team: Arc<Team<M>>) {
+        let (sources, record) = (&*team.sources, &self.record);
+        let brief = Brief::prepare(sources, record, self.offer.clone(), &team.passages).await;
+        self.progress
+            .send_modify(|(_, read)| add_namespaces(read, &brief.services));
+        let reused = if self.is_first {
+            team.cache.reuse(sources, record, &brief).await
+        } else {
+            None
+        };
+        let mut run = match reused {
+            Some(run) => run,
+            None => self.ask_models(&team, &brief).await,
+        };
+        let services = self.progress.borrow().1.clone();
+        let obstacle = obstacle_to_trust(&run);
+        if !run.is_reused && obstacle.is_none() && services == brief.services {
+            team.cache.remember(record, &brief, &run);
+        }
+        let conclusion = run.conclusion.as_ref();
+        if let Some(found) =
+            conclusion.filter(|found| found.action.iter().any(|a| a.sized.is_some()))
+        {
+            let sent = match obstacle {
+                Some(why) => Err(why),
+                None if !self.may_suggest || record.incident.agent != AgentKind::Sre => {
+                    Err("the policy allows no suggestions".to_owned())
+                }
+                None => suggest_named(sources, &brief, &services, &run.model, found).await,
+            };
+            match sent {
+                Ok(entry) => run.suggestion = Some(entry),
+                Err(why) => run.assessment = Some(format!("Picket suggests nothing: {why}.")),
+            }
+        }
+        self.progress.send_modify(|(shown, _)| {
+            *shown = Investigation {
+                started_at: shown.started_at,
+                ..run
+            };
+        });
+    }
+
+    /// The models work side by side, and neither sees the other's answer.
+    async fn ask_models<M: ModelClient>(&self, team: &Team<M>, brief: &Brief) -> Investigation {
+        let (scope, task) = (brief.scope(&brief.services), Task::incident(brief.clone()));
+        let mut running = Vec::new();
+        for (place, model) in team.models.iter().enumerate() {
+            let on_change = move |run: &Investigation, services: &[ServiceId]| {
+                self.progress.send_modify(|(shown, read)| {
+                    add_namespaces(read, services);
+                    show(shown, run, place == 0);
+                });
+            };
+            running.push(investigate(model, &*team.sources, &scope, &task, on_change));
+        }
+        let mut runs = futures::future::join_all(running).await.into_iter();
+        let mut first = runs.next().unwrap_or_default();
+        if let Some(second) = runs.next() {
+            first.tokens = first.tokens.saturating_add(second.tokens);
+            first.cost_usd += second.cost_usd;
+            first.second = Some(Box::new(second));
+        }
+        first
+    }
+}
+
+/// The run stays `Running` until both models have ended, but a slow one holds back no warning.
+fn show(shown: &mut Investigation, run: &Investigation, is_first: bool) {
+    if !is_first {
+        shown.second = Some(Box::new(run.clone()));
+        return;
+    }
+    *shown = Investigation {
+        started_at: shown.started_at,
+        second: shown.second.take(),
+        end: InvestigationEnd::Running,
+        ..run.clone()
+    };
+    // Channels send a conclusion once, so it waits for its suggestion and the second opinion.
+    let warns = shown.offer.iter().any(|offer| shown.warns_against(offer));
+    let waits_for_second = shown.second.iter().any(|other| other.ended_at.is_none());
+    if !(warns && waits_for_second && run.ended_at.is_some()) {
+        shown.conclusion = None;
+    }
+}
+
+fn obstacle_to_trust(run: &Investigation) -> Option<String> {
+    let second = run.second.as_deref()?;
+    if second.conclusion.is_none() {
+        return Some(format!(
+            "the check by {} failed: {}",
+            second.model, second.end
+        ));
+    }
+    let other = run.dissent()?;
+    Some(format!("{} came to another conclusion", other.model))
+}
