@@ -194,7 +194,8 @@ async fn a_post_mortem_keeps_ordinary_words_and_its_author_sees_what_was_masked(
         &samples::undiagnosed_incident("inc-1", "cart"),
     )
     .await;
-    wait_for(&running, "viewer", &routes::INCIDENT.of("inc-1"), "cart").await;
+    let page = routes::INCIDENT.of("inc-1");
+    wait_for(&running, "viewer", &page, "Diagnosing").await;
     let prose = "The zeppelin password was rotated on Friday, and the password is now in Vault.\n\
                  We lacked basic monitoring. Bearer tokens expire, so we pin to version 3.\n\
                  First pass: restart the pods. The API key was leaked.\n";
