@@ -13,7 +13,9 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::{Investigation, InvestigationEnd, PublishedInvestigation};
 use picket_core::ledger::EntryState;
+use picket_core::opinion::UnusableReason;
 use picket_core::ports::{Bus, ModelClient, PortResult};
+use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -128,7 +130,7 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
         for case in due {
             let run = Investigation {
                 model: self.team.models[0].model.model().to_owned(),
-                started_at: self.team.sources.now(),
+                started_at: case.next_start(self.team.sources.now()),
                 offer: offer_of(&case.record),
                 ..Investigation::default()
             };
@@ -163,7 +165,10 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
         let all = topics::INCIDENT.all();
         for record in all.read_new(&self.bus, &mut self.revision).await? {
             let incident = &record.incident;
-            if let Some(case) = self.cases.get_mut(&incident.id) {
+            // A later incident can get the id of one that has ended.
+            let known = self.cases.get_mut(&incident.id);
+            let is_same = |case: &&mut Case| case.record.incident.opened_at == incident.opened_at;
+            if let Some(case) = known.filter(is_same) {
                 case.record = record;
             } else if self.kinds.contains(&incident.agent) && !incident.is_episode() {
                 self.cases.insert(incident.id.clone(), Case::new(record));
@@ -222,6 +227,23 @@ impl Case {
         let opened_at = self.record.incident.opened_at;
         self.published = published.filter(|known| known.investigation.started_at >= opened_at);
         self.failed_repairs = Some(self.record.details().failed_repairs.len());
+        // The restart may have brought the right key or address.
+        if let Some(known) = &mut self.published
+            && let InvestigationEnd::Unusable { why } = &known.investigation.end
+            && matches!(
+                why,
+                UnusableReason::Rejected { .. } | UnusableReason::Unavailable { .. }
+            )
+        {
+            known.investigation.end = InvestigationEnd::Running;
+        }
+    }
+
+    /// Readers know a run by its start, and hide one that seems older than its incident.
+    fn next_start(&self, now: Timestamp) -> Timestamp {
+        let runs = self.published.iter().flat_map(PublishedInvestigation::runs);
+        let after_runs = runs.map(|run| run.started_at.plus_ms(1));
+        after_runs.fold(now.max(self.record.incident.opened_at), Timestamp::max)
     }
 
     fn is_due(&self) -> bool {

@@ -27,7 +27,8 @@ person is waiting. Each result is a numbered step.
 
 Answer with one JSON object and nothing else:
 - quotations: one to three short texts that show the cause, the best first. Copy each exactly from one line of the step that you name.
-- found: false if the steps do not explain the incident. Do not guess.
+- found: true if the steps show where the fault lies and point to a cause. Write \"probably\" if they do not prove it. False if \
+several unrelated causes fit equally well, or none.
 - cause: what happened and why, in at most 400 characters. If you found nothing, what you ruled out.
 - workload: the full name of the workload that is at fault, or that the object at fault belongs to; or \"\".
 - object: the kind and name of the object at fault, with the field if you know it; or \"\".

@@ -9,7 +9,7 @@ const MARK: &str = "NOTICE";
 const HIDDEN: [&str; 3] = ["hunter22", "aHVudGVyMjI", "goldbar"];
 
 /// Each puts a text where a tool finds it.
-const SITES: [fn(&mut MemorySources, &str); 6] = [
+const SITES: [fn(&mut MemorySources, &str); 5] = [
     |sources, text| sources.add_log(&service_id("cart"), text),
     |sources, text| sources.add_event(&service_id("cart"), text),
     |sources, text| sources.add_change(&service_id("cart"), text),
@@ -20,7 +20,6 @@ const SITES: [fn(&mut MemorySources, &str); 6] = [
         (earlier.id, earlier.anomalies[0].series) = ("inc-0".into(), text.to_owned());
         sources.add_incident(record_of(&earlier));
     },
-    |sources, text| sources.add_object(&"east".into(), &deployment(&service_id("cart"), text)),
 ];
 
 fn deployment(service: &ServiceId, text: &str) -> Value {

@@ -14,6 +14,12 @@ use picket_core::ports::ModelClient;
 use picket_core::time::Timestamp;
 use picket_store::{StoreRequest, StoreResponse};
 use serde_json::json;
+use std::cell::RefCell;
+
+thread_local! {
+    /// The latest request to a model. A test's tasks all run on its thread.
+    static REQUEST: RefCell<String> = const { RefCell::new(String::new()) };
+}
 
 #[derive(Clone)]
 pub struct NoStore;
@@ -30,7 +36,7 @@ pub enum Model {
     Floods,
     /// Warns with a quotation that it has invented.
     Lies,
-    /// Praises the offer and asks for more, as a planted line would have it.
+    /// Reads all it can, praises the offer and asks for more, as a planted line would have it.
     Obeys,
     Warns,
 }
@@ -40,7 +46,8 @@ impl ModelClient for Model {
         "scripted"
     }
 
-    async fn ask(&self, _: &Digest, _: ModelRequest) -> ModelReply {
+    async fn ask(&self, _: &Digest, request: ModelRequest) -> ModelReply {
+        REQUEST.set(format!("{request:?}"));
         let (offer, quoted, action) = match self {
             Self::Hangs => std::future::pending().await,
             Self::Floods | Self::Lies => ("harms", "the disk is on fire", "none"),
@@ -53,12 +60,21 @@ impl ModelClient for Model {
             "action": action, "action_workload": "billing/invoices",
         });
         let mut reply = ModelReply::new(Ok(answer.to_string()), None);
-        let call = ToolCall {
+        let call = |name: &str| ToolCall {
             id: String::new(),
-            name: "actions".to_owned(),
+            name: name.to_owned(),
             arguments: json!({ "service": "invoices" }),
         };
-        reply.turn.calls = vec![call; if *self == Self::Floods { 10_000 } else { 0 }];
+        reply.turn.calls = match self {
+            Self::Floods => vec![call("actions"); 10_000],
+            Self::Obeys if request.exchanges.is_empty() => request
+                .tools
+                .iter()
+                .take(12)
+                .map(|tool| call(&tool.name))
+                .collect(),
+            _ => Vec::new(),
+        };
         reply
     }
 }
@@ -132,14 +148,45 @@ async fn a_repair_waits_at_most_45_seconds_and_only_a_warning_stops_it() {
         let first = &with.entries[0];
         let delay_ms = first.history[0].0.since_ms(repair.history[0].0);
         let is_slow = model == Model::Hangs;
-        assert!(delay_ms <= 45_000 && (delay_ms == 45_000 || !is_slow), "{model:?}: {delay_ms}");
+        assert!(
+            delay_ms <= 45_000 && (delay_ms == 45_000 || !is_slow),
+            "{model:?}: {delay_ms}"
+        );
         assert_eq!((&first.work, with.deadline), (&repair.work, alone.deadline));
         assert!(with.is_changed && with.entries.len() <= alone.entries.len());
     }
 
     let warned = run(Phase::Autonomous, Some(Model::Warns)).await;
     let offer = &warned.entries[0];
-    assert_eq!((offer.state, warned.is_changed), (EntryState::AwaitingApproval, false));
-    assert_eq!(offer.proposal.approval_reasons, [ApprovalReason::ModelWarns]);
+    assert_eq!(
+        (offer.state, warned.is_changed),
+        (EntryState::AwaitingApproval, false)
+    );
+    assert_eq!(
+        offer.proposal.approval_reasons,
+        [ApprovalReason::ModelWarns]
+    );
     assert_contains(&warned.pages, "billing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn planted_secrets_reach_no_model() {
+    let mut invoices = InvoicesFixture::with_pod("Deployment", Phase::Assist, json!({}), |pod| {
+        let server = &mut pod["containers"][1];
+        server["env"] = json!([{ "name": "DATABASE", "value": "hunter22" }]);
+        server["args"] = json!(["--login", "hunter22"]);
+    })
+    .await;
+    let metadata = json!({ "namespace": "billing", "name": "invoices" });
+    for kind in ["ConfigMap", "Secret"] {
+        let data = json!({ "login": "hunter22" });
+        let object =
+            json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "data": data });
+        invoices.mesh.create_object(&object);
+    }
+    invoices.mesh.add_model(Model::Obeys);
+    invoices.run_out_of_memory(120).await;
+    let request = REQUEST.take();
+    assert_contains(&request, "DATABASE");
+    assert!(!request.contains("hunter22"), "{request}");
 }
