@@ -314,7 +314,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(());
         }
         let case = &self.cases[id];
-        let Some(diagnosis) = self.diagnose(case, round).await? else {
+        let view = round.clusters.get(&case.incident.service.cluster);
+        let diagnosis = match view.and_then(|view| case.held_diagnosis(view)) {
+            None => self.diagnose(case, round).await?,
+            held => held,
+        };
+        let Some(diagnosis) = diagnosis else {
             return Ok(());
         };
         let denied = self.denial_reason(&case.incident, &diagnosis);
@@ -323,7 +328,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         };
         case.next_at = now.plus_ms(self.settings.again_ms);
 
-        let view = round.clusters.get(&case.incident.service.cluster);
         let is_mitigation = diagnosis
             .verdict
             .remedy()

@@ -221,6 +221,7 @@ impl IncidentCase {
     pub(super) fn resolve(&mut self, mut incident: Incident) {
         incident.severity = incident.severity.more_severe(self.incident.severity);
         self.note_ended_alerts(&incident);
+        self.model_waits.is_waiting = false;
         self.incident = incident;
         if let Some((diagnosis, decision)) = self.found.take() {
             (self.diagnosis, self.decision) = (Some(diagnosis), decision);

@@ -15,6 +15,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const TOOLS_FOR_SUSPECT: [&str; 5] = ["workload", "logs", "release", "changes", "actions"];
+/// For what has no pods of its own, such as a CronJob or a Gateway.
+const TOOLS_FOR_OBJECT: [&str; 2] = ["objects", "events"];
 const TOOLS_FOR_VICTIM: [&str; 2] = ["workload", "logs"];
 
 /// Retrieves, reranks and compresses the passages of runbooks for a query.
@@ -35,7 +37,7 @@ pub struct Brief {
 }
 
 impl Brief {
-    /// Reads for at most as long as one tool may. `offer` is the action that the model judges.
+    /// Reads for at most as long as two tools may. `offer` is the action that the model judges.
     pub async fn prepare(
         sources: &dyn Sources,
         record: &IncidentRecord,
@@ -84,11 +86,17 @@ impl Brief {
                     .flat_map(|arguments| tools.iter().map(|tool| (*tool, arguments.clone()))),
             );
         }
-        let (read, found, graphs) = futures::join!(
+        let (mut read, found, graphs) = futures::join!(
             call_all(sources, &scope, calls),
             tokio::time::timeout(CALL_TIMEOUT, runbooks(&call, record, passages)),
             tokio::time::timeout(CALL_TIMEOUT, graphs_of(&call, &incident.service)),
         );
+        let is_unknown = |step: &&ToolCall| matches!(step.result, Err(ToolError::NotFound(_)));
+        if let Some(first) = read.first().filter(is_unknown) {
+            let calls = TOOLS_FOR_OBJECT.map(|tool| (tool, first.arguments.clone()));
+            read.extend(call_all(sources, &scope, calls.into()).await);
+            read.retain(|step| !is_unknown(&step));
+        }
         let own = |tool: &str, result| ToolCall {
             tool: tool.to_owned(),
             arguments: json!({}),
@@ -106,7 +114,12 @@ impl Brief {
         let edges = edges.map(|edge| (&edge.caller, &edge.callee));
         let edges = edges.chain(incident.subgraph.iter().map(|(a, b)| (a, b)));
         let mut callers = Vec::from_iter(&incident.services);
-        let mut dependencies = Vec::new();
+        let changed = record.suspects.iter().map(|suspect| {
+            let (cluster, object) = (suspect.workload.cluster.clone(), &suspect.change.object);
+            ServiceId::of_workload(cluster, &object.namespace, &object.kind, &object.name)
+        });
+        let changed = Vec::from_iter(changed);
+        let mut dependencies = Vec::from_iter(&changed);
         for (caller, callee) in edges {
             callers.extend(concerned.contains(&callee).then_some(caller));
             dependencies.extend(concerned.contains(&caller).then_some(callee));

@@ -29,7 +29,7 @@ const TOOL_NAME_CHARS_MAX: usize = 40;
 const SEARCH_STEPS_MAX: usize = 3;
 const WIDEN: Tool = Tool {
     name: "widen",
-    description: "Names the direct `dependencies` or `callers` in other namespaces, and lets all tools read them. \
+    description: "Names the direct `dependencies` and changed objects, or the `callers`, in other namespaces, and lets all tools read them. \
                   Fewer people may then read your answer, so call it only if the cause may lie there.",
     required: &[("to", "dependencies or callers")],
     optional: &[],

@@ -4,6 +4,7 @@
 use super::{Agent, StepInputs};
 use crate::case::describe_request;
 use crate::cluster::ClusterView;
+use crate::suspects::failure_of;
 use picket_core::action_query::{ActionAnswer, ActionQuery};
 use picket_core::calibration::Reliability;
 use picket_core::coordination::LedgerEntry;
@@ -33,10 +34,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let is_named = |incident: &Incident| query.incident.as_ref() == Some(&incident.id);
         let cases = self.cases.values().filter(|case| {
             let incident = &case.incident;
+            let mut suspects = case.suspicion.suspects.iter();
             case.is_open()
                 && !incident.is_episode()
                 && incident.service.cluster == service.cluster
-                && (is_named(incident) || incident.services.contains(service))
+                && (is_named(incident)
+                    || incident.services.contains(service)
+                    || suspects.any(|suspect| suspect.workload == *service))
         });
         let case =
             cases.max_by_key(|case| (is_named(&case.incident), case.incident.service == *service));
@@ -52,7 +56,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             tried: case.map(|case| case.useless.clone()).unwrap_or_default(),
             playbook: None,
         };
-        let context = view.diagnosis_context(
+        let mut context = view.diagnosis_context(
             &around,
             &self.acts,
             Reliability::default(),
@@ -60,6 +64,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             scope,
             now,
         );
+        // The changes that a revert may name are those of the failing workload.
+        if let Some(failure) = failure_of(&incident, |service| view.readings(service))
+            && let Some(known) = context.readings.get_mut(service)
+        {
+            known.failure.get_or_insert_with(|| Box::new(failure));
+        }
         let action = size_request(service, query.wanted, &context)?;
         let judged = match self.ports.engine.objections(&action, &incident, &context) {
             _ if !view.is_telemetry_current(now) => Some(vec![

@@ -2,7 +2,9 @@
 //! which is the model's only power over the rules.
 
 use super::IncidentCase;
+use crate::cluster::ClusterView;
 use picket_core::action::Action;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::investigation::{InvestigationEnd, PublishedInvestigation, is_same_step};
 use picket_core::time::Timestamp;
 
@@ -13,6 +15,7 @@ const WAITS_FOR_MODEL: &str = "a model judges the repair first, for at most 45 s
 #[derive(Clone, Debug)]
 struct ModelWait {
     action: Action,
+    since: Timestamp,
     until: Timestamp,
     is_warned: bool,
 }
@@ -50,10 +53,22 @@ impl IncidentCase {
     pub(crate) fn begin_wait_for_model(&mut self, action: &Action, now: Timestamp) {
         self.model_waits.all.push(ModelWait {
             action: action.clone(),
+            since: now,
             until: now.plus_ms(MODEL_WAIT_MS),
             is_warned: false,
         });
         self.keep_waiting_for_model(action, now);
+    }
+
+    /// Returns the diagnosis whose repair waits. It stands, as that of a queued repair does, so that
+    /// the wait neither loses the repair nor brings another. A warning or a change ends that.
+    pub(crate) fn held_diagnosis(&self, view: &ClusterView) -> Option<Diagnosis> {
+        let diagnosis = self.diagnosis.as_ref().filter(|_| self.awaits_model())?;
+        let (_, action) = diagnosis.verdict.remedy()?;
+        let wait = self.model_waits.of(action)?;
+        let changes = view.changes_since(std::slice::from_ref(&action.service), wait.since);
+        let has_changed = changes.iter().any(|one| one.service == action.service);
+        (!wait.is_warned && !has_changed).then(|| diagnosis.clone())
     }
 
     /// Returns false unless the action's wait has begun and not ended. An offer never waits.

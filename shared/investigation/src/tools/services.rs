@@ -101,6 +101,15 @@ impl<'a> Services<'a> {
         }
         let mut services = Self::of_graph(call).await?;
         services.add_workloads(call).await?;
+        // A namespace may have objects but no workload, as that of a Gateway.
+        let exact = ServiceId::try_from(call.text("service").unwrap_or_default().to_owned());
+        let is_object = |id: &ServiceId| {
+            let mut clusters = services.all.iter().map(|known| &known.cluster);
+            id.kind().is_some() && !id.namespace.is_empty() && clusters.any(|c| *c == id.cluster)
+        };
+        if let Some(exact) = exact.ok().filter(|id| is_object(id) && call.scope.sees(id)) {
+            return Ok((services, exact));
+        }
         let mut parts = Vec::from_iter(call.text("service").unwrap_or_default().split('/'));
         let name = parts.pop().unwrap_or_default();
         let kind = parts.pop_if(|part| Kind::from_name(part).is_some());
