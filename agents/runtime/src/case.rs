@@ -7,6 +7,7 @@ mod merging;
 mod model_wait;
 mod paging;
 mod playbook;
+mod record;
 mod relapse;
 mod request;
 mod situation;
@@ -27,10 +28,8 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
-use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::EntryId;
 use picket_core::incident::{Incident, IncidentStatus};
-use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::mitigation::MITIGATION;
@@ -433,17 +432,6 @@ impl IncidentCase {
         self.stage = CaseStage::Done;
     }
 
-    /// The denial of a mitigation does not end the case, because the reasoner may still find the
-    /// cause.
-    pub(super) fn give_up_denied_proposal(&mut self) {
-        let remedy = self.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
-        if remedy.is_some_and(|(cause, _)| cause == MITIGATION) {
-            self.denied_mitigation.clone_from(&self.decision);
-        } else {
-            self.give_up();
-        }
-    }
-
     pub(super) const fn mark_waiting_for_ledger(&mut self) {
         (self.stage, self.in_cooldown, self.needs_person_since) = (CaseStage::Waiting, false, None);
         self.blockage.has_guessed = false;
@@ -557,54 +545,6 @@ impl IncidentCase {
         };
         self.next_at = now;
         self.undiagnosed_since = Some(now);
-    }
-
-    /// Returns the diagnosis as shown to operators, with similar earlier incidents added as
-    /// evidence of weight 0.
-    fn published_diagnosis(&self) -> Option<Diagnosis> {
-        let mut diagnosis = self.diagnosis.clone()?;
-        let history = self.seen_before.clone().map(|text| Evidence {
-            id: "history".to_owned(),
-            source: EvidenceSource::Knowledge,
-            text,
-            weight: 0.0,
-            at: diagnosis.at,
-        });
-        diagnosis.evidence.extend(history);
-        let remedy = diagnosis.verdict.remedy().map(|(_, action)| action);
-        diagnosis.details.was_carried_out |=
-            remedy.is_some() && remedy == self.carried_out.as_ref();
-        diagnosis.details.awaits_model = self.awaits_model();
-        diagnosis.details.failed_repairs = self.useless.iter().map(Action::kind).collect();
-        diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
-        diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
-        diagnosis.details.ended_alerts = self.playbooks.ended_alerts.clone();
-        Some(diagnosis)
-    }
-
-    pub(crate) fn record(&self) -> IncidentRecord {
-        IncidentRecord {
-            incident: Incident {
-                severity: self.severity(),
-                ..self.incident.clone()
-            },
-            diagnosis: self.published_diagnosis(),
-            decision: None,
-            entry: self.entry.clone(),
-            needs_person_since: self.needs_person_since.filter(|_| self.is_open()),
-            quiet: self.paging.quiet.clone().filter(|_| self.is_open()),
-            worsened_at: self.worsened_at,
-            was_there_before: false,
-            has_recovered: self.has_recovered && !self.is_open(),
-            suspects: self.suspicion.suspects.clone(),
-            investigation: None,
-        }
-        .with_decision(self.shown_decision())
-    }
-
-    fn shown_decision(&self) -> Option<CaseDecision> {
-        let special = self.repetition().or_else(|| self.request_decision());
-        special.or_else(|| self.decision.clone())
     }
 }
 

@@ -7,6 +7,7 @@ use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::mitigation::MITIGATION;
 use picket_core::policy::PolicyView;
 use picket_core::time::Timestamp;
 
@@ -45,6 +46,17 @@ pub(crate) fn has_blocker(violations: &[Violation]) -> bool {
 }
 
 impl IncidentCase {
+    /// The denial of a mitigation does not end the case, because the reasoner may still find the
+    /// cause.
+    pub(crate) fn give_up_denied_proposal(&mut self) {
+        let remedy = self.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
+        if remedy.is_some_and(|(cause, _)| cause == MITIGATION) {
+            self.denied_mitigation.clone_from(&self.decision);
+        } else {
+            self.give_up();
+        }
+    }
+
     pub(crate) fn block(&mut self, action: Action, now: Timestamp) {
         self.blockage.awaited = Some(Awaited::EndOfBlocker {
             action: Box::new(action),

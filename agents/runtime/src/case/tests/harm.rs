@@ -60,7 +60,7 @@ fn lasting_harm_pages_later_while_a_repair_is_under_way() {
     let mut case = failing(Urgency::Page, true);
     diagnose(
         &mut case,
-        abstaining_diagnosis(Abstention::AwaitingOpinion),
+        abstaining_diagnosis(Abstention::SelfHealing { why: String::new() }),
         140,
     );
     assert!(!pages(&case, 145) && pages(&case, 150));

@@ -1,0 +1,59 @@
+//! Writes the record of a case that goes on the bus.
+
+use super::IncidentCase;
+use picket_core::action::Action;
+use picket_core::case_decision::CaseDecision;
+use picket_core::diagnosis::Diagnosis;
+use picket_core::evidence::{Evidence, EvidenceSource};
+use picket_core::incident::Incident;
+use picket_core::incident_record::IncidentRecord;
+
+impl IncidentCase {
+    /// Returns the diagnosis as shown to operators, with similar earlier incidents added as
+    /// evidence of weight 0.
+    pub(super) fn published_diagnosis(&self) -> Option<Diagnosis> {
+        let mut diagnosis = self.diagnosis.clone()?;
+        let history = self.seen_before.clone().map(|text| Evidence {
+            id: "history".to_owned(),
+            source: EvidenceSource::Knowledge,
+            text,
+            weight: 0.0,
+            at: diagnosis.at,
+        });
+        diagnosis.evidence.extend(history);
+        let remedy = diagnosis.verdict.remedy().map(|(_, action)| action);
+        diagnosis.details.was_carried_out |=
+            remedy.is_some() && remedy == self.carried_out.as_ref();
+        diagnosis.details.awaits_model = self.awaits_model();
+        diagnosis.details.failed_repairs = self.useless.iter().map(Action::kind).collect();
+        diagnosis.details.blocker = self.blocker().filter(|_| self.request_decision().is_none());
+        diagnosis.details.requested_entry = self.request.as_ref().map(|one| one.entry.clone());
+        diagnosis.details.ended_alerts = self.playbooks.ended_alerts.clone();
+        Some(diagnosis)
+    }
+
+    pub(crate) fn record(&self) -> IncidentRecord {
+        IncidentRecord {
+            incident: Incident {
+                severity: self.severity(),
+                ..self.incident.clone()
+            },
+            diagnosis: self.published_diagnosis(),
+            decision: None,
+            entry: self.entry.clone(),
+            needs_person_since: self.needs_person_since.filter(|_| self.is_open()),
+            quiet: self.paging.quiet.clone().filter(|_| self.is_open()),
+            worsened_at: self.worsened_at,
+            was_there_before: false,
+            has_recovered: self.has_recovered && !self.is_open(),
+            suspects: self.suspicion.suspects.clone(),
+            investigation: None,
+        }
+        .with_decision(self.shown_decision())
+    }
+
+    pub(super) fn shown_decision(&self) -> Option<CaseDecision> {
+        let special = self.repetition().or_else(|| self.request_decision());
+        special.or_else(|| self.decision.clone())
+    }
+}
