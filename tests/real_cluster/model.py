@@ -16,7 +16,7 @@ from node import Failure, eventually, run
 from person import GRADE_S_MAX, REACTION_S_MAX, attempt, browse
 from planted import SERVE, Planted, random_text
 from release import NAME, in_network
-from steering import LIMITS, pages
+from steering import LIMITS
 from workloads import Json
 
 APPROVER = "ada"
@@ -117,14 +117,18 @@ class Test:
         fleet.admin.picket("role", "grant", "admin", f"user:{APPROVER}")
         self.password = fleet.admin.add_user(APPROVER)
 
+    def pages(self, service: str) -> list[Json]:
+        return [page for page in self.receiver.messages("/page") if service in page["key"]]
+
     def hold_until_page(self, service: str) -> None:
         """If the page waited for the model, each would wait for the other."""
         with contextlib.suppress(Failure):
-            eventually(lambda: pages(self.receiver, service.split("/")[1]), REACTION_S_MAX, "a page")
+            eventually(lambda: self.pages(service), REACTION_S_MAX, "a page")
 
     def check_page(self, namespace: str) -> None:
-        took_s = self.fleet.time_until(lambda: pages(self.receiver, namespace), "a page (pages.log)")
-        self.fleet.check_below(f"page_{namespace}_s", took_s, PAGE_S_MAX)
+        began_at = time.monotonic()
+        eventually(lambda: self.pages(f"main/{namespace}/api"), REACTION_S_MAX, "a page (pages.log)")
+        self.fleet.check_below(f"page_{namespace}_s", time.monotonic() - began_at, PAGE_S_MAX)
 
     def command(self, *arguments: str) -> str:
         """Returns what a person would read."""
@@ -165,7 +169,7 @@ class Test:
         remedy = offer["work"]["action"]["remediation"]["kind"]
         fleet.check(remedy == "rollback" and not offer.get("suggestion"), f"the offer is not the rules': {offer}")
         attempt(fleet, "the warning in the browser", lambda: self.browse("warning", offer, warning))
-        incident = pages(self.receiver, LICENSED)[0]["incident"]
+        incident = self.pages(f"main/{LICENSED}/api")[0]["key"].partition("|")[0]
         fleet.check(not fleet.writes["main"].actions(LICENSED), "the cluster has changed before the approval")
         # A person may overrule the model. Here that shows that the offer is indeed useless.
         for arguments in (["top"], ["incident", "show", incident], ["approve", offer["id"]]):
