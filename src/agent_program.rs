@@ -29,7 +29,6 @@ enum Command {
 }
 
 /// Reads the command line, and runs the agent.
-#[must_use]
 pub fn main(profile: AgentProfile) -> ExitCode {
     let Cli { options, command } = Cli::parse();
     let role = matches!(command, Command::Run).then_some("agent");

@@ -303,7 +303,6 @@ impl Command {
 }
 
 /// Runs the command that the arguments name.
-#[must_use]
 pub fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     if lab::asks_for_lab_help(&arguments) {

@@ -54,8 +54,8 @@ jobs:
       matrix:
         include:
           # On the runner's own Ubuntu, the program would need too new a glibc.
-          - { runner: ubuntu-24.04, container: "docker.io/library/rust:1.95-bookworm" }
-          - { runner: ubuntu-24.04-arm, container: "docker.io/library/rust:1.95-bookworm" }
+          - { runner: ubuntu-24.04, container: "docker.io/library/rust:1.100-bookworm" }
+          - { runner: ubuntu-24.04-arm, container: "docker.io/library/rust:1.100-bookworm" }
           - { runner: macos-15-intel, options: --archive-only }
           - { runner: macos-15, options: --archive-only }
     name: build (${{ matrix.runner }})
@@ -75,8 +75,8 @@ jobs:
           init-shell: none
       - if: runner.os == 'macOS'
         run: |
-          rustup toolchain install 1.95 --profile minimal
-          rustup default 1.95
+          rustup toolchain install 1.100 --profile minimal
+          rustup default 1.100
       # Homebrew has no package for Intel Macs.
       - if: runner.os == 'macOS'
         name: Install protoc

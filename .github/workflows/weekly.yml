@@ -17,7 +17,7 @@ jobs:
 
   advisories:
     runs-on: ubuntu-24.04
-    container: docker.io/library/rust:1.95-bookworm
+    container: docker.io/library/rust:1.100-bookworm
     timeout-minutes: 15
     permissions:
       contents: read
@@ -42,6 +42,9 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
+        with:
+          node-version: 26
       # `footprint` holds the optimised program to its limits.
       - run: cargo xtask image
       - run: PICKET_BINARY="$PWD/target/dist/picket" cargo xtask test --real-cluster --output "$RUNNER_TEMP/run"

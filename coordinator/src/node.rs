@@ -262,9 +262,7 @@ fn generate_boot_id(node: u64) -> Result<String, NodeError> {
 
 pub(crate) fn random_number(node: u64) -> Result<u64, NodeError> {
     let mut random = [0; 8];
-    let filled = rustls::crypto::ring::default_provider()
-        .secure_random
-        .fill(&mut random);
+    let filled = picket_tls::provider().secure_random.fill(&mut random);
     filled.map_err(|_| NodeError::Config {
         id: node,
         why: "the system's random number generator failed".to_owned(),

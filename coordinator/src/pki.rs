@@ -294,7 +294,7 @@ fn create_signing_key(dir: &Path) -> Result<(), PkiError> {
 
 fn create_key_pair(dir: &Path, private: &str, public: &str) -> Result<(), PkiError> {
     let mut seed = [0; 32];
-    rustls::crypto::ring::default_provider()
+    picket_tls::provider()
         .secure_random
         .fill(&mut seed)
         .map_err(|_| PkiError::Randomness)?;

@@ -20,7 +20,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// `boot` makes request ids unique across restarts of this node.
 pub async fn raise_when_supported<C: NodeEnvironment>(node: Arc<Node<C>>, boot: String) {
-    for turn in 0_u64.. {
+    for turn in 0..u64::MAX {
         C::sleep(CHECK_INTERVAL).await;
         let now = node.machine.read(|state| state.rule_level());
         if now >= RuleLevel::NEWEST || !node.raft.is_leader() {

@@ -47,7 +47,7 @@ pub(crate) fn unusable(why: impl std::fmt::Display) -> TlsError {
 }
 
 pub(crate) fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(picket_tls::provider())
 }
 
 /// Returns the first CA in a file, and all of them.

@@ -134,7 +134,7 @@ pub fn run_with_role(
     init_logging(options.verbose, log_level);
     // Both programs use one provider for all connections. This fails only if one is already
     // installed.
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn names_the_receiver_or_the_missing_key() {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let announce = |choice: ModelChoice, key: Option<&str>| {
             choice.announce(Config::default(), |_| key.map(Into::into))
         };

@@ -178,7 +178,7 @@ mod tests {
 
     /// Creates the clients, which sends nothing.
     fn model_names(config: &Config, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let bus = picket_adapters::in_memory::InMemoryBus::default();
         let models = build_models(config, &bus, variable).unwrap();
         models

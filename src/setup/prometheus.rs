@@ -162,7 +162,7 @@ mod tests {
 
     #[tokio::test]
     async fn url_selects_transport() {
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let way = async |url: &str| {
             let api_url = "http://127.0.0.1:1".to_owned();
             PrometheusConnection::new(&Cluster {

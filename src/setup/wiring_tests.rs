@@ -64,7 +64,7 @@ fn write_backdated_token(path: &Path, token: &str) {
 
 #[tokio::test]
 async fn uses_renewed_token_without_restart() {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let (api, folder) = (MockApiServer::default(), tempfile::tempdir().unwrap());
     let path = folder.path().join("token");
     write_backdated_token(&path, "of-the-first-hour");

@@ -95,14 +95,16 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     // Used by every crate that reads a token, a certificate or another file that people write.
     ("picket-files", &[]),
     ("picket-adapters", &["picket-core", "picket-files"]),
-    ("picket-http", &[]),
+    ("picket-http", &["picket-tls"]),
     ("picket-listener", &[]),
+    ("picket-tls", &[]),
     ("picket-etcd", ADAPTER_DEPENDENCIES),
     ("picket-models", ADAPTER_DEPENDENCIES),
     ("picket-nats", ADAPTER_DEPENDENCIES),
     (
         "picket-otlp",
         &[
+            "picket-tls",
             "picket-core",
             "picket-files",
             "picket-http",
@@ -133,7 +135,10 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("picket-manifests", &["picket-inventory", "picket-files"]),
     ("picket-embedding", &["picket-core"]),
-    ("picket-store", &["picket-core", "picket-knowledge"]),
+    (
+        "picket-store",
+        &["picket-tls", "picket-core", "picket-knowledge"],
+    ),
     (
         "picket-investigation",
         &[
@@ -166,6 +171,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "picket-coordinator",
         &[
+            "picket-tls",
             "picket-core",
             "picket-state-machine",
             "picket-rules",
@@ -175,13 +181,17 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     // Contains only the connection code and the few constants that clients and nodes share.
-    ("picket-coordinator-transport", &["picket-files"]),
+    (
+        "picket-coordinator-transport",
+        &["picket-tls", "picket-files"],
+    ),
     // The model is written from the protocol document and not from the code, so that it does not
     // repeat the code's mistakes.
     ("picket-protocol-model", &[]),
     (
         "picket-coordinator-client",
         &[
+            "picket-tls",
             "picket-core",
             "picket-coordinator-transport",
             "picket-files",
@@ -245,7 +255,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-files",
         ],
     ),
-    ("picket-loadtest", &["picket-core"]),
+    ("picket-loadtest", &["picket-tls", "picket-core"]),
     ("picket-test-kit", &["picket-core"]),
     // This simulation runs the production code of all roles against a simulated cluster, so it
     // needs their crates. No released crate depends on it.
@@ -276,7 +286,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-mesh-simulation",
         ],
     ),
-    ("picket-test-application", &[]),
+    ("picket-test-application", &["picket-tls"]),
     ("xtask", &[]),
 ];
 

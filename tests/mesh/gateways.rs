@@ -59,7 +59,7 @@ pub fn log_request(lines: usize) -> Value {
 #[tokio::test]
 #[ignore = "needs nats-server"]
 async fn gateways_store_a_retry_once_and_keep_room_in_a_flood_of_logs() {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let folder = tempfile::tempdir().unwrap();
     let nats = picket_nats::server::spawn(&folder.path().join("nats"), 0).unwrap();
     let gateways = ["a", "b"].map(|name| start_gateway(&folder.path().join(name), &nats.url()));
@@ -118,7 +118,7 @@ async fn gateways_store_a_retry_once_and_keep_room_in_a_flood_of_logs() {
 #[tokio::test]
 #[ignore = "needs nats-server"]
 async fn only_the_webhook_token_sends_alerts_and_security_events() {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let folder = tempfile::tempdir().unwrap();
     let nats = picket_nats::server::spawn(&folder.path().join("nats"), 0).unwrap();
     let (new, upgraded) = (folder.path().join("new"), folder.path().join("upgraded"));

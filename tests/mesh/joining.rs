@@ -58,7 +58,7 @@ fn observer(cluster: &str) -> Principal {
 
 impl TestHub {
     fn start() -> Self {
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let folder = tempfile::tempdir().unwrap();
         let nats = server::spawn(&folder.path().join("nats"), 0).unwrap();
         let [address, coordinator] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));

@@ -340,7 +340,7 @@ fn user_principal() -> Principal {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "runs on request, with the program of an earlier release: PICKET_OLD_BINARY=FILE"]
 async fn rolling_upgrade_loses_nothing() {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let old: OsString = std::env::var_os(OLD_BINARY_VARIABLE)
         .unwrap_or_else(|| panic!("{OLD_BINARY_VARIABLE} names the program of an earlier release"));
     let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));

@@ -186,7 +186,7 @@ fn services_with_detected_fault(config: &std::path::Path) -> Vec<&'static str> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server, prometheus"]
 async fn detects_faults_through_discovered_prometheus() {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let place = TestDir {
         folder: tempfile::tempdir().unwrap(),
     };

@@ -143,7 +143,7 @@ impl ReferenceRun {
 
     /// Same as [`Self::start`], with a variant of the reference configuration.
     pub async fn start_with(reference: &str) -> Self {
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path();
         for part in ["data", "logs", "pids"] {

@@ -85,7 +85,7 @@ impl DemoRun {
     ) -> Self {
         // `picket demo` starts this program.
         program_path("picket-lab");
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let folder = tempfile::tempdir().unwrap();
         let dashboard = format!("127.0.0.1:{}", free_port());
         let log = std::fs::File::create(folder.path().join("demo.log")).unwrap();

@@ -102,7 +102,7 @@ impl SignedInRun {
     /// Starts the roles that need no cluster, except the agents and the notifier. A
     /// `channels_file` in the configuration becomes `channels.yaml` in the folder of each role.
     pub async fn start(config: Config) -> Self {
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join(HUB);
         std::fs::create_dir(&path).unwrap();

@@ -71,7 +71,7 @@ impl UpRun {
 
     /// Same as [`Self::start`], with further options.
     pub async fn start_with(objects: Vec<Value>, options: &[&str]) -> Self {
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let (cluster, access) = serve_simulated_cluster(objects).await;
         // Two runs would compete for the ports that `picket up` prefers.
         let lock = concat!(env!("CARGO_TARGET_TMPDIR"), "/preferred-ports.lock");

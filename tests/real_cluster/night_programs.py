@@ -14,10 +14,10 @@ NPM_PACKAGES = (
     "express-prom-bundle@8.0.0",
     "prom-client@15.1.3",
     "pg@8.23.1",
-    "@opentelemetry/sdk-node@0.302.0",
-    "@opentelemetry/instrumentation-http@0.302.0",
-    "@opentelemetry/instrumentation-express@0.74.1",
-    "@opentelemetry/instrumentation-pg@0.79.1",
+    "@opentelemetry/sdk-node@0.303.0",
+    "@opentelemetry/instrumentation-http@0.303.0",
+    "@opentelemetry/instrumentation-express@0.75.0",
+    "@opentelemetry/instrumentation-pg@0.80.0",
 )
 RUST_APPLICATION = "picket-test-application"
 PSQL = "psql -v ON_ERROR_STOP=1 -h /tmp -U postgres"
@@ -180,7 +180,7 @@ def load_image(node: Node, program: str, sdk: Path) -> None:
         images.load_python(node.socket, name, None, sdk)
     elif program == "node":
         home, modules = CACHE / "nodejs", CACHE / "node-packages"
-        install_from_conda(home, ["nodejs=22"])
+        install_from_conda(home, ["nodejs=26"])
         npm: list[str | Path] = [home / "bin/node", home / "bin/npm", "install", "--ignore-scripts", "--prefix"]
         install_once(modules, " ".join(NPM_PACKAGES), [*npm, modules, *NPM_PACKAGES])
         moved = {home: "/usr/local", modules: "/app"}

@@ -91,7 +91,8 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
         anyhow::Ok(asked.context("cannot run python3")?.success())
     };
     if needs("--needs-browser")? {
-        packages::ensure(&[packages::CHROMIUM, packages::NODE, packages::NPM])?;
+        anyhow::ensure!(packages::has_node(), "please install Node.js 26 with npm");
+        packages::ensure(&[packages::CHROMIUM])?;
         crate::cached_packages::BROWSER.install()?;
         // It has the MCP client.
         crate::cached_packages::PYTHON_SDK.install()?;

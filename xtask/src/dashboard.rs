@@ -43,12 +43,11 @@ pub fn build() -> Result<PathBuf> {
         BuildStep::begin("dashboard page").done("up to date");
         return Ok(dist);
     }
-    let toolchain = toolchain::find()?;
     let target_dir = target_dir(
         &root,
         std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from),
     );
-    compile(&root, &target_dir, &toolchain)?;
+    compile(&root, &target_dir)?;
     let module = target_dir
         .join(WASM_TARGET)
         .join("wasm")
@@ -99,9 +98,9 @@ fn target_dir(root: &Path, given: Option<PathBuf>) -> PathBuf {
     }
 }
 
-fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> Result<()> {
+fn compile(root: &Path, target_dir: &Path) -> Result<()> {
     let step = BuildStep::begin("compile the page to WebAssembly");
-    let mut cargo = toolchain.cargo();
+    let mut cargo = toolchain::cargo_for_page()?;
     cargo
         .current_dir(root)
         .args([

@@ -42,18 +42,6 @@ pub const CHROMIUM: Package = Package {
     debian: "chromium",
     why: "the dashboard's test",
 };
-/// Runs the script of the browser test and downloads its driver.
-pub const NODE: Package = Package {
-    file: "node",
-    debian: "nodejs",
-    why: "the dashboard's test",
-};
-/// Downloads the browser's driver.
-pub const NPM: Package = Package {
-    file: "npm",
-    debian: "npm",
-    why: "the dashboard's test",
-};
 /// Runs the OpenTelemetry SDK that the gateway is tested with, and can
 /// download the embedding model.
 pub const PYTHON: Package = Package {
@@ -187,6 +175,15 @@ pub const SHELF: &[Package] = &[
     node_package("mmdebstrap", "mmdebstrap"),
     node_package("mkfs.ext4", "e2fsprogs"),
 ];
+
+/// Debian's Node.js is too old for the tests' packages, so the user brings it.
+pub fn has_node() -> bool {
+    let check = "process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)";
+    let status = std::process::Command::new("node")
+        .args(["-e", check])
+        .status();
+    status.is_ok_and(|status| status.success()) && is_installed("npm")
+}
 
 const fn node_package(file: &'static str, debian: &'static str) -> Package {
     Package {

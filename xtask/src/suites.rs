@@ -60,7 +60,7 @@ const PAGE_LINT_ARGS: &[&str] = &[
 ];
 const BIOME: Packages = Packages::Node(
     "node-biome",
-    r#"{"dependencies": {"@biomejs/biome": "2.6.11"}}"#,
+    r#"{"dependencies": {"@biomejs/biome": "2.6.13"}}"#,
 );
 const JAVASCRIPT_LINT_ARGS: &[&str] = &[
     "lint",

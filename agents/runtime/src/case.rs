@@ -473,7 +473,7 @@ impl IncidentCase {
         match entry.state {
             S::Settled if entry.helped() == Some(true) => {
                 (self.stage, self.needs_person_since) = (CaseStage::Helped, None);
-                let last = Some(action.kind()).filter(|_| !self.has_steps_left(action));
+                let last = (!self.has_steps_left(action)).then_some(action.kind());
                 self.recovered = Some((now, last));
             }
             S::Settled | S::RolledBack => {

@@ -184,9 +184,7 @@ impl CoordinatorClient {
             .map_err(|e| refused(e.to_string()))?;
         let random = || {
             let mut bytes = [0; 8];
-            let filled = rustls::crypto::ring::default_provider()
-                .secure_random
-                .fill(&mut bytes);
+            let filled = picket_tls::provider().secure_random.fill(&mut bytes);
             filled
                 .map(|()| u64::from_le_bytes(bytes))
                 .map_err(|_| refused("the system's random number generator failed".to_owned()))

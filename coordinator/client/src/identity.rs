@@ -31,7 +31,7 @@ pub(crate) fn mutual_tls_config(
         .map_err(|e| refusal_error("the certificate file", e))?;
     let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes())
         .map_err(|e| refusal_error("the key file", e))?;
-    rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    rustls::ClientConfig::builder_with_provider(Arc::new(picket_tls::provider()))
         .with_safe_default_protocol_versions()
         .map_err(|e| refusal_error("TLS", e))?
         .with_root_certificates(roots)

@@ -175,7 +175,7 @@ impl<C: NodeEnvironment> Node<C> {
         &self,
         principal: Principal,
         encoded: EncodedRequest,
-    ) -> Result<LogCommand, postcard::Error> {
+    ) -> Result<LogCommand, crate::raft::codec::EncodeError> {
         let term = self.raft.metrics().borrow_watched().current_term;
         LogCommand::new(
             principal,

@@ -225,7 +225,9 @@ async fn handle_append(
 ) -> CallResult<impl Serialize + use<>> {
     let message = codec::decode_append_request(body).map_err(reject_undecodable("append"))?;
     validate::check_append_request(caller, &message).map_err(reject_invalid_message("append"))?;
-    or_internal_error("append", node.raft.append_entries(message).await)
+    let range = codec::LogRange::of(&message);
+    let result = or_internal_error("append", node.raft.append_entries(message).await)?;
+    Ok(codec::AppendResponse::new(result, range))
 }
 
 async fn handle_vote(node: &Node, caller: u64, body: &[u8]) -> CallResult<impl Serialize + use<>> {

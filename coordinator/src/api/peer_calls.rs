@@ -90,7 +90,7 @@ impl PeerCalls for PeerConnections {
         timeout: Duration,
     ) -> Result<Answer, Problem> {
         let ForwardedCommand { principal, encoded } = command;
-        let header = postcard::to_stdvec(&ForwardHeader {
+        let header = postcard::to_vec(&ForwardHeader {
             principal: principal.clone(),
         });
         let mut body = header.map_err(|e| Problem::internal("submit", e.to_string()))?;

@@ -6,15 +6,23 @@
 use super::{Entry, LogCommand, LogId, TypeConfig, Vote};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use openraft::BasicNode;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::{EntryPayload, Membership};
 use serde::{Deserialize, Serialize};
+use std::convert::Infallible;
+
+/// Why a value cannot be written with postcard.
+pub type EncodeError = postcard::SerializerError<Infallible, Infallible>;
+/// Why a value cannot be read with postcard.
+pub type DecodeError = postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>;
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
     #[error("{0}")]
-    Postcard(#[from] postcard::Error),
+    Encode(#[from] EncodeError),
+    #[error("{0}")]
+    Decode(#[from] DecodeError),
     #[error("the membership does not parse: {0}")]
     Membership(#[from] serde_json::Error),
     /// The bytes end too early.
@@ -47,9 +55,8 @@ struct AppendRequestHeader {
 }
 
 /// Appends a value to `out`, encoded with postcard.
-pub fn encode_value<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result<(), postcard::Error> {
-    *out = postcard::to_extend(value, std::mem::take(out))?;
-    Ok(())
+pub fn encode_value<T: Serialize>(out: &mut Vec<u8>, value: &T) -> Result<(), EncodeError> {
+    postcard::to_extend(value, out)
 }
 
 /// Decodes a value that must fill `bytes` completely.
@@ -156,12 +163,56 @@ pub fn decode_append_request(
     })
 }
 
-/// Appends a follower's encoded response to `out`.
-pub fn encode_append_response(
-    out: &mut Vec<u8>,
-    answer: &AppendEntriesResponse<TypeConfig>,
-) -> Result<(), postcard::Error> {
-    encode_value(out, answer)
+/// A follower's answer to an append request. It is Picket's own type, so that nodes of different
+/// releases understand each other whatever openraft changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AppendResponse {
+    Success,
+    PartialSuccess(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
+/// The log ids of the entry that precedes an append request, and of its last entry.
+#[derive(Copy, Clone, Debug)]
+pub struct LogRange {
+    prev: Option<LogId>,
+    last: Option<LogId>,
+}
+
+impl LogRange {
+    #[must_use]
+    pub fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let prev = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(prev);
+        Self { prev, last }
+    }
+}
+
+impl AppendResponse {
+    #[must_use]
+    pub fn new(result: AppendResult<TypeConfig>, range: LogRange) -> Self {
+        match result {
+            Ok(matching) if matching == range.last => Self::Success,
+            Ok(matching) => Self::PartialSuccess(matching),
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+
+    /// Returns `None` for a conflict before the first entry, which no follower can have.
+    #[must_use]
+    pub fn into_result(self, range: LogRange) -> Option<AppendResult<TypeConfig>> {
+        Some(match self {
+            Self::Success => Ok(range.last),
+            Self::PartialSuccess(matching) => Ok(matching),
+            Self::Conflict => Err(AppendError::Conflict {
+                log_id: range.prev?,
+                hint: None,
+            }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
 }
 
 #[cfg(test)]
@@ -302,20 +353,21 @@ mod tests {
     }
 
     #[test]
-    fn append_responses_round_trip() {
+    fn answers_and_votes_keep_the_bytes_that_earlier_releases_send() {
         let id = openraft::testing::log_id::<TypeConfig>(7, 2, 5);
-        for answer in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::PartialSuccess(Some(id)),
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::HigherVote(Vote::new(8, 1)),
+        for (answer, bytes) in [
+            (AppendResponse::Success, &[0][..]),
+            (AppendResponse::PartialSuccess(Some(id)), &[1, 1, 7, 5]),
+            (AppendResponse::Conflict, &[2]),
+            (
+                AppendResponse::HigherVote(Vote::new(8, 1)),
+                &[3, 8, 1, 1, 0],
+            ),
         ] {
-            let mut bytes = Vec::new();
-            encode_append_response(&mut bytes, &answer).unwrap();
-            assert_eq!(
-                decode_exact::<AppendEntriesResponse<TypeConfig>>(&bytes).unwrap(),
-                answer
-            );
+            assert_eq!(postcard::to_vec(&answer).unwrap(), bytes);
+            assert_eq!(decode_exact::<AppendResponse>(bytes).unwrap(), answer);
         }
+        let vote = openraft::raft::VoteRequest::<TypeConfig>::new(Vote::new(8, 1), Some(id));
+        assert_eq!(postcard::to_vec(&vote).unwrap(), [8, 1, 1, 0, 1, 7, 5, 0]);
     }
 }

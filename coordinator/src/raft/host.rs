@@ -1,10 +1,10 @@
 //! The environment of a node: runtime, disk and network.
 
-use super::{ApplyOutcome, Entry, LogCommand, TypeConfig, Vote};
+use super::{ApplyOutcome, Entry, LogCommand, Membership, TypeConfig, Vote};
 use crate::api::peer_calls::PeerCalls;
 use crate::disk::{Disk, RealDisk};
 use openraft::impls::leader_id_std::LeaderId;
-use openraft::{BasicNode, EntryPayload, RaftTypeConfig};
+use openraft::{BasicNode, ChangeMembers, EntryPayload, RaftTypeConfig};
 use picket_state_machine::State;
 
 /// Lets the same log, state machine and API run in production and in a deterministic simulation.
@@ -18,7 +18,9 @@ pub trait NodeEnvironment:
         Term = u64,
         LeaderId = LeaderId<u64, u64>,
         Vote = Vote,
-        Payload = EntryPayload<LogCommand, u64, BasicNode>,
+        Membership = Membership,
+        MembershipEdit = ChangeMembers<u64, BasicNode>,
+        Payload = EntryPayload<LogCommand, Membership>,
         Entry = Entry,
     >
 {

@@ -307,8 +307,6 @@ impl Drop for PeerLink {
 fn random_fraction() -> f64 {
     let mut seed = [0; 8];
     // If the random source fails, the back-off has no jitter, which is harmless.
-    let _ = rustls::crypto::ring::default_provider()
-        .secure_random
-        .fill(&mut seed);
+    let _ = picket_tls::provider().secure_random.fill(&mut seed);
     rand::rngs::SmallRng::seed_from_u64(u64::from_le_bytes(seed)).random_range(0.0..=1.0)
 }

@@ -58,7 +58,7 @@ struct CommandHeader {
 #[derive(Debug, thiserror::Error)]
 pub enum ParseError {
     #[error("the command's header does not parse: {0}")]
-    Head(#[from] postcard::Error),
+    Head(#[from] super::codec::DecodeError),
     #[error("the request does not parse: {0}")]
     Request(#[from] serde_json::Error),
 }
@@ -85,14 +85,15 @@ impl LogCommand {
         encoded: EncodedRequest,
         proposer: Option<Proposer>,
         at: Timestamp,
-    ) -> Result<Self, postcard::Error> {
+    ) -> Result<Self, super::codec::EncodeError> {
         let EncodedRequest { request, text } = encoded;
         let head = CommandHeader {
             principal,
             proposer,
             at,
         };
-        let mut bytes = postcard::to_extend(&head, Vec::with_capacity(64 + text.len()))?;
+        let mut bytes = Vec::with_capacity(64 + text.len());
+        postcard::to_extend(&head, &mut bytes)?;
         bytes.extend_from_slice(&text);
         let parsed = (
             AttributedRequest {

@@ -1,6 +1,7 @@
 //! Raft messages and other calls to the other nodes, over persistent connections.
 
 use super::addresses::{Address, AddressBook};
+use super::codec::{AppendResponse, LogRange};
 use super::link::{CallError, Dialer, PeerLink};
 use super::wire::{Greeting, SnapshotHeader, call_kind};
 use super::{Snapshot, TypeConfig, Vote, codec};
@@ -11,8 +12,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend};
 use picket_coordinator_transport::connection::{CallFailure, Connection, PendingCall};
@@ -72,7 +73,7 @@ impl PeerConnections {
     ) -> Result<Self, TlsError> {
         let settings = settings_digest.to_owned();
         let greeting = move |to| {
-            let body = postcard::to_stdvec(&Greeting {
+            let body = postcard::to_vec(&Greeting {
                 from: me,
                 to,
                 settings: settings.clone(),
@@ -295,27 +296,15 @@ impl PeerClient {
     }
 }
 
-/// Converts a follower's response into openraft's type for streams.
-fn to_stream_append_result(
+fn to_append_result(
     node: u64,
     frame: Frame,
-    message: &LogRange,
-) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
-    let answer: AppendEntriesResponse<TypeConfig> =
-        decode_answer(node, frame).map_err(|e| rpc_error(&e))?;
-    if answer.is_conflict() && message.prev.is_none() {
-        return Err(rpc_error(&call_failed_error(
-            node,
-            "it reported a conflict before the first log entry",
-        )));
-    }
-    Ok(answer.into_stream_result(message.prev, message.last))
-}
-
-/// The log ids of the entry that precedes a message and of the message's last entry.
-struct LogRange {
-    prev: Option<super::LogId>,
-    last: Option<super::LogId>,
+    range: LogRange,
+) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+    let answer: AppendResponse = decode_answer(node, frame).map_err(|e| rpc_error(&e))?;
+    let why = "it reported a conflict before the first log entry";
+    let result = answer.into_result(range);
+    result.ok_or_else(|| rpc_error(&call_failed_error(node, why)))
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerClient {
@@ -325,7 +314,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let answer = self
             .link
             .call(
@@ -334,9 +323,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 option.hard_ttl(),
             )
             .await;
-        answer
-            .and_then(|frame| decode_answer(self.link.node(), frame))
-            .map_err(|e| rpc_error(&e))
+        let frame = answer.map_err(|e| rpc_error(&e))?;
+        to_append_result(self.link.node(), frame, LogRange::of(&rpc))
     }
 
     /// Pipelines append requests. They share one connection, and the follower processes them in
@@ -348,7 +336,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> BoxFuture<
         's,
         Result<
-            BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
+            BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>,
             RPCError<TypeConfig>,
         >,
     >
@@ -365,10 +353,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 .map_err(|e| rpc_error(&e))?;
             let link = &self.link;
             let answers = input.map(move |rpc| {
-                let range = LogRange {
-                    prev: rpc.prev_log_id,
-                    last: rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
-                };
+                let range = LogRange::of(&rpc);
                 let sent = connection.send(call_kind::APPEND, |out| {
                     codec::encode_append_request(out, &rpc)
                 });
@@ -377,10 +362,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                         Ok(sent) => sent.wait_for_answer(APPEND_TIMEOUT).await,
                         Err(lost) => Err(lost),
                     };
-                    to_stream_append_result(
+                    to_append_result(
                         link.node(),
                         frame.map_err(|e| rpc_error(&link.to_call_error(&e)))?,
-                        &range,
+                        range,
                     )
                 }
             });

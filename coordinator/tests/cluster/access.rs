@@ -46,7 +46,7 @@ fn link_with_addresses(
     let greeting = move |to| {
         (
             call_kind::GREET,
-            postcard::to_stdvec(&Greeting {
+            postcard::to_vec(&Greeting {
                 from,
                 to,
                 settings: settings.clone(),
@@ -237,13 +237,12 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
     let ca = std::fs::read(group.pki_dir().join("ca.pem")).unwrap();
     let ca = <rustls::pki_types::CertificateDer<'_> as rustls::pki_types::pem::PemObject>::from_pem_slice(&ca).unwrap();
     roots.add(ca).unwrap();
-    let tls = rustls::ClientConfig::builder_with_provider(std::sync::Arc::new(
-        rustls::crypto::ring::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()
-    .unwrap()
-    .with_root_certificates(roots)
-    .with_no_client_auth();
+    let tls =
+        rustls::ClientConfig::builder_with_provider(std::sync::Arc::new(picket_tls::provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
     let anonymous = reqwest::Client::builder()
         .use_preconfigured_tls(tls)
         .no_proxy()

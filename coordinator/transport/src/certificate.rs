@@ -85,7 +85,7 @@ fn read_pair(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, Certif
     let chain = read_certificates(certificate)?;
     let text = picket_files::read_text(key).map_err(|e| unusable(key, e))?;
     let private = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|e| unusable(key, e))?;
-    CertifiedKey::from_der(chain, private, &rustls::crypto::ring::default_provider())
+    CertifiedKey::from_der(chain, private, &picket_tls::provider())
         .map(Arc::new)
         .map_err(|e| unusable(key, e))
 }

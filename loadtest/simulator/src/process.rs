@@ -113,7 +113,7 @@ impl Simulation {
     /// Builds the cluster, binds the addresses and creates the ground truth file.
     pub async fn prepare(config: SimConfig) -> Result<Self, ProcessError> {
         // This fails harmlessly if a provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let bind = |what, address| async move {
             TcpListener::bind(address)
                 .await

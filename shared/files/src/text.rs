@@ -104,11 +104,11 @@ fn decode_utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
 }
 
 fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
-    let pairs = bytes.chunks_exact(2);
-    let is_whole = pairs.remainder().is_empty();
-    let text: Result<String, _> =
-        char::decode_utf16(pairs.map(|pair| unit([pair[0], pair[1]]))).collect();
-    text.ok().filter(|_| is_whole).ok_or(DecodeError::Utf16)
+    let (pairs, rest) = bytes.as_chunks();
+    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+    text.ok()
+        .filter(|_| rest.is_empty())
+        .ok_or(DecodeError::Utf16)
 }
 
 #[cfg(test)]

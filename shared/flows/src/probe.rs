@@ -41,7 +41,7 @@ impl Probe {
     pub fn start(mut program: Program, filter: Filter) -> Result<Self, Error> {
         filter.check_namespaces()?;
         for id in filter.cgroup_ids()? {
-            let added = program.cgroups.insert(id, 1, 0);
+            let added = program.cgroups.insert(&id, &1, 0);
             added.map_err(Error::failed("add a cgroup to the filter"))?;
         }
         program.set(Setting::IsFiltered, (!filter.is_empty()).into())?;
@@ -127,7 +127,7 @@ impl Probe {
                 let file = File::open(OWN_NAMESPACE).map_err(|error| Error::at(path, error))?;
                 self.program
                     .namespaces
-                    .insert(inode, 1, 0)
+                    .insert(&inode, &1, 0)
                     .map_err(&failed)?;
                 self.held.insert(inode, file);
                 self.program.sweep(kind)?;

@@ -41,7 +41,7 @@ impl Program {
     }
 
     fn load_with(btf: &Btf) -> Result<Self, EbpfError> {
-        let mut ebpf = EbpfLoader::new().btf(Some(btf)).load(OBJECT)?;
+        let mut ebpf = EbpfLoader::new().btf(btf).load(OBJECT)?;
         find::<BtfTracePoint>(&mut ebpf, "on_state")?.load("inet_sock_set_state", btf)?;
         find::<Iter>(&mut ebpf, "sweep")?.load("tcp", btf)?;
         Ok(Self {
@@ -55,7 +55,7 @@ impl Program {
     }
 
     pub(crate) fn set(&mut self, setting: Setting, value: u64) -> Result<(), Error> {
-        let set = self.settings.set(setting as u32, value, 0);
+        let set = self.settings.set(setting as u32, &value, 0);
         set.map_err(Error::failed("configure the eBPF program"))
     }
 

@@ -123,24 +123,34 @@ impl Tree {
     /// Returns a document or an object of a list, with its line, if the event completes one.
     fn add(&mut self, event: Event<'_>, line: usize) -> Result<Option<(usize, Value)>, Limit> {
         let (node, anchor) = match event {
-            Event::DocumentStart(..) => {
+            Event::DocumentStart { .. } => {
                 self.start_document();
                 return Ok(None);
             }
-            Event::SequenceStart(_, anchor, _) => {
+            Event::SequenceStart {
+                anchor_id: anchor, ..
+            } => {
                 return self.open(Value::Array(Vec::new()), anchor, line);
             }
-            Event::MappingStart(_, anchor, _) => {
+            Event::MappingStart {
+                anchor_id: anchor, ..
+            } => {
                 return self.open(Value::Object(Map::new()), anchor, line);
             }
-            Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => match self.open.pop() {
                 Some(open) => (open.node, open.anchor),
                 None => return Ok(None),
             },
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar {
+                value: text,
+                style,
+                anchor_id: anchor,
+                tag,
+                ..
+            } => {
                 let is_text = match tag.as_deref().and_then(|tag| tag.core_suffix()) {
                     Some(suffix) => suffix == "str",
-                    None => style != ScalarStyle::Plain,
+                    None => !matches!(style, ScalarStyle::Plain { .. }),
                 };
                 let text_bytes = text.len();
                 let typed = (!is_text).then(|| typed_scalar(&text)).flatten();
@@ -148,7 +158,9 @@ impl Tree {
                 self.reserve(1, 0)?;
                 (Node::new(value, line, text_bytes, 0), anchor)
             }
-            Event::Alias(anchor) => {
+            Event::Alias {
+                anchor_id: anchor, ..
+            } => {
                 // An anchor is stored at its end, so this alias is part of what it repeats.
                 let node = self.anchors.get(&anchor).ok_or(Limit::Aliases)?.clone();
                 self.note_copy(&node)?;

@@ -12,7 +12,7 @@ use crate::vector_index::VectorIndex;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
-use rusqlite::types::{ToSqlOutput, ValueRef};
+use rusqlite::types::{Assign, ValueRef};
 use rusqlite::{Connection, ToSql, Transaction, TransactionBehavior, params_from_iter};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -169,13 +169,13 @@ fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i
 }
 
 impl ToSql for Cell {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(match self {
-            Self::Text(text) => ToSqlOutput::Borrowed(ValueRef::Text(text.as_bytes())),
-            Self::Number(number) => ToSqlOutput::Borrowed(ValueRef::Integer(*number)),
-            Self::Real(number) => ToSqlOutput::Borrowed(ValueRef::Real(*number)),
-            Self::Null => ToSqlOutput::Borrowed(ValueRef::Null),
-        })
+    fn to_sql(&self, assign: Assign) -> rusqlite::Result<()> {
+        match self {
+            Self::Text(text) => text.to_sql(assign),
+            Self::Number(number) => assign.assign_int(*number),
+            Self::Real(number) => assign.assign_real(*number),
+            Self::Null => assign.assign_null(),
+        }
     }
 }
 

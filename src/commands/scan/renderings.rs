@@ -103,7 +103,7 @@ impl<'a> Renderings<'a> {
                 Ok(text) => {
                     let find = |path: &str| match one.is_chart() {
                         true => file_in_chart(one.folder(), path),
-                        false => Some(shown(Path::new(path))).filter(|_| Path::new(path).is_file()),
+                        false => Path::new(path).is_file().then_some(shown(Path::new(path))),
                     };
                     self.manifests.read_text(&file, &text, Some(&find))?;
                 }

@@ -126,7 +126,7 @@ mod tests {
     fn build_lock_with(
         change: fn(&mut Config),
     ) -> anyhow::Result<Option<OuterLockConfig<ConfiguredLock>>> {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let mut config = Config::default();
         change(&mut config);
         assert_eq!(config.problems(), []);

@@ -275,7 +275,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_crash_is_quoted_unless_read_logs_is_false() {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let token = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&token, "reads").unwrap();
         let api_url = serve_crashing_pod().await;

@@ -20,8 +20,6 @@ const SYSTEM_PACKAGES: &[(Need, Package)] = &[
     (Need::Git, packages::GIT),
     (Need::Sshd, packages::SSHD),
     (Need::Chromium, packages::CHROMIUM),
-    (Need::Node, packages::NODE),
-    (Need::Node, packages::NPM),
     (Need::Python, packages::PYTHON),
     (Need::Python, packages::VENV),
     (Need::Xz, packages::XZ),
@@ -42,6 +40,7 @@ pub struct Machine {
 /// shortens a run.
 pub fn set_up(thorough: bool) -> Result<Machine> {
     let mut missing = install_system_packages()?;
+    missing.extend((!packages::has_node()).then_some(Need::Node));
     if thorough {
         packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
     }

@@ -26,6 +26,7 @@ pub enum Need {
     Git,
     Sshd,
     Chromium,
+    /// Node.js 26 or later, with npm.
     Node,
     Python,
     Iproute2,

@@ -108,7 +108,7 @@ fn assert_billed(record: &Investigation) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs --thorough"]
 async fn a_question_and_an_investigation_stay_within_their_budgets() {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let (server, bus) = (LlamaServer::start(), InMemoryBus::default());
     let investigator = server.investigator(&bus, 1.0);
     let pricing = ServiceId::new("east", "shop", "pricing");

@@ -46,7 +46,7 @@ impl Advice {
     /// Returns the run about the entry's action, also if it has no conclusion.
     pub(crate) fn for_card(found: &PublishedInvestigation, entry: &LedgerEntry) -> Option<Self> {
         // An undo names the action that it reverses, so a verdict would say the opposite.
-        let action = Some(entry.work.action()).filter(|_| entry.parent.is_none())?;
+        let action = entry.parent.is_none().then_some(entry.work.action())?;
         Self::new(found, found.about(&entry.id, action)?, Some(action))
     }
 

@@ -329,7 +329,7 @@ impl Drop for AlertmanagerProcess {
 #[tokio::test]
 #[ignore = "needs alertmanager"]
 async fn silences_only_confirmed_alerts() {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let (server, mock, bus, folder) = (
         AlertmanagerProcess::start().await,
         MockServer::start().await,

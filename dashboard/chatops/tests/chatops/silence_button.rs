@@ -71,7 +71,7 @@ async fn click_button(
 #[tokio::test]
 #[ignore = "needs alertmanager"]
 async fn button_silences_alerts() {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     let (server, slack, bus, folder) = (
         AlertmanagerProcess::start().await,
         MockServer::start().await,

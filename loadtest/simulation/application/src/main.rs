@@ -131,7 +131,7 @@ async fn serve(State(application): State<Application>, uri: Uri, headers: Header
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     if var("OTEL_EXPORTER_OTLP_ENDPOINT").is_ok() {
         start_opentelemetry()?;
     }

@@ -9,8 +9,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::TransferLeaderResponse;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{BasicNode, OptionalSend};
@@ -391,7 +391,7 @@ impl RaftNetworkV2<SimConfig> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<SimConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<SimConfig>, RPCError<SimConfig>> {
+    ) -> Result<AppendResult<SimConfig>, RPCError<SimConfig>> {
         self.send_raft_rpc("append", rpc, &option, |node, rpc| async move {
             node.raft.append_entries(rpc).await
         })

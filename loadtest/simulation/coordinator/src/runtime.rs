@@ -58,6 +58,14 @@ impl Instant for VirtualInstant {
     fn now() -> Self {
         Self(executor::now_ns())
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration_as_ns(duration)).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration_as_ns(duration)).map(Self)
+    }
 }
 
 /// The task was dropped before it finished, because its node was killed.

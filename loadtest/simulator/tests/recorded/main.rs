@@ -146,7 +146,7 @@ fn recording_path() -> std::path::PathBuf {
 }
 
 async fn record_real_responses(kubeconfig: &str) {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let read = kube::config::Kubeconfig::read_from(kubeconfig).unwrap();
     let config = kube::Config::from_custom_kubeconfig(read, &Default::default())
         .await

@@ -17,8 +17,7 @@ const RETRY_AFTER_MAX_S: f64 = 3600.0;
 /// Returns a client that does not follow redirects, because they could send credentials to another
 /// host. It never resends a request, because only the caller knows whether that is safe.
 pub fn client() -> ClientBuilder {
-    // This fails only if a provider is already installed.
-    _ = rustls::crypto::ring::default_provider().install_default();
+    picket_tls::install();
     reqwest::Client::builder()
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())

@@ -105,7 +105,7 @@ impl ScriptedServer {
     pub(super) async fn start(
         script: impl Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync + 'static,
     ) -> Self {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}/v1", listener.local_addr().unwrap());
         let state = ServerState {

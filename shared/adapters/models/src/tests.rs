@@ -387,7 +387,7 @@ async fn reports_unusable_responses() {
 
 #[tokio::test]
 async fn never_prints_key_or_sends_it_unencrypted() {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let with = |address: &str| {
         HttpModel::new(model_settings(
             ReasonerProvider::Openai,

@@ -150,7 +150,7 @@ fn read_certified_key(
 }
 
 fn crypto_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    picket_tls::provider()
 }
 
 /// Returns connections after a successful handshake. Handshakes run concurrently, so a slow one

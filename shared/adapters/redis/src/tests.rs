@@ -181,7 +181,7 @@ async fn connects_with_credentials_and_tls() {
         },
         ..REDIS
     };
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let pki = TestPki::generate();
     let ca_pem = Some(pki.ca.clone().into_bytes());
     let identity_pem = Some(pki.identity());

@@ -409,7 +409,7 @@ impl RemediationExecutor for FakePorts {
         self.record_call("read");
         if self
             .not_ready
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
                 left.checked_sub(1)
             })
             .is_ok()

@@ -574,5 +574,5 @@ fn shortage<'a>(
     let what = Description::new(&node, "is short of CPU", "was short of CPU")
         .with_detail(", and ", &taker);
     let victims_min = if is_full && is_hog { 1 } else { 2 };
-    (is_full || is_hog).then_some((what, Some(service).filter(|_| is_hog), victims_min))
+    (is_full || is_hog).then_some((what, is_hog.then_some(service), victims_min))
 }

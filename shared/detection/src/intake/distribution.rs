@@ -124,7 +124,7 @@ impl Distribution {
                 (least + n * lower, room + n * width)
             });
         let scale = count / self.count as f64;
-        let place = Some((sum - least) / room).filter(|_| (scale - 1.0).abs() < 0.01);
+        let place = ((scale - 1.0).abs() < 0.01).then_some((sum - least) / room);
         let place = place.unwrap_or(0.5).max(0.0);
         let values = filled
             .map(move |(lower, upper, width, n)| ((lower + place * width).min(upper), n * scale));

@@ -90,13 +90,12 @@ pub struct IsolationForest {
 /// Average path length of an unsuccessful search in a binary search tree of `n` (Liu et al., eq.
 /// 1).
 fn average_path_length(n: usize) -> f32 {
-    const EULER_GAMMA: f64 = 0.577_215_664_9;
     match n {
         0 | 1 => 0.0,
         2 => 1.0,
         _ => {
             let n = n as f64;
-            (2.0 * ((n - 1.0).ln() + EULER_GAMMA) - 2.0 * (n - 1.0) / n) as f32
+            (2.0 * ((n - 1.0).ln() + std::f64::consts::EULER_GAMMA) - 2.0 * (n - 1.0) / n) as f32
         }
     }
 }

@@ -36,7 +36,7 @@ impl Periods {
         let ended = has_ended.then(|| std::mem::take(&mut self.current));
         if let Some(ended) = ended {
             let is_recent = at.since_ms(self.last_at) <= valid_ms;
-            self.before = Some(ended).filter(|_| is_recent).unwrap_or_default();
+            self.before = if is_recent { ended } else { Default::default() };
             self.began = at;
         }
         (self.current, self.last_at) = (self.current + calls, at.max(self.last_at));

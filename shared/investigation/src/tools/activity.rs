@@ -21,7 +21,7 @@ pub(super) async fn show(call: &Call<'_>, kind: ActivityKind) -> Result<ToolOutp
         ActivityKind::Changes => ("Changes around", DAY_MS),
     };
     let period = call.period(default_ms)?;
-    let (services, service) = Services::with_any_name(call).await?;
+    let (services, service) = Services::with_object(call).await?;
     let mut found = Findings::default();
     if kind == ActivityKind::Changes && !service.namespace.is_empty() {
         let Period { from, until } = period;

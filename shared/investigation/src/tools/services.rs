@@ -92,24 +92,27 @@ impl<'a> Services<'a> {
         }
     }
 
-    /// Like [`Self::with_named`], but also takes the name of a Job, a pod or another object that is
-    /// no service. Its namespace must have a visible service.
+    /// Like [`Self::with_named`], but also takes the whole id of an object, such as a Gateway.
+    pub async fn with_object(call: &Call<'a>) -> Result<(Self, ServiceId), ToolError> {
+        let found = Self::with_named(call).await;
+        let id = ServiceId::try_from(call.text("service").unwrap_or_default().to_owned());
+        let is_object =
+            |id: &ServiceId| id.kind().is_some() && !id.namespace.is_empty() && call.scope.sees(id);
+        match (found, id.ok().filter(is_object)) {
+            (Err(ToolError::NotFound(_)), Some(id)) => Ok((Self::of_graph(call).await?, id)),
+            (found, _) => found,
+        }
+    }
+
+    /// Like [`Self::with_object`], but also takes the short name of a Job or a pod. Its namespace
+    /// must have a visible service.
     pub async fn with_any_name(call: &Call<'a>) -> Result<(Self, ServiceId), ToolError> {
-        match Self::with_named(call).await {
+        match Self::with_object(call).await {
             Err(ToolError::NotFound(_)) => {}
             found => return found,
         }
         let mut services = Self::of_graph(call).await?;
         services.add_workloads(call).await?;
-        // A namespace may have objects but no workload, as that of a Gateway.
-        let exact = ServiceId::try_from(call.text("service").unwrap_or_default().to_owned());
-        let is_object = |id: &ServiceId| {
-            let mut clusters = services.all.iter().map(|known| &known.cluster);
-            id.kind().is_some() && !id.namespace.is_empty() && clusters.any(|c| *c == id.cluster)
-        };
-        if let Some(exact) = exact.ok().filter(|id| is_object(id) && call.scope.sees(id)) {
-            return Ok((services, exact));
-        }
         let mut parts = Vec::from_iter(call.text("service").unwrap_or_default().split('/'));
         let name = parts.pop().unwrap_or_default();
         let kind = parts.pop_if(|part| Kind::from_name(part).is_some());

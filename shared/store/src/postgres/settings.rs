@@ -166,7 +166,7 @@ impl Tls {
                 "found no CA certificate with which to verify the server's certificate".to_owned(),
             );
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(picket_tls::provider());
         let verifier =
             WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
         let verifier = verifier.build().map_err(|error| error.to_string())?;

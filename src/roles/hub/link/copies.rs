@@ -72,10 +72,10 @@ impl Copies {
     /// Answers a list of keys with a list of batches, both in postcard's encoding.
     pub fn into_router(self) -> Router {
         let answer = move |body: Bytes| {
-            let reply = postcard::from_bytes(&body).and_then(|mut keys| {
-                postcard::to_stdvec(&Vec::from_iter(self.find(&mut keys).into_values()))
+            let reply = postcard::from_bytes(&body).ok().and_then(|mut keys| {
+                postcard::to_vec(&Vec::from_iter(self.find(&mut keys).into_values())).ok()
             });
-            std::future::ready(reply.map_err(|_| StatusCode::BAD_REQUEST))
+            std::future::ready(reply.ok_or(StatusCode::BAD_REQUEST))
         };
         Router::new()
             .route("/", post(answer))
@@ -111,7 +111,7 @@ impl Gateways {
                 addresses.extend(all.take(GATEWAYS_MAX));
             }
         }
-        let keys = postcard::to_stdvec(&*missing).expect("serialization cannot fail");
+        let keys = postcard::to_vec(&*missing).expect("serialization cannot fail");
         let mut asking = Vec::new();
         for address in &addresses {
             asking.push(tokio::time::timeout_at(

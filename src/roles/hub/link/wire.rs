@@ -105,7 +105,7 @@ pub fn to_json(record: &impl Serialize) -> Vec<u8> {
 
 fn encode(message: &impl Serialize, level: Compression) -> Vec<u8> {
     let mut gzip = GzEncoder::new(Vec::new(), level);
-    gzip.write_all(&postcard::to_stdvec(message).expect("serialization cannot fail"))
+    gzip.write_all(&postcard::to_vec(message).expect("serialization cannot fail"))
         .and_then(|()| gzip.finish())
         .expect("writing to memory cannot fail")
 }

@@ -151,10 +151,8 @@ impl CheckedWorld {
                 .rev()
                 .nth(1)
                 .filter(|(_, state)| *state == EntryState::Inconclusive && is.cost_pods > 0);
-            let released = let_go.and_then(|(at, _)| {
-                self.released_at
-                    .max(Some(*at).filter(|_| was.cost_pods > 0))
-            });
+            let released =
+                let_go.and_then(|(at, _)| self.released_at.max((was.cost_pods > 0).then_some(*at)));
             assert!(
                 released.is_none_or(|at| self.w.facts.echo > at),
                 "{id} reserved disruption budget using cluster facts from before the last release"

@@ -170,7 +170,7 @@ mod tests {
     /// The benchmark would otherwise measure telemetry that Picket drops or ignores.
     #[tokio::test]
     async fn detection_reads_every_item() {
-        _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         for telemetry in [
             Telemetry::Samples,
             Telemetry::Points,

@@ -16,7 +16,7 @@ fn every_signal(text: &str, mut number: impl FnMut() -> i64) -> Vec<Signal> {
         service: ServiceId::new("east", "shop", text),
         pod: Some("pod".into()),
         node: Some("node".into()),
-        version: Some(text.into()).filter(|_| text.len() > 1),
+        version: (text.len() > 1).then_some(text.into()),
         attributes: attributes.clone(),
     };
     let (start, value) = (Timestamp(number()), number() as f64 / 3.0);

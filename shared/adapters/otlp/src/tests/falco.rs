@@ -168,7 +168,7 @@ async fn accepts_token_as_basic_auth_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_byte_order_mark_in_token() {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let grant = TokenGrant {
         cluster: "east".into(),
         replay: false,

@@ -293,7 +293,7 @@ async fn invalid_requests_get_matching_status_and_are_counted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_old_token_after_rotation() {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("token");
     std::fs::write(&path, "old").unwrap();

@@ -30,7 +30,7 @@ pub async fn start_gateway<I: TelemetryIngestor + 'static>(
     ingestor: I,
     body_max_bytes: usize,
 ) -> GatewayHandle {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let grant = |cluster: &str, replay| TokenGrant {
         cluster: cluster.into(),
         replay,

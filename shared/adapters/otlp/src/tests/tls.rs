@@ -25,7 +25,7 @@ fn write_certificate(dir: &Path) -> reqwest::Certificate {
 }
 
 async fn start_tls_gateway(dir: &Path) -> GatewayHandle {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let tokens = BTreeMap::from([(
         "east-token".to_owned(),
         TokenGrant {

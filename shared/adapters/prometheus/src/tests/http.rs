@@ -9,7 +9,7 @@ use picket_core::config::Cluster;
 use picket_core::ports::PortError;
 
 fn new_transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError> {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     HttpTransport::new(&Cluster {
         prometheus_url: url.to_owned(),
         prometheus_token_file: token_file.to_owned(),
@@ -137,7 +137,7 @@ fn config_errors_name_the_setting_and_omit_the_password() {
 
 #[tokio::test]
 async fn sends_the_configured_headers() {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let prometheus_url = format!("http://{}", start_echo_server().await);
     let with_header = |header: &str| {
         HttpTransport::new(&Cluster {

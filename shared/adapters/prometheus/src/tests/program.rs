@@ -389,7 +389,7 @@ fn format_point(point: &MetricPoint) -> (String, String) {
 
 /// Starts a server with these series, which are in the OpenMetrics format.
 pub(super) async fn start_prometheus(series: &str) -> (ServerChild, HttpTransport) {
-    drop(rustls::crypto::ring::default_provider().install_default());
+    picket_tls::install();
     let at = |port: u16| {
         let cluster = Cluster {
             prometheus_url: format!("http://127.0.0.1:{port}"),

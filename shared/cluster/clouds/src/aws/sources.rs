@@ -376,7 +376,7 @@ mod tests {
                 .map(|(_, v)| (*v).to_owned())
         };
         // Creating an HTTP client needs a TLS provider.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         CredentialsFetcher::new(
             HttpClients::new(false).unwrap(),
             from,

@@ -27,7 +27,7 @@ impl Drop for MotoServer {
 
 impl MotoServer {
     pub async fn start() -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let program = MOTO.install().unwrap().join("bin/moto_server");
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         let log = tempfile::NamedTempFile::new().unwrap();

@@ -35,7 +35,7 @@ struct MockState {
 
 impl MockAzureApi {
     pub async fn start() -> Arc<Self> {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        picket_tls::install();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let inner = MockState {
             length: 1,

@@ -110,6 +110,6 @@ fn parse_commit(record: &str) -> Option<PastCommit> {
         id: id.to_owned(),
         at_s,
         message: head.next()?.to_owned(),
-        files: parts.chunks_exact(2).map(file).collect(),
+        files: parts.as_chunks::<2>().0.iter().map(file).collect(),
     })
 }

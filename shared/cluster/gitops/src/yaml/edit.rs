@@ -37,7 +37,7 @@ pub(crate) fn set_field(
         )),
         Some(root) if value.is_null() => replacement_to_remove(source, &root, &steps),
         Some(root) => {
-            let wanted = Some(&wanted).filter(|_| is_reachable);
+            let wanted = is_reachable.then_some(&wanted);
             replacement_to_set(source, &root, &steps, value, wanted)
         }
     };
@@ -80,10 +80,10 @@ fn replacement_to_set(
                 (item.ok_or("the list has no such item")?, None)
             }
             (NodeKind::Map(_), _) => match at.entry(step) {
-                Some((key, part)) => (part, Some(key).filter(|_| !at.is_flow)),
+                Some((key, part)) => (part, (!at.is_flow).then_some(key)),
                 None => return replacement_to_insert(source, at, step, wanted_after(taken + 1)?),
             },
-            (NodeKind::Scalar(_, ScalarStyle::Literal), Some(key)) => {
+            (NodeKind::Scalar(_, ScalarStyle::Literal { .. }), Some(key)) => {
                 let start = lines::line_end(source, key.end);
                 let block = start..lines::line_end(source, at.content_end(source)).max(start);
                 let inner = pointer::join_steps(&steps[taken..]);
@@ -107,9 +107,9 @@ fn replacement_of_value(
         .is_some_and(|text| !text.is_empty() && !text.contains('\n'));
     let is_block = value.as_str().is_some_and(|text| text.contains('\n'));
     let style = match old.kind {
-        NodeKind::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded) => None,
+        NodeKind::Scalar(_, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. }) => None,
         NodeKind::Scalar(_, style) => Some(style),
-        NodeKind::Alias(_) => Some(ScalarStyle::Plain),
+        NodeKind::Alias(_) => Some(ScalarStyle::plain()),
         _ => None,
     };
     if let (Ok(text), true) = (

@@ -32,7 +32,7 @@ impl Resolver {
             return Err("its aliases expand too far".to_owned());
         }
         let value = match &node.kind {
-            NodeKind::Scalar(text, ScalarStyle::Plain) => plain_scalar_to_json(text),
+            NodeKind::Scalar(text, ScalarStyle::Plain { .. }) => plain_scalar_to_json(text),
             NodeKind::Scalar(text, _) => Value::String(text.clone()),
             NodeKind::List(items) => {
                 let items = items.iter().map(|item| self.convert(item, depth + 1));

@@ -18,8 +18,8 @@ pub(super) fn format_scalar(
     match (value, previous_style) {
         (Value::Number(number), _) => Ok(number.to_string()),
         (Value::Bool(flag), _) => Ok(flag.to_string()),
-        (Value::String(text), Some(ScalarStyle::DoubleQuoted)) => Ok(double_quote(text)),
-        (Value::String(text), Some(ScalarStyle::SingleQuoted))
+        (Value::String(text), Some(ScalarStyle::DoubleQuoted { .. })) => Ok(double_quote(text)),
+        (Value::String(text), Some(ScalarStyle::SingleQuoted { .. }))
             if text.chars().all(|c| !c.is_control()) =>
         {
             Ok(format!("'{}'", text.replace('\'', "''")))

@@ -85,7 +85,7 @@ impl Node {
                     }
                 })
             }
-            NodeKind::Scalar(_, ScalarStyle::Literal | ScalarStyle::Folded) => {
+            NodeKind::Scalar(_, ScalarStyle::Literal { .. } | ScalarStyle::Folded { .. }) => {
                 self.start
                     + source
                         .get(self.start..self.end)
@@ -133,14 +133,23 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
             key: None,
         };
         match event {
-            Event::DocumentStart(..) => documents.push(Document { root: None }),
-            Event::SequenceStart(style, anchor, _) => {
-                open.push(begun(NodeKind::List(Vec::new()), style, anchor))
-            }
-            Event::MappingStart(style, anchor, _) => {
-                open.push(begun(NodeKind::Map(Vec::new()), style, anchor))
-            }
-            Event::Scalar(text, style, anchor, _) => {
+            Event::DocumentStart { .. } => documents.push(Document { root: None }),
+            Event::SequenceStart {
+                style,
+                anchor_id: anchor,
+                ..
+            } => open.push(begun(NodeKind::List(Vec::new()), style, anchor)),
+            Event::MappingStart {
+                style,
+                anchor_id: anchor,
+                ..
+            } => open.push(begun(NodeKind::Map(Vec::new()), style, anchor)),
+            Event::Scalar {
+                value: text,
+                style,
+                anchor_id: anchor,
+                ..
+            } => {
                 // A key without a value has an empty scalar.
                 let kind = NodeKind::Scalar(
                     if range.is_empty() {
@@ -152,12 +161,14 @@ pub(crate) fn parse(source: &str) -> EditResult<Vec<Document>> {
                 );
                 attach_node(&mut documents, &mut open, node(kind, false, anchor))?;
             }
-            Event::Alias(anchor) => attach_node(
+            Event::Alias {
+                anchor_id: anchor, ..
+            } => attach_node(
                 &mut documents,
                 &mut open,
                 node(NodeKind::Alias(anchor), false, 0),
             )?,
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 let mut done = open.pop().ok_or("unexpected end of a collection")?.node;
                 done.end = range.end;
                 attach_node(&mut documents, &mut open, done)?;

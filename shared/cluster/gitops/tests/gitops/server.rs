@@ -54,7 +54,7 @@ impl MockServer {
     pub async fn start_async<F: Future<Output = Response> + Send + 'static>(
         answer: impl Fn(RecordedRequest) -> F + Send + Sync + 'static,
     ) -> Self {
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let (asked, answer) = (watch::Sender::new(Vec::new()), Arc::new(answer));
         let log = asked.clone();
         let handler = move |request: Request| {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 const TEXT_CHARS_MAX: usize = 600;
 const QUOTATION_CHARS_MAX: usize = 240;
+const STEP: &str = "Step";
 
 /// Whole sentences without links and commands. They hold a model's words, so show them as text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +37,9 @@ impl ConclusionWords {
         let mut lines = Vec::new();
         if let Some(found) = &run.conclusion {
             lines = describe(run, found);
+            // On the suggestion's own card, the step is the card.
+            let named = found.action.as_ref().and_then(|named| named.sized.as_ref());
+            lines.retain(|(label, _)| label != STEP || named.is_none() || named != offer);
             if let Some((offer, (_, OfferVerdict::Helps))) = verdict {
                 let agrees = format!("It should help to {}.", offer.sentence());
                 lines.push(("Offer".to_owned(), agrees));
@@ -97,7 +101,7 @@ fn describe(run: &Investigation, found: &Conclusion) -> Vec<(String, String)> {
             "Evidence",
             quotation.map(|quoted| format!("“{}”", plain(&quoted.text, QUOTATION_CHARS_MAX))),
         ),
-        ("Step", step),
+        (STEP, step),
     ]
     .into_iter()
     .filter_map(|(label, text)| Some((label.to_owned(), text?)))

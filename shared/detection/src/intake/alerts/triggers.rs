@@ -74,7 +74,7 @@ impl Subject {
             .filter(|name| !name.is_empty())
             .or_else(|| NAMESPACE_LABELS.iter().find_map(value))
             // The Prometheus Operator names a job `NAMESPACE/NAME`.
-            .or_else(|| Some(value(&"job")?.split_once('/')?.0).filter(|_| !is_exact));
+            .or_else(|| (!is_exact).then_some(value(&"job")?.split_once('/')?.0));
         Self {
             resource: resource.clone(),
             namespace: namespace.unwrap_or_default().to_owned(),

@@ -22,7 +22,7 @@ impl Fixture {
     pub(super) async fn create_real_namespace(name: &str, kind: Kind) -> Self {
         let kubeconfig = &std::env::var(KUBECONFIG_ENV_VAR).expect(KUBECONFIG_ENV_VAR);
         let name = name.replace('_', "-");
-        drop(rustls::crypto::ring::default_provider().install_default());
+        picket_tls::install();
         let admin = client_from_kubeconfig(kubeconfig, None).await;
         let service = ServiceId::of_workload(
             "real",

@@ -25,7 +25,7 @@ impl VersionedStore for &RecordingObjects {
             self.patches.lock().unwrap().push(patch.clone());
         } else if self
             .busy
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                 left.checked_sub(1)
             })
             .is_ok()
