@@ -118,30 +118,30 @@ export function run() {
 function __wbg_get_imports() {
     const import0 = {
         __proto__: null,
-        __wbg___wbindgen_debug_string_f249a2a76caa9a55: function(arg0, arg1) {
+        __wbg___wbindgen_debug_string_ad5ded44070a42e5: function(arg0, arg1) {
             const ret = debugString(arg1);
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg___wbindgen_is_falsy_d864b623500ae65d: function(arg0) {
+        __wbg___wbindgen_is_falsy_8e3832844fa525cc: function(arg0) {
             const ret = !arg0;
             return ret;
         },
-        __wbg___wbindgen_is_function_741ff2bb612836f5: function(arg0) {
+        __wbg___wbindgen_is_function_93e4d34929e77742: function(arg0) {
             const ret = typeof(arg0) === 'function';
             return ret;
         },
-        __wbg___wbindgen_is_null_c22311b1cc228e3a: function(arg0) {
+        __wbg___wbindgen_is_null_fd4dbb75614cd67b: function(arg0) {
             const ret = arg0 === null;
             return ret;
         },
-        __wbg___wbindgen_is_undefined_be5b34249ff1fc15: function(arg0) {
+        __wbg___wbindgen_is_undefined_0f0b54445780118d: function(arg0) {
             const ret = arg0 === undefined;
             return ret;
         },
-        __wbg___wbindgen_string_get_7ce8eee7fd327545: function(arg0, arg1) {
+        __wbg___wbindgen_string_get_034cf9622094c65b: function(arg0, arg1) {
             const obj = arg1;
             const ret = typeof(obj) === 'string' ? obj : undefined;
             var ptr1 = isLikeNone(ret) ? 0 : passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
@@ -149,154 +149,154 @@ function __wbg_get_imports() {
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg___wbindgen_throw_4c88d8bf264fd984: function(arg0, arg1) {
+        __wbg___wbindgen_throw_5fdf39e2e70b75b3: function(arg0, arg1) {
             throw new Error(getStringFromWasm0(arg0, arg1));
         },
-        __wbg__wbg_cb_unref_09736879a3f67559: function(arg0) {
+        __wbg__wbg_cb_unref_ab6f575739c988e0: function(arg0) {
             arg0._wbg_cb_unref();
         },
-        __wbg_activeElement_6c30fe7fda33ef51: function(arg0) {
+        __wbg_activeElement_b8961cfe0ed384bd: function(arg0) {
             const ret = arg0.activeElement;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_addEventListener_847fd86b8c33ec43: function() { return handleError(function (arg0, arg1, arg2, arg3) {
+        __wbg_addEventListener_bcd03727e08c6222: function() { return handleError(function (arg0, arg1, arg2, arg3) {
             arg0.addEventListener(getStringFromWasm0(arg1, arg2), arg3);
         }, arguments); },
-        __wbg_altKey_423da1d67b588078: function(arg0) {
+        __wbg_altKey_4572bacd3175491b: function(arg0) {
             const ret = arg0.altKey;
             return ret;
         },
-        __wbg_altKey_f158b37d4bccf5ff: function(arg0) {
+        __wbg_altKey_96f40cb90706f1d2: function(arg0) {
             const ret = arg0.altKey;
             return ret;
         },
-        __wbg_appendChild_dbf7ad2f48413560: function() { return handleError(function (arg0, arg1) {
+        __wbg_appendChild_fb3ba2adab204ee4: function() { return handleError(function (arg0, arg1) {
             const ret = arg0.appendChild(arg1);
             return ret;
         }, arguments); },
-        __wbg_assign_fb94d6eb5054e51b: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_assign_9cff07ec0faf1507: function() { return handleError(function (arg0, arg1, arg2) {
             arg0.assign(getStringFromWasm0(arg1, arg2));
         }, arguments); },
-        __wbg_blur_c2856e0bcfec2cc0: function() { return handleError(function (arg0) {
+        __wbg_blur_28c4f90255651577: function() { return handleError(function (arg0) {
             arg0.blur();
         }, arguments); },
-        __wbg_body_5f971cbc6950ca4f: function(arg0) {
+        __wbg_body_e6037ae69d53bc0d: function(arg0) {
             const ret = arg0.body;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_buffer_aca05a93c046db1a: function(arg0) {
+        __wbg_buffer_bf568ceefb878e94: function(arg0) {
             const ret = arg0.buffer;
             return ret;
         },
-        __wbg_byobRequest_18280c78e462544c: function(arg0) {
+        __wbg_byobRequest_c47ba315a64a5e53: function(arg0) {
             const ret = arg0.byobRequest;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_byteLength_c5f3c188d5252e5b: function(arg0) {
+        __wbg_byteLength_304617f9f807f228: function(arg0) {
             const ret = arg0.byteLength;
             return ret;
         },
-        __wbg_byteOffset_63cdc7b38f33a45e: function(arg0) {
+        __wbg_byteOffset_4a857a9f6b28f0a1: function(arg0) {
             const ret = arg0.byteOffset;
             return ret;
         },
-        __wbg_call_a410eb4b59ed5965: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_call_7d3ce3f94da3e920: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.call(arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_cancelBubble_1164dd588f0c3481: function(arg0) {
+        __wbg_cancelBubble_44ea42d2df4e6c31: function(arg0) {
             const ret = arg0.cancelBubble;
             return ret;
         },
-        __wbg_checked_3f95ede4ece3a2c2: function(arg0) {
+        __wbg_checked_715c0a6bc7e58c79: function(arg0) {
             const ret = arg0.checked;
             return ret;
         },
-        __wbg_click_c6eff13daacf9806: function(arg0) {
+        __wbg_click_b63d30f6f823b30b: function(arg0) {
             arg0.click();
         },
-        __wbg_clientX_7207eed549b03753: function(arg0) {
+        __wbg_clientX_ccdedc2acc50019a: function(arg0) {
             const ret = arg0.clientX;
             return ret;
         },
-        __wbg_clipboard_047ad3d952a13066: function(arg0) {
+        __wbg_clipboard_8de03f8d7ab59ce9: function(arg0) {
             const ret = arg0.clipboard;
             return ret;
         },
-        __wbg_cloneNode_36b90700fd8dbbb0: function() { return handleError(function (arg0) {
-            const ret = arg0.cloneNode();
-            return ret;
-        }, arguments); },
-        __wbg_cloneNode_70249c8beed88ee3: function() { return handleError(function (arg0, arg1) {
+        __wbg_cloneNode_222888ba7a9b8336: function() { return handleError(function (arg0, arg1) {
             const ret = arg0.cloneNode(arg1 !== 0);
             return ret;
         }, arguments); },
-        __wbg_close_294d3f727cb7a844: function() { return handleError(function (arg0) {
-            arg0.close();
+        __wbg_cloneNode_e6ba584e9d8e3d53: function() { return handleError(function (arg0) {
+            const ret = arg0.cloneNode();
+            return ret;
         }, arguments); },
-        __wbg_close_4c46ff8802ca60e6: function(arg0) {
+        __wbg_close_81b1e4558f7f9903: function(arg0) {
             arg0.close();
         },
-        __wbg_close_bf94aa7e38b9a94b: function() { return handleError(function (arg0) {
+        __wbg_close_cb0539992668a31b: function() { return handleError(function (arg0) {
             arg0.close();
         }, arguments); },
-        __wbg_closest_39824b16065066bc: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_close_e1169689bf95f1dd: function() { return handleError(function (arg0) {
+            arg0.close();
+        }, arguments); },
+        __wbg_closest_c904d4a7e4a52a01: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.closest(getStringFromWasm0(arg1, arg2));
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         }, arguments); },
-        __wbg_composedPath_99300fc960717ac7: function(arg0) {
+        __wbg_composedPath_eeadb97620f612c0: function(arg0) {
             const ret = arg0.composedPath();
             return ret;
         },
-        __wbg_contains_743aa7c94499c269: function(arg0, arg1) {
+        __wbg_contains_b35e1c9be050db7c: function(arg0, arg1) {
             const ret = arg0.contains(arg1);
             return ret;
         },
-        __wbg_content_6fed93ca1fd29f06: function(arg0) {
+        __wbg_content_9d5feaa5b0f371a8: function(arg0) {
             const ret = arg0.content;
             return ret;
         },
-        __wbg_createComment_bf8f324d5ce3d460: function(arg0, arg1, arg2) {
+        __wbg_createComment_36208a22f7485f67: function(arg0, arg1, arg2) {
             const ret = arg0.createComment(getStringFromWasm0(arg1, arg2));
             return ret;
         },
-        __wbg_createElementNS_2f7464180077e8e4: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
+        __wbg_createElementNS_c1b49e519fc16f9f: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
             const ret = arg0.createElementNS(arg1 === 0 ? undefined : getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
             return ret;
         }, arguments); },
-        __wbg_createElement_de4a31ed2fb252be: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_createElement_95dac9c58105f023: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.createElement(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
-        __wbg_createTextNode_2b48c3fc75dfcc67: function(arg0, arg1, arg2) {
+        __wbg_createTextNode_09c79e06d51e45aa: function(arg0, arg1, arg2) {
             const ret = arg0.createTextNode(getStringFromWasm0(arg1, arg2));
             return ret;
         },
-        __wbg_crypto_56d59c4d711676e1: function() { return handleError(function (arg0) {
+        __wbg_crypto_03bcd3d7ff3bb436: function() { return handleError(function (arg0) {
             const ret = arg0.crypto;
             return ret;
         }, arguments); },
-        __wbg_ctrlKey_97b77227d0599549: function(arg0) {
+        __wbg_ctrlKey_803e875fd09220a6: function(arg0) {
             const ret = arg0.ctrlKey;
             return ret;
         },
-        __wbg_ctrlKey_b7978e4cf78dc62b: function(arg0) {
+        __wbg_ctrlKey_bffcce94dac628f3: function(arg0) {
             const ret = arg0.ctrlKey;
             return ret;
         },
-        __wbg_data_c7e5e8500f1bca2f: function(arg0) {
+        __wbg_data_36943f61a27ce864: function(arg0) {
             const ret = arg0.data;
             return ret;
         },
-        __wbg_deleteProperty_3ad7a085da623822: function() { return handleError(function (arg0, arg1) {
+        __wbg_deleteProperty_111fc1bb71b01f09: function() { return handleError(function (arg0, arg1) {
             const ret = Reflect.deleteProperty(arg0, arg1);
             return ret;
         }, arguments); },
-        __wbg_document_3b5c3071b43e97ee: function(arg0) {
+        __wbg_document_40dee5b86b2bf5c8: function(arg0) {
             const ret = arg0.document;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_enqueue_c11626eae1c54509: function() { return handleError(function (arg0, arg1) {
+        __wbg_enqueue_d0f1ff87519a94ec: function() { return handleError(function (arg0, arg1) {
             arg0.enqueue(arg1);
         }, arguments); },
         __wbg_error_757e9472f8410341: function(arg0, arg1) {
@@ -310,95 +310,95 @@ function __wbg_get_imports() {
                 wasm.__wbindgen_export3(deferred0_0, deferred0_1, 1);
             }
         },
-        __wbg_fetch_21015a0a4570ab44: function(arg0, arg1, arg2, arg3) {
+        __wbg_fetch_adff428cf6440889: function(arg0, arg1, arg2, arg3) {
             const ret = arg0.fetch(getStringFromWasm0(arg1, arg2), arg3);
             return ret;
         },
-        __wbg_firstElementChild_a60f6eaf7d453487: function(arg0) {
+        __wbg_firstElementChild_0760bd325cc5afdd: function(arg0) {
             const ret = arg0.firstElementChild;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_focus_d5e2fdbdb56416f0: function() { return handleError(function (arg0) {
+        __wbg_focus_b46ffde1e40b847c: function() { return handleError(function (arg0) {
             arg0.focus();
         }, arguments); },
-        __wbg_getAttribute_c7b80d4010284561: function(arg0, arg1, arg2, arg3) {
+        __wbg_getAttribute_0551f07952d11592: function(arg0, arg1, arg2, arg3) {
             const ret = arg1.getAttribute(getStringFromWasm0(arg2, arg3));
             var ptr1 = isLikeNone(ret) ? 0 : passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             var len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg_getBoundingClientRect_329ca748ec918b0c: function(arg0) {
+        __wbg_getBoundingClientRect_9bc6372a0b30ff97: function(arg0) {
             const ret = arg0.getBoundingClientRect();
             return ret;
         },
-        __wbg_getDate_a44b5f4a8c42a3c3: function(arg0) {
+        __wbg_getDate_17959babe343036c: function(arg0) {
             const ret = arg0.getDate();
             return ret;
         },
-        __wbg_getFullYear_94114da14f235fca: function(arg0) {
+        __wbg_getFullYear_ec74754f6a9996c4: function(arg0) {
             const ret = arg0.getFullYear();
             return ret;
         },
-        __wbg_getHours_d55d13f9f95415bb: function(arg0) {
+        __wbg_getHours_0afe84a12f46f2a6: function(arg0) {
             const ret = arg0.getHours();
             return ret;
         },
-        __wbg_getItem_49556a3e59cfb688: function() { return handleError(function (arg0, arg1, arg2, arg3) {
+        __wbg_getItem_5c26a77615e2b14c: function() { return handleError(function (arg0, arg1, arg2, arg3) {
             const ret = arg1.getItem(getStringFromWasm0(arg2, arg3));
             var ptr1 = isLikeNone(ret) ? 0 : passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             var len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         }, arguments); },
-        __wbg_getMinutes_d0d71c490ef83b47: function(arg0) {
+        __wbg_getMinutes_33eabfb0a00ea496: function(arg0) {
             const ret = arg0.getMinutes();
             return ret;
         },
-        __wbg_getMonth_a4698d688e95d9bd: function(arg0) {
+        __wbg_getMonth_d8c116b4ff1d5851: function(arg0) {
             const ret = arg0.getMonth();
             return ret;
         },
-        __wbg_getRandomValues_07f3179f2d015362: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_getRandomValues_103b600c80bab322: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.getRandomValues(getArrayU8FromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
-        __wbg_getSeconds_7143dabeecfaf7d1: function(arg0) {
+        __wbg_getSeconds_d20d6eb7143a6b88: function(arg0) {
             const ret = arg0.getSeconds();
             return ret;
         },
-        __wbg_get_2080c49015e35254: function() { return handleError(function (arg0, arg1) {
-            const ret = Reflect.get(arg0, arg1);
-            return ret;
-        }, arguments); },
-        __wbg_get_d7176cfb76d71114: function(arg0, arg1) {
+        __wbg_get_3cff25fa59904b7a: function(arg0, arg1) {
             const ret = arg0[arg1 >>> 0];
             return ret;
         },
-        __wbg_hash_20c2dd23244d8e75: function() { return handleError(function (arg0, arg1) {
+        __wbg_get_ce7b8250a72cbec9: function() { return handleError(function (arg0, arg1) {
+            const ret = Reflect.get(arg0, arg1);
+            return ret;
+        }, arguments); },
+        __wbg_hash_12fe9b2d0f75aaff: function() { return handleError(function (arg0, arg1) {
             const ret = arg1.hash;
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         }, arguments); },
-        __wbg_hidden_34dfd3711ef53b31: function(arg0) {
+        __wbg_hidden_342b8896243cdab3: function(arg0) {
             const ret = arg0.hidden;
             return ret;
         },
-        __wbg_history_7236bed7324e63c0: function() { return handleError(function (arg0) {
+        __wbg_history_da4ced870173a28e: function() { return handleError(function (arg0) {
             const ret = arg0.history;
             return ret;
         }, arguments); },
-        __wbg_host_64d73c152c626ec8: function(arg0) {
+        __wbg_host_e591161c52313678: function(arg0) {
             const ret = arg0.host;
             return ret;
         },
-        __wbg_insertBefore_10ab0c19b463c12b: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_insertBefore_048bd00e48090162: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.insertBefore(arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_instanceof_Element_05dbb22ded594343: function(arg0) {
+        __wbg_instanceof_Element_dc990532886f0a84: function(arg0) {
             let result;
             try {
                 result = arg0 instanceof Element;
@@ -408,7 +408,7 @@ function __wbg_get_imports() {
             const ret = result;
             return ret;
         },
-        __wbg_instanceof_HtmlElement_ea32ea7121e0a496: function(arg0) {
+        __wbg_instanceof_HtmlElement_8fa26947cc32b7c2: function(arg0) {
             let result;
             try {
                 result = arg0 instanceof HTMLElement;
@@ -418,7 +418,7 @@ function __wbg_get_imports() {
             const ret = result;
             return ret;
         },
-        __wbg_instanceof_Response_5b0b4f7f1daeae51: function(arg0) {
+        __wbg_instanceof_Response_4cd9624ee3e2b93d: function(arg0) {
             let result;
             try {
                 result = arg0 instanceof Response;
@@ -428,7 +428,7 @@ function __wbg_get_imports() {
             const ret = result;
             return ret;
         },
-        __wbg_instanceof_ShadowRoot_cd78159e03fed884: function(arg0) {
+        __wbg_instanceof_ShadowRoot_cfe3d88d618a2a14: function(arg0) {
             let result;
             try {
                 result = arg0 instanceof ShadowRoot;
@@ -438,7 +438,7 @@ function __wbg_get_imports() {
             const ret = result;
             return ret;
         },
-        __wbg_instanceof_Window_5cf453f5639aa1a2: function(arg0) {
+        __wbg_instanceof_Window_a068c279556a11b5: function(arg0) {
             let result;
             try {
                 result = arg0 instanceof Window;
@@ -448,81 +448,81 @@ function __wbg_get_imports() {
             const ret = result;
             return ret;
         },
-        __wbg_isSecureContext_6b3c96e6b1051931: function(arg0) {
+        __wbg_isSecureContext_c2d8c89bf684bc08: function(arg0) {
             const ret = arg0.isSecureContext;
             return ret;
         },
-        __wbg_item_5b70fe58b24cf84b: function(arg0, arg1) {
+        __wbg_item_a2f26053587bf69c: function(arg0, arg1) {
             const ret = arg0.item(arg1 >>> 0);
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_key_76125a528069feff: function(arg0, arg1) {
+        __wbg_key_9d9bff738537d8ad: function(arg0, arg1) {
             const ret = arg1.key;
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg_left_9df47701ff317a35: function(arg0) {
+        __wbg_left_57dd6a5914ce70fa: function(arg0) {
             const ret = arg0.left;
             return ret;
         },
-        __wbg_length_186163212ffe79c3: function(arg0) {
+        __wbg_length_6113f018ede03ea4: function(arg0) {
             const ret = arg0.length;
             return ret;
         },
-        __wbg_length_9aab85334c5daf3f: function(arg0) {
+        __wbg_length_636160d94aa8f1db: function(arg0) {
             const ret = arg0.length;
             return ret;
         },
-        __wbg_location_7320782274fc691b: function(arg0) {
+        __wbg_location_1925b899c9e14085: function(arg0) {
             const ret = arg0.location;
             return ret;
         },
-        __wbg_metaKey_33c588e07fd74724: function(arg0) {
+        __wbg_metaKey_6a0deb306792b654: function(arg0) {
             const ret = arg0.metaKey;
             return ret;
         },
-        __wbg_metaKey_34b378e7ba352fd6: function(arg0) {
+        __wbg_metaKey_84ec8385f963f1e9: function(arg0) {
             const ret = arg0.metaKey;
             return ret;
         },
-        __wbg_navigator_c17f443a6fe5d38d: function(arg0) {
+        __wbg_navigator_8344ec4e58f202aa: function(arg0) {
             const ret = arg0.navigator;
             return ret;
         },
-        __wbg_new_277c27c26f94cbc2: function() { return handleError(function () {
+        __wbg_new_057435f404eef6c3: function(arg0, arg1) {
+            const ret = new Error(getStringFromWasm0(arg0, arg1));
+            return ret;
+        },
+        __wbg_new_0cc5b9cececddb3e: function() { return handleError(function () {
             const ret = new Headers();
             return ret;
         }, arguments); },
-        __wbg_new_3e95cd7386bb9a6c: function(arg0) {
-            const ret = new Date(arg0);
+        __wbg_new_5c129466051b228f: function() {
+            const ret = new Object();
             return ret;
         },
-        __wbg_new_787b9fb330d55d78: function(arg0, arg1) {
-            const ret = new Error(getStringFromWasm0(arg0, arg1));
+        __wbg_new_ab159f2c15a14664: function(arg0) {
+            const ret = new Date(arg0);
             return ret;
         },
         __wbg_new_bb74001155cb8ca8: function() {
             const ret = new Error();
             return ret;
         },
-        __wbg_new_cd4348290afae586: function() {
-            const ret = new Object();
-            return ret;
-        },
-        __wbg_new_e7d0531ccb4ed9c3: function() { return handleError(function (arg0, arg1) {
+        __wbg_new_f95ed616f880af56: function() { return handleError(function (arg0, arg1) {
             const ret = new EventSource(getStringFromWasm0(arg0, arg1));
             return ret;
         }, arguments); },
-        __wbg_new_typed_e09da9dae6ee5935: function(arg0, arg1) {
+        __wbg_new_typed_5626f04d075a71c3: function(arg0, arg1) {
             try {
                 var state0 = {a: arg0, b: arg1};
                 var cb0 = (arg0, arg1) => {
                     const a = state0.a;
                     state0.a = 0;
                     try {
-                        return __wasm_bindgen_func_elem_10214(a, state0.b, arg0, arg1);
+                        return __wasm_bindgen_func_elem_10153(a, state0.b, arg0, arg1);
                     } finally {
                         state0.a = a;
                     }
@@ -533,163 +533,163 @@ function __wbg_get_imports() {
                 state0.a = 0;
             }
         },
-        __wbg_new_with_byte_offset_and_length_3cd32055a417f095: function(arg0, arg1, arg2) {
+        __wbg_new_with_byte_offset_and_length_9b4db171a26606f7: function(arg0, arg1, arg2) {
             const ret = new Uint8Array(arg0, arg1 >>> 0, arg2 >>> 0);
             return ret;
         },
-        __wbg_now_463ac581d2fc7ea3: function() {
+        __wbg_now_a59dd7a18b7754ac: function() {
             const ret = Date.now();
             return ret;
         },
-        __wbg_open_231cf34b636a3195: function(arg0) {
+        __wbg_open_85a2acf11ec3b9b1: function(arg0) {
             const ret = arg0.open;
             return ret;
         },
-        __wbg_parentNode_fe15bcc26df42856: function(arg0) {
+        __wbg_parentNode_d6ede7c411c85f3b: function(arg0) {
             const ret = arg0.parentNode;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_parse_db19ce9de46824f7: function(arg0, arg1) {
+        __wbg_parse_72fb06e7686a531d: function(arg0, arg1) {
             const ret = Date.parse(getStringFromWasm0(arg0, arg1));
             return ret;
         },
-        __wbg_pathname_19fb9627ab2b1180: function() { return handleError(function (arg0, arg1) {
+        __wbg_pathname_a8704a34196eb332: function() { return handleError(function (arg0, arg1) {
             const ret = arg1.pathname;
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         }, arguments); },
-        __wbg_preventDefault_cfb06b02e7406899: function(arg0) {
+        __wbg_preventDefault_9d2a2b6573c700e6: function(arg0) {
             arg0.preventDefault();
         },
-        __wbg_pushState_2566fa2fdc918d38: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5) {
+        __wbg_pushState_22fe8314bf29117a: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5) {
             arg0.pushState(arg1, getStringFromWasm0(arg2, arg3), arg4 === 0 ? undefined : getStringFromWasm0(arg4, arg5));
         }, arguments); },
-        __wbg_querySelectorAll_6c1bd81d448fb480: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_querySelectorAll_10888619eab3ae84: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.querySelectorAll(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
-        __wbg_querySelector_1555c239948f2bf0: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_querySelector_81a918dd815d8bd0: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.querySelector(getStringFromWasm0(arg1, arg2));
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         }, arguments); },
-        __wbg_querySelector_72201b7c62dc196b: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_querySelector_8f338102413c496e: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.querySelector(getStringFromWasm0(arg1, arg2));
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         }, arguments); },
-        __wbg_queueMicrotask_1e8503a8a690f0a3: function(arg0) {
+        __wbg_queueMicrotask_9e73c5a742105aee: function(arg0) {
             const ret = arg0.queueMicrotask;
             return ret;
         },
-        __wbg_queueMicrotask_4a1a4d8dd332373b: function(arg0) {
+        __wbg_queueMicrotask_b2213c44829576f6: function(arg0) {
             queueMicrotask(arg0);
         },
-        __wbg_random_df36b90cd78a7d54: function() {
+        __wbg_random_e274e7e3428d9f6b: function() {
             const ret = Math.random();
             return ret;
         },
-        __wbg_readyState_a65a606eda346fdd: function(arg0) {
+        __wbg_readyState_c132584f201d7a51: function(arg0) {
             const ret = arg0.readyState;
             return ret;
         },
-        __wbg_removeAttribute_735f25a801a701e1: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_removeAttribute_b5c6109083798105: function() { return handleError(function (arg0, arg1, arg2) {
             arg0.removeAttribute(getStringFromWasm0(arg1, arg2));
         }, arguments); },
-        __wbg_removeEventListener_4e20bd5fac3de092: function() { return handleError(function (arg0, arg1, arg2, arg3) {
+        __wbg_removeEventListener_a23f07eefb5ed649: function() { return handleError(function (arg0, arg1, arg2, arg3) {
             arg0.removeEventListener(getStringFromWasm0(arg1, arg2), arg3);
         }, arguments); },
-        __wbg_remove_8228e91d7ddbc755: function(arg0) {
+        __wbg_remove_040df22a8294fda1: function(arg0) {
             arg0.remove();
         },
-        __wbg_remove_b28d816f9e896ff9: function(arg0) {
+        __wbg_remove_2cbe1ef55e01fde2: function(arg0) {
             arg0.remove();
         },
-        __wbg_repeat_f86675ce521ba584: function(arg0) {
+        __wbg_repeat_32af8eae128768bb: function(arg0) {
             const ret = arg0.repeat;
             return ret;
         },
-        __wbg_replaceState_1dad4255f11a05e4: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5) {
+        __wbg_replaceState_8c46069bb9a987c9: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5) {
             arg0.replaceState(arg1, getStringFromWasm0(arg2, arg3), arg4 === 0 ? undefined : getStringFromWasm0(arg4, arg5));
         }, arguments); },
-        __wbg_requestAnimationFrame_9ba49d36a19ca83c: function() { return handleError(function (arg0, arg1) {
+        __wbg_requestAnimationFrame_eeb46c99c6740249: function() { return handleError(function (arg0, arg1) {
             const ret = arg0.requestAnimationFrame(arg1);
             return ret;
         }, arguments); },
-        __wbg_resolve_dbf78ab4942478b0: function(arg0) {
+        __wbg_resolve_d51a0e2292cabc19: function(arg0) {
             const ret = Promise.resolve(arg0);
             return ret;
         },
-        __wbg_respond_d97c023ee981d1f5: function() { return handleError(function (arg0, arg1) {
+        __wbg_respond_f6b04c3de6219150: function() { return handleError(function (arg0, arg1) {
             arg0.respond(arg1 >>> 0);
         }, arguments); },
-        __wbg_scrollIntoView_168afe76e10ce285: function(arg0, arg1) {
+        __wbg_scrollIntoView_db272b55750123c1: function(arg0, arg1) {
             arg0.scrollIntoView(arg1 !== 0);
         },
-        __wbg_scrollTo_8447b4fdf830d055: function(arg0, arg1, arg2) {
+        __wbg_scrollTo_a9026251054fce6d: function(arg0, arg1, arg2) {
             arg0.scrollTo(arg1, arg2);
         },
-        __wbg_search_b8ba44c19bb02b19: function() { return handleError(function (arg0, arg1) {
+        __wbg_search_cc3865305f6eae4a: function() { return handleError(function (arg0, arg1) {
             const ret = arg1.search;
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         }, arguments); },
-        __wbg_sessionStorage_7bc148f64fb0d0b9: function() { return handleError(function (arg0) {
+        __wbg_sessionStorage_309752a11eac9d40: function() { return handleError(function (arg0) {
             const ret = arg0.sessionStorage;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         }, arguments); },
-        __wbg_setAttribute_f75317b2b5cabfb4: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
+        __wbg_setAttribute_da6fb20d806dec79: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
             arg0.setAttribute(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
         }, arguments); },
-        __wbg_setInterval_1da2f113c48389af: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_setInterval_ab4ada4cc5d10893: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.setInterval(arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_setItem_cfa3cb31f271776a: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
+        __wbg_setItem_d2102eaa4913a20f: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
             arg0.setItem(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
         }, arguments); },
-        __wbg_setTimeout_9ef22b48643bd7de: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_setTimeout_d88b0a9ce1331d26: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.setTimeout(arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_set_2793479888329cb6: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_set_050c4ab88a7f22d7: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
+            arg0.set(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
+        }, arguments); },
+        __wbg_set_5012e78bd1a6c33b: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = Reflect.set(arg0, arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_set_bcb0ec2400cfa22e: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
-            arg0.set(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
-        }, arguments); },
-        __wbg_set_body_877d5251e78ca815: function(arg0, arg1) {
-            arg0.body = arg1;
-        },
-        __wbg_set_feb3714f475485ba: function(arg0, arg1, arg2) {
+        __wbg_set_a98a859696168913: function(arg0, arg1, arg2) {
             arg0.set(getArrayU8FromWasm0(arg1, arg2));
         },
-        __wbg_set_headers_6d75a7df4eb22716: function(arg0, arg1) {
+        __wbg_set_body_91ae6d1da0be710d: function(arg0, arg1) {
+            arg0.body = arg1;
+        },
+        __wbg_set_headers_0b3dcb623b5720ca: function(arg0, arg1) {
             arg0.headers = arg1;
         },
-        __wbg_set_innerHTML_a9d3a267967b5117: function(arg0, arg1, arg2) {
+        __wbg_set_innerHTML_3a65fc95740c5a73: function(arg0, arg1, arg2) {
             arg0.innerHTML = getStringFromWasm0(arg1, arg2);
         },
-        __wbg_set_method_639e69af35614d36: function(arg0, arg1, arg2) {
+        __wbg_set_method_9ed4b8e4d380ae0b: function(arg0, arg1, arg2) {
             arg0.method = getStringFromWasm0(arg1, arg2);
         },
-        __wbg_set_nodeValue_7e9217115013d873: function(arg0, arg1, arg2) {
+        __wbg_set_nodeValue_b6dbaefeae55b177: function(arg0, arg1, arg2) {
             arg0.nodeValue = arg1 === 0 ? undefined : getStringFromWasm0(arg1, arg2);
         },
-        __wbg_set_signal_0b2eee78907e5ba7: function(arg0, arg1) {
+        __wbg_set_signal_15faecfbcfd9a835: function(arg0, arg1) {
             arg0.signal = arg1;
         },
-        __wbg_set_title_7c9f7c08b10ea16a: function(arg0, arg1, arg2) {
+        __wbg_set_title_9292e6702b058048: function(arg0, arg1, arg2) {
             arg0.title = getStringFromWasm0(arg1, arg2);
         },
-        __wbg_shiftKey_6a84be2563ae8a55: function(arg0) {
+        __wbg_shiftKey_3ebc0eaac5cc5db0: function(arg0) {
             const ret = arg0.shiftKey;
             return ret;
         },
-        __wbg_showModal_03450d22087f2f44: function() { return handleError(function (arg0) {
+        __wbg_showModal_27942ca4ead4069f: function() { return handleError(function (arg0) {
             arg0.showModal();
         }, arguments); },
         __wbg_stack_575c4e0918581b9c: function(arg0, arg1) {
@@ -699,104 +699,104 @@ function __wbg_get_imports() {
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg_static_accessor_GLOBAL_THIS_003ee833af9699fc: function() {
-            const ret = typeof globalThis === 'undefined' ? undefined : globalThis;
-            return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
-        },
-        __wbg_static_accessor_GLOBAL_e4293fb22cbe77da: function() {
+        __wbg_static_accessor_GLOBAL_47606f218b307e03: function() {
             const ret = typeof global === 'undefined' ? undefined : global;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_static_accessor_SELF_53bb20457401453d: function() {
+        __wbg_static_accessor_GLOBAL_THIS_22ac21ed1560b23a: function() {
+            const ret = typeof globalThis === 'undefined' ? undefined : globalThis;
+            return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
+        },
+        __wbg_static_accessor_SELF_b39968026d1b6fb3: function() {
             const ret = typeof self === 'undefined' ? undefined : self;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_static_accessor_WINDOW_b5e0810bfecb7feb: function() {
+        __wbg_static_accessor_WINDOW_f2f01d66551f7b80: function() {
             const ret = typeof window === 'undefined' ? undefined : window;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_status_cb85b6c8d1769fa1: function(arg0) {
+        __wbg_status_36452c7918267bb2: function(arg0) {
             const ret = arg0.status;
             return ret;
         },
-        __wbg_target_e5cd9c7aa87dd8df: function(arg0) {
+        __wbg_target_fc476260f713ed42: function(arg0) {
             const ret = arg0.target;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_text_5240eb2c41de8292: function() { return handleError(function (arg0) {
+        __wbg_text_cb11b046cbf46b4e: function() { return handleError(function (arg0) {
             const ret = arg0.text();
             return ret;
         }, arguments); },
-        __wbg_then_656f253a5dd7d8ea: function(arg0, arg1, arg2) {
+        __wbg_then_422d77e2c6507bf1: function(arg0, arg1, arg2) {
             const ret = arg0.then(arg1, arg2);
             return ret;
         },
-        __wbg_then_e3f7f2d365708be8: function(arg0, arg1) {
+        __wbg_then_b17062cf4c443ea4: function(arg0, arg1) {
             const ret = arg0.then(arg1);
             return ret;
         },
-        __wbg_timeout_6d701c12be1d4627: function(arg0) {
+        __wbg_timeout_48891924beb724a2: function(arg0) {
             const ret = AbortSignal.timeout(arg0 >>> 0);
             return ret;
         },
-        __wbg_title_197eec64ce56dd78: function(arg0, arg1) {
+        __wbg_title_e28e3b61b274ceca: function(arg0, arg1) {
             const ret = arg1.title;
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg_toString_648568f6548cfa53: function(arg0) {
+        __wbg_toString_56bb67f199a2498d: function(arg0) {
             const ret = arg0.toString();
             return ret;
         },
-        __wbg_value_df0a0e29a4d182fe: function(arg0, arg1) {
+        __wbg_value_decd30a2d25d01f0: function(arg0, arg1) {
             const ret = arg1.value;
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
             const len1 = WASM_VECTOR_LEN;
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
             getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
         },
-        __wbg_view_3b708d3bdaf3fc96: function(arg0) {
+        __wbg_view_af3b38f832cfe0dd: function(arg0) {
             const ret = arg0.view;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
-        __wbg_width_d3c8d417d821d2fd: function(arg0) {
+        __wbg_width_109d1c530da978d6: function(arg0) {
             const ret = arg0.width;
             return ret;
         },
-        __wbg_writeText_6b6a85b68a7dd3eb: function(arg0, arg1, arg2) {
+        __wbg_writeText_0bf06db6d675b9e4: function(arg0, arg1, arg2) {
             const ret = arg0.writeText(getStringFromWasm0(arg1, arg2));
             return ret;
         },
         __wbindgen_generic_0000000000000001: function(arg0, arg1) {
             // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1465, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8016);
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7953);
             return ret;
         },
         __wbindgen_generic_0000000000000002: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1540, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10205);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1543, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10151);
             return ret;
         },
         __wbindgen_generic_0000000000000003: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1465, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8016_14);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1466, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7954);
             return ret;
         },
         __wbindgen_generic_0000000000000004: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 42, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
-            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_1824);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 332, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
+            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_2651);
             return ret;
         },
         __wbindgen_generic_0000000000000005: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1447, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7656);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1442, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7552);
             return ret;
         },
         __wbindgen_generic_0000000000000006: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1466, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8015);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1464, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7952);
             return ret;
         },
         __wbindgen_generic_0000000000000007: function(arg0) {
@@ -824,34 +824,34 @@ function __wbg_get_imports() {
     };
 }
 
-function __wasm_bindgen_func_elem_7656(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_7656(arg0, arg1);
+function __wasm_bindgen_func_elem_7552(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_7552(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_8015(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_8015(arg0, arg1);
+function __wasm_bindgen_func_elem_7952(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_7952(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_8016(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_8016(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_7953(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_7953(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_8016_14(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_8016_14(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_7954(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_7954(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_1824(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_1824(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_2651(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_2651(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_10214(arg0, arg1, arg2, arg3) {
-    wasm.__wasm_bindgen_func_elem_10214(arg0, arg1, arg2, arg3);
+function __wasm_bindgen_func_elem_10153(arg0, arg1, arg2, arg3) {
+    wasm.__wasm_bindgen_func_elem_10153(arg0, arg1, arg2, arg3);
 }
 
-function __wasm_bindgen_func_elem_10205(arg0, arg1, arg2) {
+function __wasm_bindgen_func_elem_10151(arg0, arg1, arg2) {
     try {
         const retptr = wasm.__wbindgen_add_to_stack_pointer(-16) >>> 0;
-        wasm.__wasm_bindgen_func_elem_10205(retptr, arg0, arg1, arg2);
+        wasm.__wasm_bindgen_func_elem_10151(retptr, arg0, arg1, arg2);
         var r0 = getDataViewMemory0().getInt32(retptr + 4 * 0, true);
         var r1 = getDataViewMemory0().getInt32(retptr + 4 * 1, true);
         if (r1) {
@@ -957,6 +957,22 @@ function getDataViewMemory0() {
 
 function getStringFromWasm0(ptr, len) {
     ptr = ptr >>> 0;
+    if (len <= 12) {
+        const mem = getUint8ArrayMemory0();
+        const end = ptr + len;
+        let str = '';
+        let i = ptr;
+        for (; i + 4 <= end; i += 4) {
+            const a = mem[i], b = mem[i + 1], c = mem[i + 2], d = mem[i + 3];
+            if ((a | b | c | d) > 0x7F) break;
+            str += String.fromCharCode(a, b, c, d);
+        }
+        for (; i < end; i++) {
+            if (mem[i] > 0x7F) break;
+            str += String.fromCharCode(mem[i]);
+        }
+        if (i === end) return str;
+    }
     return decodeText(getUint8ArrayMemory0().subarray(ptr, ptr + len));
 }
 
@@ -974,6 +990,7 @@ function handleError(f, args) {
     } catch (e) {
         const idx = addToExternrefTable0(e);
         wasm.__wbindgen_export5(idx);
+        return null;
     }
 }
 

@@ -61,7 +61,7 @@ pub async fn serve(
     }
     let mut ticker = tokio::time::interval(Duration::from_secs_f64(60.0 / changes_per_minute));
     let change = async {
-        for number in 0.. {
+        for number in 0..usize::MAX {
             ticker.tick().await;
             // A pod loses its readiness and gets it back in the next round. The prime factor
             // spreads the changes over the cluster.

@@ -106,7 +106,8 @@ pub struct Night {
 /// Returns an outage that begins among the faults, in two nights of three.
 fn outage(rng: &mut ChaCha8Rng, length_s: Range<i64>) -> Option<Range<i64>> {
     let start = rng.random_range(200..320);
-    Some(start..start + rng.random_range(length_s)).filter(|_| rng.random_ratio(2, 3))
+    rng.random_ratio(2, 3)
+        .then_some(start..start + rng.random_range(length_s))
 }
 
 impl Night {

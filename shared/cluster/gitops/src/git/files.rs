@@ -99,7 +99,7 @@ fn parse_commit(record: &str) -> Option<PastCommit> {
         .trim_start_matches(['\0', '\n'])
         .split('\0')
         .collect();
-    let file = |pair: &[&str]| {
+    let file = |pair: &[&str; 2]| {
         let words: Vec<_> = pair[0].split(' ').collect();
         let old = words
             .get(2)
