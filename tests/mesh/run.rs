@@ -10,11 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// Returns the path of one of Picket's programs. They are in the folder above that of the test
-/// programs. Cargo builds only those whose packages are tested.
+/// Returns the path of one of Picket's programs. Cargo builds only those whose packages are tested.
 pub fn program_path(name: &str) -> PathBuf {
-    let own = std::env::current_exe().unwrap();
-    let program = own.ancestors().nth(2).unwrap().join(name);
+    let program = Path::new(env!("CARGO_BIN_EXE_picket")).with_file_name(name);
     assert!(
         program.exists(),
         "{} is missing; `cargo build --bin {name}` builds it",

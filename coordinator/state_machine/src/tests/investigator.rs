@@ -26,7 +26,10 @@ fn repair(approval_reasons: Vec<ApprovalReason>) -> Proposal {
 #[test]
 fn only_an_unattended_repair_waits_for_the_model() {
     let mut w = World::new();
-    let proposal = Box::new(repair(Vec::new()));
+    let proposal = Box::new(Proposal {
+        evidence_echo: w.state.now(),
+        ..repair(Vec::new())
+    });
     assert_eq!(
         w.send(&SRE, Command::Propose { proposal }),
         Reply::AwaitsModel

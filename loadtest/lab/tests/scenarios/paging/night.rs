@@ -106,8 +106,8 @@ pub struct Night {
 /// Returns an outage that begins among the faults, in two nights of three.
 fn outage(rng: &mut ChaCha8Rng, length_s: Range<i64>) -> Option<Range<i64>> {
     let start = rng.random_range(200..320);
-    rng.random_ratio(2, 3)
-        .then_some(start..start + rng.random_range(length_s))
+    let outage = start..start + rng.random_range(length_s);
+    rng.random_ratio(2, 3).then_some(outage)
 }
 
 impl Night {

@@ -79,7 +79,7 @@ fn check_retries(history: &History) -> Vec<Finding> {
 
 fn matches_reply(reply: &Reply, answer: &Answer, key: &SigningKey) -> bool {
     match (reply, answer) {
-        (Reply::Done, Answer::Done) => true,
+        (Reply::Done, Answer::Done) | (Reply::AwaitsModel, Answer::AwaitsModel) => true,
         (Reply::Shared { share: a }, Answer::Shared { share: b }) => a == b,
         (Reply::Epoch { epoch: a }, Answer::Epoch { epoch: b }) => a == b,
         (
