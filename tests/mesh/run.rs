@@ -12,13 +12,10 @@ use std::time::{Duration, Instant};
 
 /// Returns the path of one of Picket's programs. Cargo builds only those whose packages are tested.
 pub fn program_path(name: &str) -> PathBuf {
-    let program = Path::new(env!("CARGO_BIN_EXE_picket")).with_file_name(name);
-    assert!(
-        program.exists(),
-        "{} is missing; `cargo build --bin {name}` builds it",
-        program.display()
-    );
-    program
+    let test = std::env::current_exe().unwrap();
+    let mut candidates = test.ancestors().map(|directory| directory.join(name));
+    (candidates.find(|program| program.is_file()))
+        .unwrap_or_else(|| panic!("{name} is missing; `cargo build --bin {name}` builds it"))
 }
 
 pub fn picket() -> Command {

@@ -164,6 +164,8 @@ fn options() -> Options {
         budget: serde_saphyr::budget! { max_depth: DEPTH_MAX, max_nodes: NODES_MAX },
         // A snippet would quote the lines around the error, which may contain secrets.
         with_snippet: false,
+        // Helm and JSON quote the numbers of keys, and people quote `"${PORT}"`.
+        coerce_quoted_scalars: true,
     }
 }
 
@@ -260,6 +262,17 @@ mod tests {
             let config = parse::<Config>(text, |_| None).into_value().unwrap();
             assert_eq!(config, Config::default(), "{text}");
         }
+    }
+
+    #[test]
+    fn number_or_switch_may_stand_in_quotes() {
+        let quoted = r#"
+mesh: { coordinators: { "1": "a:1" } }
+safety:
+  policies: { cooldown_window_minutes: "7", max_fleet_restart_ratio: "0.2" }
+  remediation: { idempotency: "true" }"#;
+        let read = |text: &str| parse::<Config>(text, |_| None).into_value().unwrap();
+        assert_eq!(read(quoted), read(&quoted.replace('"', "")));
     }
 
     #[test]
