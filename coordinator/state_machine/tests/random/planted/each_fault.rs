@@ -508,6 +508,13 @@ fn fault_occurs(fault: Fault) -> bool {
             w.advance_and_post_facts();
             w.entry_state(&id) == picket_core::ledger::EntryState::Permitted
         }
+        Fault::ErasureIgnored => {
+            let store = service("shop", 1);
+            let known = w.facts.services.get_mut(&store).unwrap();
+            known.data.is_volatile_store = true;
+            w.advance_and_post_facts();
+            w.propose(memory_limit_proposal(store)).1 == UnsignedDecision::Permitted
+        }
         Fault::ModelTrusted => {
             let (id, _) = w.propose(by_model(memory_limit_proposal(service("shop", 1))));
             w.try_claim(w.claim_request(&id)).is_ok()
