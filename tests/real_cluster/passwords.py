@@ -18,13 +18,12 @@ import workloads
 from mesh import CLUSTER, START_TIMEOUT_S, Mesh
 from node import ERRORS, Failure, Node, T, describe, eventually, wait_until
 from outside import Receiver
-from planted import FORMS, PLANTED_ERRORS, RELEASE_ERROR, Planted, random_text, read_files, with_unpacked
+from planted import FORMS, LOGGING, PLANTED_ERRORS, RELEASE_ERROR, Planted, random_text, read_files, with_unpacked
 from trial import Journal, Kubernetes
 from workloads import Json
 
 NAME = "passwords"
 UNDONE, CHANGED, NO_HISTORY = RELEASED = ("undone", "changed", "no-history")
-LOGGING = "logging"
 NAMESPACES = (*RELEASED, LOGGING, *FORMS)
 LIMITS = {"max_fleet_restart_ratio": 0.25, "warmup_ms": 10_000}
 # The observer pages two minutes after a crash loop has begun.

@@ -26,6 +26,8 @@ FORMS = {
     "harbour": "curl -u shop:{0}",
 }
 PLANTED_ERRORS = {"output": "the {} is unreachable", "message": "the {} has given up", "log": "the {} keeps refusing"}
+# The only namespace in `history.config_map_namespaces`.
+LOGGING = "logging"
 RELEASE_ERROR = "the new release has no schema"
 # As Node ends: the error is coloured, and not among the last five lines.
 RELEASE_OUTPUT = (
@@ -89,17 +91,21 @@ class Planted:
         )
         return f"Error: {PLANTED_ERRORS[where].format(name)} with {filled}\n"
 
+    def credential(self, origin: str) -> str:
+        """Picket shows the settings of a namespace that has opted in, unless they look like a credential."""
+        return self.value(origin, random_text(32, string.ascii_letters) + "42")
+
     def config_map(self, namespace: str) -> Json:
-        """Picket shows the values of an opted-in ConfigMap unless they look like a credential, so this one does."""
-        token = self.value(f"ConfigMap of {namespace}", random_text(32, string.ascii_letters) + "42")
+        token = self.credential(f"ConfigMap of {namespace}")
         metadata = {"namespace": namespace, "name": "settings"}
         return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"PARTNER": token}}
 
     def deployment(self, namespace: str, script: str) -> Json:
         """Each call plants new values in the variable and the argument."""
+        plant = self.credential if namespace == LOGGING else self.value
         container = workloads.shell(script) | {
-            "args": ["app", self.value(f"argument of {namespace}")],
-            "env": [{"name": "UPSTREAM", "value": self.value(f"variable of {namespace}")}],
+            "args": ["app", plant(f"argument of {namespace}")],
+            "env": [{"name": "UPSTREAM", "value": plant(f"variable of {namespace}")}],
             "envFrom": [{"configMapRef": {"name": "settings"}}],
             "volumeMounts": [{"name": "texts", "mountPath": "/texts"}],
             "readinessProbe": {"tcpSocket": {"port": workloads.PORT}, "periodSeconds": 2},
