@@ -201,6 +201,7 @@ mod tests {
             anomalies: Vec::new(),
             merged_into: None,
             has_given_way: false,
+            decided: Vec::new(),
             subgraph: Vec::new(),
         }
     }

@@ -51,6 +51,7 @@ pub(crate) fn build_and_rank_incident(
         service: services.first()?.clone(),
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         subgraph: context.graph.calls_around(&services),
         services,
         severity: Severity::Three,

@@ -132,6 +132,7 @@ fn incident(id: &str, service: &ServiceId, at: Timestamp) -> Incident {
         anomalies: Vec::new(),
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         subgraph: Vec::new(),
     }
 }

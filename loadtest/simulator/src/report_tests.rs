@@ -79,6 +79,7 @@ fn incident(id: &str, name: &str, opened_s: i64, symptom: Symptom) -> Incident {
         anomalies: vec![anomaly],
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         subgraph: vec![],
     }
 }

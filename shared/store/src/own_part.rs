@@ -41,6 +41,7 @@ impl OwnPart {
         kept.services.retain(|one| is_own(one) && one != first);
         kept.services.insert(0, first.clone());
         kept.anomalies.retain(|one| is_own(&one.service));
+        kept.decided.retain(|one| is_own(&one.workload));
         kept.subgraph.retain(|(a, b)| is_own(a) && is_own(b));
         shown.suspects.retain(|one| is_own(&one.workload));
         let (has_repair, mut notes) = (repaired.is_some_and(is_own), Vec::new());

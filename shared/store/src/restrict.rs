@@ -22,6 +22,7 @@ pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
     let mut services = vec![&incident.service];
     services.extend(&incident.services);
     services.extend(record.suspects.iter().map(|suspect| &suspect.workload));
+    services.extend(incident.decided.iter().map(|one| &one.workload));
     services.extend(incident.subgraph.iter().flat_map(|(a, b)| [a, b]));
     for anomaly in &incident.anomalies {
         services.push(&anomaly.service);
@@ -81,6 +82,7 @@ pub(crate) fn hide_others(record: &IncidentRecord, access: &Access) -> IncidentR
     incident
         .subgraph
         .retain(|(a, b)| mask.shows(a) && mask.shows(b));
+    incident.decided.retain(|one| mask.shows(&one.workload));
     incident.anomalies.retain(|one| mask.shows(&one.service));
     for anomaly in &mut incident.anomalies {
         anomaly.peer.take_if(|peer| !mask.shows(peer));

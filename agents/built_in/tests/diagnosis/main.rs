@@ -209,6 +209,7 @@ impl IncidentScene {
             service: services[0].clone(),
             merged_into: None,
             has_given_way: false,
+            decided: Vec::new(),
             subgraph: self.context.graph.calls_around(&services),
             services,
             severity: Severity::Three,

@@ -138,6 +138,7 @@ fn without_symptoms(service: &ServiceId, now: Timestamp) -> Incident {
         status: IncidentStatus::Open,
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         anomalies: Vec::new(),
         subgraph: Vec::new(),
     }

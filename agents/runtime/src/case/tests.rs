@@ -36,6 +36,7 @@ fn sample_case() -> IncidentCase {
         anomalies: Vec::new(),
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         subgraph: Vec::new(),
     };
     IncidentCase::new(incident, Timestamp(5_000), Timestamp(0))

@@ -194,6 +194,7 @@ impl AgentFindings {
                 status: IncidentStatus::Open,
                 merged_into: None,
                 has_given_way: false,
+                decided: Vec::new(),
                 anomalies: vec![anomaly.clone()],
                 subgraph: Vec::new(),
             });

@@ -114,6 +114,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         ],
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         subgraph: vec![(service_id("checkout"), service_id(name))],
     };
     IncidentRecord {

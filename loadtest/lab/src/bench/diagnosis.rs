@@ -243,6 +243,7 @@ fn generate_incident(
         service: root,
         merged_into: None,
         has_given_way: false,
+        decided: Vec::new(),
         subgraph: graph.calls_around(&touched),
         services: touched,
         severity: Severity::Three,

@@ -1,6 +1,7 @@
 //! Incidents. Correlation creates them, and diagnosis explains them.
 
 use crate::anomaly::{Anomaly, SHARED_FAULT, STARVED_DELAY_MS, Symptom};
+use crate::decided::Decided;
 use crate::ids::{AgentKind, IncidentId, ServiceId};
 use crate::severity::{Severity, has_impact};
 use crate::time::Timestamp;
@@ -49,6 +50,9 @@ pub struct Incident {
     pub anomalies: Vec<Anomaly>,
     /// Calls (caller, callee) among its services and their neighbours.
     pub subgraph: Vec<(ServiceId, ServiceId)>,
+    /// The rules that made `service` its root, and that put the other services into it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub decided: Vec<Decided>,
 }
 
 impl Incident {

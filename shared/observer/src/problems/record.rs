@@ -189,6 +189,7 @@ pub(super) fn incident_for_problem(
             anomalies: problem.symptom.into_iter().map(anomaly).collect(),
             merged_into: None,
             has_given_way: false,
+            decided: Vec::new(),
             subgraph: Vec::new(),
             service: workload.clone(),
         },

@@ -75,6 +75,7 @@ impl TrackedIncident {
             anomalies: Vec::new(),
             merged_into: None,
             has_given_way: false,
+            decided: Vec::new(),
             subgraph: Vec::new(),
         };
         Self {
