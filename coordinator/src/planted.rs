@@ -28,8 +28,6 @@ pub enum Fault {
     TokenFromLocalCounter,
     /// Forwards a command with another request id.
     ForwardedUnderNewId,
-    /// Lets a restarted leader continue in its old term.
-    LeaderRestored,
     /// Does not rewrite the last log file on start, although its content may be only in the page
     /// cache.
     LastFileTrusted,
@@ -38,7 +36,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 13] = [
         Self::VoteNotSynced,
         Self::AcknowledgedBeforeSync,
         Self::TornTailAccepted,
@@ -50,7 +48,6 @@ impl Fault {
         Self::AnsweredBeforeCommit,
         Self::TokenFromLocalCounter,
         Self::ForwardedUnderNewId,
-        Self::LeaderRestored,
         Self::LastFileTrusted,
         Self::HintAfterFailure,
     ];

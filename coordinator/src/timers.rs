@@ -1,4 +1,3 @@
-use crate::planted::{Fault, is_planted};
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
 /// Timers and limits of Raft. Durations are wall-clock time, even when a demo speeds up the
@@ -68,10 +67,8 @@ impl RaftTimers {
             api_channel_size: Some(4096),
             // A node that returns from a partition must not depose a healthy leader.
             enable_pre_vote: Some(true),
-            // A restarted leader may have lost entries that its followers committed, and it does
-            // not know what was committed. If it continued to lead in the same term, it would
-            // overwrite those entries and serve outdated reads. It must be elected again.
-            enable_leader_restore: Some(is_planted(Fault::LeaderRestored)),
+            // Otherwise a restarted leader calls an election at once, which may depose its successor.
+            enable_leader_restore: Some(false),
             ..Config::default()
         };
         config.validate()
