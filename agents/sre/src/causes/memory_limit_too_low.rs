@@ -13,7 +13,7 @@ use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
 use picket_core::ports::{ContainerReading, Readings};
-use picket_core::precondition::MEMORY_MIN_BYTES;
+use picket_core::precondition::{MEMORY_MIN_BYTES, largest_step};
 
 /// The new memory limit is at least this multiple of the peak working set. The real demand may be
 /// higher than that peak, because the old limit capped it.
@@ -83,9 +83,11 @@ fn higher_memory_limit(
     };
     let bytes = (seen.unwrap_or(limit) * MEMORY_LIMIT_HEADROOM_FACTOR)
         .max(limit * MEMORY_GROWTH_FACTOR_MIN);
+    // The peak may be from the time of a much higher limit.
+    let most = (largest_step(limit) / MIB).floor() * MIB;
     Some(Remediation::SetMemoryLimit {
         container,
-        limit_bytes: round_up(bytes, MIB),
+        limit_bytes: round_up(bytes.min(most), MIB),
     })
 }
 
@@ -188,6 +190,26 @@ mod tests {
             why_raising_limit_would_fail(&limit(512.0), None).contains("512Mi was probably meant")
         );
         assert_eq!(why_raising_limit_would_fail(&limit(64.0 * MIB), None), "");
+    }
+
+    #[test]
+    fn takes_the_largest_step_that_the_actuator_allows() {
+        for (limit, expected_mib) in [(10.0 * MIB, 40), (10e6, 38), (64.0 * MIB, 96)] {
+            let readings = Readings {
+                memory_limit_bytes: Some(limit),
+                memory_working_set_max_bytes: Some(74.0 * MIB),
+                ..Readings::default()
+            };
+            let service = ServiceId::new("east", "shop", "cart");
+            let expected = Remediation::SetMemoryLimit {
+                container: "cart".into(),
+                limit_bytes: expected_mib << 20,
+            };
+            assert_eq!(
+                higher_memory_limit(&readings, &service, None),
+                Some(expected)
+            );
+        }
     }
 
     #[test]

@@ -8,6 +8,12 @@ use serde::{Deserialize, Serialize};
 /// Maximum factor by which one action may increase a memory limit, a request or a volume.
 pub const GROWTH_FACTOR_MAX: f64 = 4.0;
 
+/// Returns the largest value to which one action may raise `current`.
+#[must_use]
+pub fn largest_step(current: f64) -> f64 {
+    current * GROWTH_FACTOR_MAX
+}
+
 /// Minimum memory in which a container can start. A smaller value indicates a wrong unit: `500m` is
 /// half a byte.
 pub const MEMORY_MIN_BYTES: u64 = 4 << 20;
@@ -34,8 +40,8 @@ pub enum Precondition {
     CanBeIssued,
     /// No pause, `OnDelete` strategy or partition keeps the change from the pods.
     NotPaused,
-    /// No pod blocks the rollout of a StatefulSet. Rollbacks and memory limits are exempt, because
-    /// deleting the pod helps only after the template is corrected.
+    /// No unready pod blocks a StatefulSet or an Argo Rollout. Rollbacks and memory limits are exempt,
+    /// because deleting the pod helps only after the template is corrected.
     NoBlockingPod,
     /// No VerticalPodAutoscaler controls the container's requests and limits. It would revert the
     /// change.

@@ -81,6 +81,19 @@ pub struct RevisionHistory {
     /// template.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rollbacks: Vec<(i64, Vec<FieldChange>)>,
+    /// The earlier revisions that differ from the current one only by the marks of a release, such
+    /// as a checksum.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differ_in_marks: Vec<i64>,
+}
+
+/// Returns true if a rollback has replaced this revision: an older one has a higher number since.
+/// Each revision is its number and the time of its creation.
+pub fn is_replaced_by_rollback(
+    (number, created): (i64, Option<Timestamp>),
+    mut all: impl Iterator<Item = (i64, Option<Timestamp>)>,
+) -> bool {
+    all.any(|(other, at)| other > number && at.is_some() && at < created)
 }
 
 impl RevisionHistory {
@@ -125,7 +138,13 @@ impl RevisionHistory {
     /// Returns the earlier revisions that a rollback may restore, newest first.
     pub fn restorable(&self) -> impl Iterator<Item = &Revision> {
         self.revisions.iter().filter(|one| {
-            one.template != self.revisions[0].template && !self.taken_out.contains(&one.template)
+            let all = self
+                .revisions
+                .iter()
+                .map(|other| (other.number, other.created));
+            one.template != self.revisions[0].template
+                && !self.taken_out.contains(&one.template)
+                && !is_replaced_by_rollback((one.number, one.created), all)
         })
     }
 

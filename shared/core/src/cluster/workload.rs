@@ -87,8 +87,7 @@ pub fn unsupported_reason(action: &Action) -> Option<Message> {
 pub struct ChangeObstacles {
     pub owner: Option<ManagingTool>,
     pub update_hold: Option<UpdateHold>,
-    /// An unready pod that blocks the rollout of a StatefulSet, which replaces no pod until all are
-    /// ready.
+    /// An unready pod because of which a StatefulSet or an Argo Rollout replaces none.
     pub blocking_pod: Option<String>,
     /// The newest drain of a node with one of the workload's pods.
     pub drain: Option<NodeDrain>,
@@ -159,7 +158,7 @@ impl NodeDrain {
 #[must_use]
 pub fn describe_blocking_pod(namespace: &str, pod: &str) -> String {
     format!(
-        "the StatefulSet replaces no pod until {pod} is ready or deleted \
+        "its controller replaces no pod until {pod} is ready or deleted \
          (kubectl -n {namespace} delete pod {pod})"
     )
 }

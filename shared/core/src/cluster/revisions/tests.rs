@@ -93,6 +93,14 @@ fn second_rollback_needs_approval() {
 }
 
 #[test]
+fn never_returns_to_a_revision_that_a_person_has_rolled_back() {
+    let mut history = history_of_releases(&[("a", 0), ("c", 10), ("b", 0)]);
+    history.revisions[0].created = Some(at_minute(90));
+    let numbers = Vec::from_iter(history.restorable().map(|revision| revision.number));
+    assert_eq!(numbers, [1]);
+}
+
+#[test]
 fn rollback_that_cannot_be_undone_needs_approval() {
     let mut history = history_of_releases(&[("a", 10), ("b", 0)]);
     history.deletes_old_revisions = true;
