@@ -13,11 +13,13 @@ use crate::setup::wiring::{Wiring, build_kubernetes_executor};
 use cluster_executor::ClusterExecutor;
 use picket_actuator::{ActuatorPorts, WriteGate};
 use picket_adapters::journal::FileJournal;
+use picket_clouds::CloudExecutor;
 use picket_coordinator::pki;
 use picket_core::config::{Span, Timing};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::ports::{AuditLog, Coordinator, Journal, RemediationExecutor};
+use picket_core::proposal::Work;
 use picket_core::time::Clock;
 use picket_gitops::{Previewer, RoutingExecutor, SyncStatusPoller};
 use picket_kubernetes::KubernetesExecutor;
@@ -78,6 +80,7 @@ pub async fn run_with_wrapped_ports<
     };
     let key = pki::read_verifying_key(wiring.pki_dir())?;
     let (clock, routing) = (wiring.clock_fn(), cluster_executor.cluster.clone());
+    let clouds = cluster_executor.clouds.clone();
     let deliveries = routing.gitops_executor().sync_status_poller();
     tokio::spawn(log_gitops_sync_problems(deliveries, clock.clone()));
     let ledger = wiring.coordinator_client(&Principal::Actuator(cluster.into()))?;
@@ -133,7 +136,7 @@ pub async fn run_with_wrapped_ports<
             "another actuator has registered for {cluster}, so this one can no longer act; run only one"
         ),
         () = stop_report::publish_reports(wiring, cluster, to_publish) => {}
-        () = Box::pin(supply_previews(previewer, &ledger, &routing)) => {}
+        () = Box::pin(supply_previews(previewer, &ledger, &routing, clouds.as_ref())) => {}
         () = reporter.poll_credentials(&credentials) => {}
         () = super::store::copy_audit_log(wiring, cluster) => {}
     }
@@ -144,10 +147,12 @@ async fn supply_previews(
     mut previewer: Previewer,
     ledger: &impl Coordinator,
     executor: &RoutingExecutor<KubernetesExecutor>,
+    clouds: Option<&CloudExecutor>,
 ) {
+    let outside = |work: &Work| clouds.filter(|clouds| clouds.has_target_for(work));
     loop {
         if let Err(error) = previewer
-            .step(ledger, executor, REST_MAX.as_millis() as u64)
+            .step(ledger, executor, outside, REST_MAX.as_millis() as u64)
             .await
         {
             // The actuator's own loop reports a coordinator that does not answer.

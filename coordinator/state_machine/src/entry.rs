@@ -30,6 +30,9 @@ pub(crate) struct Entry {
     /// The coordinator's time just before the agent last collected its evidence. It gives an upper
     /// bound on the age of that evidence.
     pub evidence_echo: Timestamp,
+    /// True while it waits for a preview that only checks it, and that it can do without.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_check: bool,
 }
 
 impl Entry {
@@ -183,5 +186,6 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         approval: None,
         permit: None,
         evidence_echo,
+        awaits_check: false,
     }
 }

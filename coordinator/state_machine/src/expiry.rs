@@ -3,7 +3,7 @@
 use crate::state::State;
 use crate::{
     approval_wait, cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, playbook,
-    second_admin, second_offer, steering,
+    preview, second_admin, second_offer, steering,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -41,7 +41,7 @@ pub(crate) fn expire_overdue(state: &mut State) {
         else {
             continue;
         };
-        if approval_wait::ask_agent_again(state, &id) {
+        if preview::skip_check(state, &id) || approval_wait::ask_agent_again(state, &id) {
             continue;
         }
         if let Some(until) = obstacles::extended_deadline(state, &id) {

@@ -53,6 +53,7 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         }
         known.callers_unknown &= level >= RuleLevel::FOURTEENTH;
         known.needs_preview &= level >= RuleLevel::FIFTEENTH;
+        known.checks_offers &= level >= RuleLevel::CHECKED_OFFERS;
         known.shares_network_rules &= level >= RuleLevel::SIXTEENTH;
         known
             .revision

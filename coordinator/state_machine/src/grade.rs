@@ -12,7 +12,7 @@ use picket_core::limits::LimitRule;
 use picket_core::outcome::Outcome;
 
 /// Records the observer's grade for an entry in state Observing. An entry that is already
-/// Inconclusive or Settled can only be graded as regressed.
+/// Inconclusive or Settled keeps its grade, unless it has regressed.
 pub(crate) fn record_grade(
     state: &mut State,
     id: &EntryId,
@@ -38,6 +38,13 @@ pub(crate) fn record_grade(
         && !entry.is_undo()
     {
         return handle_late_regression(state, id, outcome);
+    }
+    if state.rule_level() >= RuleLevel::CHECKED_OFFERS
+        && entry.view.ends_with_its_fault()
+        && matches!(outcome, Outcome::NoEffect { .. })
+    {
+        let done = ledger::transition(state, id, LedgerEvent::Graded);
+        return done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done);
     }
     if at != EntryState::Observing && !(at == EntryState::Inconclusive && regressed) {
         return Reply::refused(

@@ -102,8 +102,11 @@ impl RuleLevel {
     /// An agent can ask whether a repair would run unattended, so that a model judges it first. The
     /// approval of an offer ends the model's other suggestion, and the reverse.
     pub const INVESTIGATOR: Self = Self(26);
+    /// The actuator checks an action before a person is asked to approve it. An action without a
+    /// clear result is settled once its fault has ended.
+    pub const CHECKED_OFFERS: Self = Self(27);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::INVESTIGATOR;
+    pub const NEWEST: Self = Self::CHECKED_OFFERS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.

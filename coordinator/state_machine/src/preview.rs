@@ -1,5 +1,6 @@
 //! Holds a suggestion, or an action on a workload that git may deploy, until the actuator has
-//! described its change. Below rule level 15, no stored facts ask for that.
+//! described its change. Below rule level 15, no stored facts ask for that. From level 27 on, they
+//! also hold an offer, so that nobody is asked to approve what the actuator would refuse.
 
 use crate::entry::Entry;
 use crate::reply::Reply;
@@ -16,6 +17,10 @@ const REQUEST_TTL_MS: i64 = 7 * 86_400_000;
 
 /// Longer than the pause between the actuator's looks at a pull request.
 const WITHDRAWN_REQUEST_TTL_MS: i64 = 150_000;
+
+/// A check takes a few requests to the API server. An offer may stand in for a page, so it does not
+/// wait long for an actuator that is away.
+const CHECK_TTL_MS: i64 = 15_000;
 
 /// Lets a pull request expire soon. Its incident may have ended through a merge that the actuator
 /// has not seen yet, and that must still get a grade.
@@ -57,9 +62,44 @@ pub(crate) fn await_pull_request(state: &State, entry: &mut Entry) -> bool {
     is_due
 }
 
+/// Marks an entry that needs approval as waiting for the actuator's checks, if there are any.
+pub(crate) fn hold_for_check(state: &State, entry: &mut Entry) -> bool {
+    let known = facts::of_service(state, &entry.view.work.action().service);
+    entry.awaits_check = known.is_some_and(|known| known.checks_offers)
+        && !entry.is_requested()
+        && admission::lacks_approval(state, entry);
+    if entry.awaits_check {
+        mark_pending(state, entry);
+    }
+    entry.awaits_check
+}
+
+/// Shortens the deadline of a new entry that waits for its check.
+pub(crate) fn limit_check(state: &mut State, id: &EntryId) {
+    if state.entries.get(id).is_some_and(|e| e.awaits_check) {
+        ledger::set_deadline(state, id, Some(state.now().plus_ms(CHECK_TTL_MS)));
+    }
+}
+
+/// Lets an overdue entry go on unchecked. The actuator checks it before its claim in any case.
+/// Returns false if it waits for something else.
+pub(crate) fn skip_check(state: &mut State, id: &EntryId) -> bool {
+    let entry = state.entries.get(id);
+    let is_due = entry.is_some_and(|e| e.awaits_check && e.view.awaits_preview());
+    if is_due {
+        let preview = Box::default();
+        record(state, id, &PreviewUpdate::Ready { preview });
+    }
+    is_due
+}
+
 fn hold(state: &State, entry: &mut Entry) {
-    entry.view.preview.get_or_insert_default().is_pending = true;
     guard::attach_warnings_for_reviewer(state, entry);
+    mark_pending(state, entry);
+}
+
+fn mark_pending(state: &State, entry: &mut Entry) {
+    entry.view.preview.get_or_insert_default().is_pending = true;
     let reason = Violation::new(
         LimitRule::StaleFacts,
         None,
@@ -118,7 +158,10 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
             }
             activity::record_pull_request(state, &entry.view, "open_pull_request");
             obstacles::set_reasons(&mut entry, Vec::new());
-            entry.view.pull_request().map(|_| REQUEST_TTL_MS)
+            let is_checked = std::mem::take(&mut entry.awaits_check);
+            let stays_queued = is_checked && !admission::lacks_approval(state, &entry);
+            let of_request = entry.view.pull_request().map(|_| REQUEST_TTL_MS);
+            of_request.or(stays_queued.then_some(state.settings.queue_ttl_ms))
         }
         PreviewUpdate::Impossible { why } if is_pending || is_request_open => {
             activity::record_pull_request(state, &entry.view, "close_pull_request");

@@ -174,7 +174,9 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
 /// Records a new entry that nothing forbids. `waits_for` are the limits that will pass.
 pub(crate) fn admit(state: &mut State, mut entry: Entry, waits_for: Vec<Violation>) -> Reply {
     let mut is_parked = !waits_for.is_empty();
-    entry.view.state = if preview::hold_if_needed(state, &mut entry) {
+    let is_held =
+        preview::hold_if_needed(state, &mut entry) || preview::hold_for_check(state, &mut entry);
+    entry.view.state = if is_held {
         is_parked = true;
         EntryState::Queued
     } else if admission::lacks_approval(state, &entry) {
@@ -189,6 +191,7 @@ pub(crate) fn admit(state: &mut State, mut entry: Entry, waits_for: Vec<Violatio
     };
     let queued = entry.view.state == EntryState::Queued;
     let id = ledger::insert(state, entry);
+    preview::limit_check(state, &id);
     if queued && !is_parked {
         queue::enqueue(state, &id);
     }

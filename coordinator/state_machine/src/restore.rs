@@ -358,7 +358,7 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
         .iter()
         .filter_map(|id| state.entries.get(id))
         .filter(|e| e.cluster() == cluster);
-    // Two kinds of entries do not block the removal: Inconclusive ones, which never end by
+    // Two kinds of entries do not block the removal: Inconclusive ones, which may never end by
     // themselves, and ended ones whose fencing is unconfirmed, because no actuator is left to
     // confirm it.
     let ended = |e: &Entry| e.view.state == EntryState::Inconclusive || e.view.state.is_terminal();

@@ -18,9 +18,9 @@ use std::sync::Arc;
 
 /// All executors for one cluster. The target of an action decides which one is used.
 pub struct ClusterExecutor {
-    /// The previews use it too.
+    /// The previews use these two as well.
     pub cluster: Arc<RoutingExecutor<KubernetesExecutor>>,
-    clouds: Option<CloudExecutor>,
+    pub clouds: Option<CloudExecutor>,
     /// The time that one write may take.
     pub write_timeout_ms: i64,
 }

@@ -183,6 +183,9 @@ impl ClusterReader for ObserverReader {
         if let Some(clouds) = &self.clouds {
             services.extend(clouds.read(reserved, targets).await);
         }
+        for (_, facts, _) in &mut services {
+            facts.checks_offers = true;
+        }
         Ok(services)
     }
 

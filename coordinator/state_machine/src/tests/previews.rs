@@ -2,6 +2,7 @@
 
 use super::world::*;
 use crate::Reply;
+use picket_core::approval::ApprovalReason;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState as S;
@@ -129,4 +130,37 @@ fn a_pull_request_holds_nothing_and_its_merge_is_graded() {
         (entry.state, entry.paging, entry.child),
         (S::Settled, true, None)
     );
+}
+
+#[test]
+fn an_offer_reaches_a_person_after_the_actuators_check_or_a_short_wait() {
+    let refusal = PreviewUpdate::Impossible {
+        why: "over its quota".into(),
+    };
+    for (news, state) in [
+        (Some(ready(false, None)), S::AwaitingApproval),
+        (Some(refusal), S::Cancelled),
+        (None, S::AwaitingApproval),
+    ] {
+        let mut w = World::new();
+        let all = w.facts.services.values_mut();
+        all.for_each(|known| known.checks_offers = true);
+        w.advance_and_post_facts();
+        let mut offer = memory_limit_proposal(service("shop", 1));
+        offer.approval_reasons = vec![ApprovalReason::SlowStart];
+        let id = w.propose(offer).0;
+        w.advance_ms(14_000);
+        assert!(w.entry(&id).awaits_preview());
+        match news {
+            Some(news) => assert_eq!(update(&mut w, &id, news), Reply::Done),
+            None => w.advance_ms(1_000),
+        }
+        assert_eq!(w.entry_state(&id), state);
+        w.advance_ms(60_000);
+        assert_eq!(w.entry_state(&id), state);
+
+        w.advance_and_post_facts();
+        let unattended = w.propose(memory_limit_proposal(service("shop", 2))).0;
+        assert!(!w.entry(&unattended).awaits_preview());
+    }
 }

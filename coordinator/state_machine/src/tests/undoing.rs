@@ -149,6 +149,25 @@ fn operator_can_undo_inconclusive_action() {
 }
 
 #[test]
+fn inconclusive_action_closes_with_its_fault_and_keeps_its_grade() {
+    let mut w = World::new();
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let why = || "an operator overwrote it".to_owned();
+    let grade = Outcome::Inconclusive { why: why() };
+    w.grade(&id, grade.clone());
+    for other in [grade.clone(), Outcome::Recovered { why: why() }] {
+        w.grade(&id, other);
+        assert_eq!(w.entry_state(&id), S::Inconclusive);
+    }
+    w.grade(&id, Outcome::NoEffect { why: why() });
+    let entry = w.entry(&id);
+    assert_eq!(
+        (entry.state, entry.paging, entry.helped(), entry.outcome),
+        (S::Settled, false, None, Some(grade))
+    );
+}
+
+#[test]
 fn an_undo_is_not_undone() {
     let (mut w, _, child) = world_with_pending_undo();
     w.claim(&child);

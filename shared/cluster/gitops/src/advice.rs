@@ -10,8 +10,9 @@ use crate::request::{self, Request};
 use crate::routed::{RoutingExecutor, Way, with_direct_obstacle};
 use crate::settings::Merger;
 use crate::{owners, suggested, trailer};
-use picket_core::action::RemediationKind;
+use picket_core::action::{Remediation, RemediationKind};
 use picket_core::coordination::LedgerEntry;
+use picket_core::kinds::rollback::{describe_same_pods, without_marks};
 use picket_core::masking::{MASKED, TEMPLATE};
 use picket_core::outcome::Receipt;
 use picket_core::owner::ManagingTool;
@@ -155,6 +156,13 @@ fn with_dry_run(
     let refuse = |why| PortError::refused(entry.work.action().service.to_string(), why);
     let run = DryRun::of(before).ok_or_else(|| refuse("Picket cannot show this change"))?;
     check_privileges(entry, run.before.get(TEMPLATE), run.after.get(TEMPLATE))?;
+    if let Remediation::Rollback { to_revision } = entry.work.action().remediation
+        && let Some((current, earlier)) = run.before.get(TEMPLATE).zip(run.after.get(TEMPLATE))
+        && without_marks(current) == without_marks(earlier)
+    {
+        let service = entry.work.action().service.to_string();
+        return Err(PortError::refused(service, describe_same_pods(to_revision)));
+    }
     let diff = suggested::diff(&run.before, &run.after);
     if diff.len() > DIFF_BYTES_MAX {
         return Err(refuse("the difference is too large to approve here"));

@@ -7,7 +7,8 @@ use picket_core::ids::{ClusterName, EntryId};
 use picket_core::ports::{
     Coordinator, PortError, PortResult, RemediationExecutor, TargetInspector,
 };
-use picket_core::preview::PreviewUpdate;
+use picket_core::preview::{Preview, PreviewUpdate};
+use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -49,14 +50,16 @@ impl Previewer {
         }
     }
 
-    /// Waits for news for up to `wait_ms`, and takes the steps that are due.
+    /// Waits for news for up to `wait_ms`, and takes the steps that are due. `outside` returns the
+    /// executor of a target that is not in Kubernetes.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn step<D: RemediationExecutor + TargetInspector>(
+    pub async fn step<'a, D: RemediationExecutor + TargetInspector, X: RemediationExecutor + 'a>(
         &mut self,
         coordinator: &impl Coordinator,
         executor: &RoutingExecutor<D>,
+        outside: impl Fn(&Work) -> Option<&'a X>,
         wait_ms: u64,
     ) -> PortResult<()> {
         let due = self
@@ -139,7 +142,11 @@ impl Previewer {
                 Some(incident) => format!("{}/#/incident/{incident}", self.dashboard_url),
                 None => self.dashboard_url.clone(),
             };
-            let preview = executor.preview(&entry, &link).await;
+            // A suggestion needs a diff, which only Kubernetes and git can give.
+            let preview = match outside(&entry.work).filter(|_| entry.suggestion.is_none()) {
+                Some(other) => other.prepare(&entry.work).await.map(|_| Preview::default()),
+                None => executor.preview(&entry, &link).await,
+            };
             self.previewed_at = executor.git.now();
             let failures = self.failures.entry(entry.id.clone()).or_default();
             *failures += u32::from(preview.is_err());
@@ -160,7 +167,9 @@ impl Previewer {
         } else {
             executor.follow_request(&entry).await
         };
-        let update = update.inspect_err(|error| tracing::warn!(%error, entry = %entry.id, "git or its forge failed; trying again"));
+        let update = update.inspect_err(
+            |error| tracing::warn!(%error, entry = %entry.id, "a preview failed; trying again"),
+        );
         let (id, next) = (
             entry.id.clone(),
             executor

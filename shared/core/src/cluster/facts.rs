@@ -198,6 +198,9 @@ pub struct ServiceFacts {
     /// True if git may deploy the service. An action then waits until the actuator has described it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_preview: bool,
+    /// True if the actuator checks an action before a person is asked to approve it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub checks_offers: bool,
     /// True if the network plugin may apply one pod's rules to the other replicas on its node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shares_network_rules: bool,

@@ -29,7 +29,8 @@ pub enum EntryState {
     Claimed,
     /// The action was applied, and the observer monitors the result.
     Observing,
-    /// The result could not be graded. Pages an operator, who may undo the action.
+    /// The result could not be graded. Pages an operator, who may undo the action, until its fault
+    /// has ended.
     Inconclusive,
     /// A separate ledger entry is undoing the action.
     Undoing,
@@ -254,6 +255,8 @@ pub const fn next_state(
         (S::Claimed, E::PartlyLanded) => S::Undoing,
         // The second is the grade of a pull request that a person has merged.
         (S::Observing | S::AwaitingApproval, E::Graded) => S::Settled,
+        // Its fault has ended.
+        (S::Inconclusive, E::Graded) => S::Settled,
         (S::Observing, E::GradedInconclusive) => S::Inconclusive,
         (S::Observing | S::Inconclusive | S::Indeterminate | S::UndoFailed, E::BeginUndo) => {
             S::Undoing
@@ -284,10 +287,7 @@ mod tests {
 
     #[test]
     fn non_terminal_states_have_a_transition() {
-        for from in EntryState::ALL
-            .into_iter()
-            .filter(|s| !s.is_terminal() && *s != EntryState::Inconclusive)
-        {
+        for from in EntryState::ALL.into_iter().filter(|s| !s.is_terminal()) {
             assert!(
                 LedgerEvent::ALL
                     .into_iter()

@@ -1,6 +1,7 @@
 //! A ledger entry with everything that is recorded about it.
 
-use crate::action::Digest;
+use crate::action::{Digest, RemediationKind, Reversibility};
+use crate::anomaly::Symptom;
 use crate::claim::ClaimRequest;
 use crate::foreign::ForeignEvidence;
 use crate::ids::EntryId;
@@ -143,6 +144,21 @@ impl LedgerEntry {
             (EntryState::Settled, Some(Outcome::NoEffect { .. })) => Some(false),
             _ => None,
         }
+    }
+
+    /// Returns true if the entry needs a person only while its fault lasts. A containment, a
+    /// hardening and a saving had no such fault, and a regression may still need its undo.
+    #[must_use]
+    pub fn ends_with_its_fault(&self) -> bool {
+        let kind = self.work.action().kind();
+        let mut symptoms = self.proposal.symptoms.iter();
+        let is_preventive = kind == RemediationKind::Harden
+            || symptoms.any(|symptom| matches!(symptom, Symptom::OverRequested | Symptom::Idle));
+        let awaits_undo = matches!(self.outcome, Some(Outcome::Regressed { .. }))
+            && self.parent.is_none()
+            && kind.reversibility() != Reversibility::None;
+        self.state == EntryState::Inconclusive
+            && !(kind.is_containment() || is_preventive || awaits_undo)
     }
 
     /// Returns true if the actuator has reported that the change was made.

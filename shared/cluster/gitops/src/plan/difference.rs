@@ -3,6 +3,7 @@
 use crate::http::{array_at, text_at};
 use crate::pointer::{FieldsByPointer, escape_segment, split_pointer};
 use crate::render::{Key, Level};
+use picket_core::kinds::rollback::{is_checksum_key, is_version_key};
 use picket_core::quantity;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -94,14 +95,11 @@ fn metadata_key(pointer: &str, map: &str) -> Option<String> {
 }
 
 pub(super) fn is_checksum(pointer: &str) -> bool {
-    let words = ["checksum", "hash", "sha256"];
-    metadata_key(pointer, "annotations")
-        .is_some_and(|key| words.iter().any(|word| key.contains(word)))
+    metadata_key(pointer, "annotations").is_some_and(|key| is_checksum_key(&key))
 }
 
 pub(super) fn is_version_label(pointer: &str) -> bool {
-    metadata_key(pointer, "labels")
-        .is_some_and(|key| matches!(key.rsplit('/').next(), Some("version" | "chart")))
+    metadata_key(pointer, "labels").is_some_and(|key| is_version_key(&key))
 }
 
 /// Returns true for fields that a chart derives from the values that matter.
