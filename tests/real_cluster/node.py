@@ -323,9 +323,10 @@ class Node:
         """Starts process 1 of the node. When it ends, the kernel kills every pod."""
         for cgroup in cgroups.values():
             cgroup.mkdir()
-            for setting in ("cpuset.cpus", "cpuset.mems"):
-                if (cgroup / setting).exists():
-                    (cgroup / setting).write_text((cgroup.parent / setting).read_text())
+            if (cgroup / "cpuset.cpus").exists():
+                # A container does not inherit what `taskset` has chosen.
+                (cgroup / "cpuset.cpus").write_text(",".join(map(str, os.sched_getaffinity(0))))
+                (cgroup / "cpuset.mems").write_text((cgroup.parent / "cpuset.mems").read_text())
             if (cgroup / "cpu.shares").exists():
                 (cgroup / "cpu.shares").write_text(str(CPU_SHARES))
 

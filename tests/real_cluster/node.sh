@@ -20,6 +20,8 @@ mount -t tmpfs tmpfs /var/lib  # The kubelet and the network plugins write to fi
 for s in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
   f=sysctl/$(basename "${s%=*}"); echo "${s#*=}" > "$f"; [[ -e /proc/sys/${s%=*} ]] && mount --bind "$f" "/proc/sys/${s%=*}"
 done
+# The kubelet gives the pods every core that is online, but the node may have only some.
+cat /sys/fs/cgroup/cpuset/cpuset.cpus > online; mount --bind online /sys/devices/system/cpu/online
 mkdir /run/containerd; ln -s "$dir/containerd.sock" /run/containerd/containerd.sock  # cAdvisor looks only here
 mount --make-rshared /
 ip link set lo up; ip link add eth0 type bridge; ip address add "$ip/24" dev eth0; ip link set eth0 up; ip route add default dev eth0

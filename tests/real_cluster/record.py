@@ -17,6 +17,7 @@ from pathlib import Path
 import gateway.faults
 import recorded_faults
 import shelf.faults
+import shelf.timed_faults
 from fault_take import FaultTake
 from night_cluster import load_images
 from night_faults import Fault
@@ -29,8 +30,10 @@ from whole_cluster import CASE_GAP_S, CaseTake, WholeCluster
 
 RECORDINGS = HERE.parent / "fixtures" / "recordings"
 BUSY = "busy-node"
+# In these recordings, a neighbour takes the node's CPU.
+STARVED = {BUSY, shelf.timed_faults.CROWDED}
 # These recordings have folders, and so totals, of their own.
-OWN_PARTS = {BUSY: "busy", gateway.faults.NAME: "gateway"}
+OWN_PARTS = dict.fromkeys(STARVED, "busy") | {gateway.faults.NAME: "gateway"}
 Plan = list[Fault] | WholeCluster
 
 
@@ -101,7 +104,7 @@ class Session:
             if control:
                 take.bad_shares["control"] = control.bad_share(take.opened_at)
             periods = set(doubts(take.bad_shares, take.truth["is_harmless"]))
-            periods -= {"healthy", "after", "control"} if take.tape.name == BUSY else set()
+            periods -= {"healthy", "after", "control"} if take.tape.name in STARVED else set()
             for key in sorted(periods):
                 yield f"{take.bad_shares[key]:.1%} of {take.truth['namespace']} were bad in `{key}`"
 
@@ -145,7 +148,7 @@ def catalogue(is_sealed: bool) -> dict[str, Plan]:
         return {f"{number:02}": plan for number, plan in enumerate(plans, 1)}
     single = {fault.name: fault for fault in recorded_faults.FAULTS}
     busy = [recorded_faults.NEIGHBOUR, *(single[name] for name in recorded_faults.BUSY)]
-    whole = shelf.faults.CLUSTERS | {gateway.faults.NAME: gateway.faults.CLUSTER}
+    whole = shelf.faults.CLUSTERS | shelf.timed_faults.CLUSTERS | {gateway.faults.NAME: gateway.faults.CLUSTER}
     return {**{name: [fault] for name, fault in single.items()}, BUSY: busy, **whole}
 
 
@@ -184,7 +187,7 @@ def main() -> bool:
         # A load generator that waits for the CPU would count the wait as latency.
         with contextlib.suppress(PermissionError):
             os.nice(-10)
-        with contextlib.nullcontext() if BUSY in chosen else node.with_pods_first():
+        with contextlib.nullcontext() if STARVED & chosen.keys() else node.with_pods_first():
             return Session(node, chosen, options).run()
 
 

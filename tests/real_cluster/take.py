@@ -48,7 +48,8 @@ def doubts(bad_shares: dict[str, float], is_harmless: bool) -> list[str]:
     """Returns the periods in which the users did not see what the fault's definition claims."""
     limits = {"healthy": HEALTHY_SHARE_MAX, "after": HEALTHY_SHARE_MAX, "control": CONTROL_SHARE_MAX}
     limits |= {"fault": HEALTHY_SHARE_MAX} if is_harmless else {}
-    least = {"fault": FAULTY_SHARE_MIN, "useless": max(FAULTY_SHARE_MIN, bad_shares.get("fault", 0) / 3)}
+    least = dict.fromkeys(("fault", "damage"), FAULTY_SHARE_MIN)
+    least |= {"useless": max(FAULTY_SHARE_MIN, bad_shares.get("fault", 0) / 3)}
     return [key for key, share in bad_shares.items() if (share > limits[key] if key in limits else share < least[key])]
 
 
@@ -116,10 +117,12 @@ class Take(ABC):
                 raise Failure(f"{self.truth['namespace']} is not well after {timeout_s:.0f} s")
             pause(3)
 
-    def note_remedy(self, action: str | None, workload: str, helps: bool, began_at: float) -> None:
+    def note_remedy(
+        self, action: str | None, workload: str, helps: bool, began_at: float, is_measured: bool = True
+    ) -> None:
         times = {"at": milliseconds(began_at), "applied_at": milliseconds(time.time())}
         self.truth["remedies"].append({"action": action, "workload": workload, "helps": helps, **times})
-        if not helps:
+        if is_measured and not helps:
             self.measure("useless", self.periods.useless_s, self.periods.useless_s / 2)
 
     def play(self, begins_at: float) -> None:

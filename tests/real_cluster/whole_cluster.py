@@ -12,7 +12,7 @@ import workloads
 from load import Request
 from night_faults import REVERT, ROLLBACK, SCALE
 from node import Node
-from take import REHEARSAL, START_TIMEOUT_S, Periods, Take, milliseconds, pause
+from take import RECOVERY_TIMEOUT_S, REHEARSAL, START_TIMEOUT_S, Periods, Take, milliseconds, pause
 from tape import Tape
 from trial import Journal, Kubernetes
 from workloads import Json
@@ -80,6 +80,8 @@ class Application(ABC):
 
 A = TypeVar("A", bound=Application)
 Step = Callable[[A], object]
+# Several cases may happen to one application.
+starting: dict[Application, threading.Lock] = {}
 
 
 @dataclass(frozen=True)
@@ -107,7 +109,7 @@ class Case(Generic[A]):
     words: tuple[str, ...] = ()
     # The bug report or post-mortem that has this mechanism.
     source: str = ""
-    # A plausible remedy that does not help. The recording tries it first.
+    # A plausible remedy that does not help. The recording tries it first, or at the end of a harmless event.
     useless: Remedy[A] | None = None
     # Other actions that end the fault in the same way as the remedy, and actions that do damage.
     also: tuple[tuple[str, str], ...] = ()
@@ -182,6 +184,10 @@ class CaseTake(Take):
         self.has_ended = threading.Event()
 
     def start(self) -> None:
+        with starting.setdefault(self.application, threading.Lock()):
+            self.start_alone()
+
+    def start_alone(self) -> None:
         self.application.install()
         self.wait_until_well(0, START_TIMEOUT_S)
         # A pod that came before its database would begin the recording with a crash on record.
@@ -247,6 +253,17 @@ class CaseTake(Take):
                 pause(self.case.gap_s)
                 self.wait_until_well(self.periods.good_s, START_TIMEOUT_S)
         super().play(begins_at)
+        if self.case.useless and not self.case.right:
+            self.do_needless_damage(self.case.useless)
+
+    def do_needless_damage(self, remedy: Remedy[Any]) -> None:
+        """The remedy fails requests itself, and that ends by itself."""
+        began_at = time.time()
+        remedy.apply(self.application)
+        self.note_remedy(remedy.action, remedy.workload, False, began_at, is_measured=False)
+        self.measure("damage", self.periods.good_s, self.periods.good_s)
+        self.wait_until_well(self.periods.good_s, RECOVERY_TIMEOUT_S)
+        self.measure("after", self.periods.useless_s, self.periods.useless_s)
 
     def inject(self) -> float:
         began_at = time.time()

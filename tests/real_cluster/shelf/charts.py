@@ -33,11 +33,15 @@ class Values:
     memory: str = "768Mi"
     user: int = USER
     variables: dict[str, str] = field(default_factory=dict)
+    # A ConfigMap with further variables, which belongs to no release.
+    variables_from: str = ""
     # Lines for the end of the program's first file.
     config: str = ""
     password: str = PASSWORD
     database_mb: int = 512
     has_ingress: bool = True
+    # The first label of the Ingress's host, if it is not the namespace.
+    host: str = ""
     ingress_annotations: dict[str, str] = field(default_factory=dict)
     # The Service that the Ingress leads to, if it is not the release's own.
     backend: str = ""
@@ -113,6 +117,8 @@ class Part:
         made = [
             container_of(self.program, f"{self.program}:{self.tag}", values.cpu, values.memory) | {"env": variables}
         ]
+        if values.variables_from:
+            made[0]["envFrom"] = [{"configMapRef": {"name": values.variables_from}}]
         if "nginx.conf" in self.files:
             made.append(container_of("nginx", f"nginx:{values.nginx_tag}"))
         port = values.port or defaults.port

@@ -137,6 +137,8 @@ class Release(Chart):
         super().__init__(program, namespace, name or program, Values(**values))
         self.write_share, self.setup, self.engine = write_share, setup, PROGRAMS[program].database
         self.database = f"{self.name}-{self.engine}"
+        self.host = f"{self.values.host or namespace}.example.com"
+        self.provider_delay_s = 0.0
         self.seed_name = "-".join(filter(None, (program, self.values.tag)))
         self.disks: list[Disk] = []
         self.written: set[str] = set()
@@ -148,7 +150,7 @@ class Release(Chart):
         return dict(json.loads((FILES / "seed" / f"{self.seed_name}.json").read_text()))
 
     def objects(self) -> Iterable[Json]:
-        route = self.proxy.namespace, f"{self.namespace}.example.com"
+        route = self.proxy.namespace, self.host
         return charts.application(self.program, self.name, self.values, route, self.kubernetes.node.address)
 
     def members(self) -> Sequence[Member]:
@@ -156,6 +158,9 @@ class Release(Chart):
         return [Member("Deployment", self.namespace, self.name), *database]
 
     def install(self) -> None:
+        # An earlier case of the same release has installed it.
+        if self.disks:
+            return
         claims = {self.name: ("application", 512)}
         claims |= {f"data-{self.database}-0": (self.engine, self.values.database_mb)} if self.engine else {}
         for name, (content, size_mb) in claims.items():
@@ -174,7 +179,7 @@ class Release(Chart):
 
     def send(self, ask: Ask, timeout_s: float = TIMEOUT_S) -> tuple[int, bytes]:
         """Returns the status 0 if no answer came."""
-        headers = {"Host": f"{self.namespace}.example.com", "User-Agent": "Mozilla/5.0", **ask.headers}
+        headers = {"Host": self.host, "User-Agent": "Mozilla/5.0", **ask.headers}
         with contextlib.closing(http.client.HTTPConnection(self.proxy.address, timeout=timeout_s)) as connection:
             try:
                 connection.request(ask.method, ask.path, ask.body, headers)

@@ -5,6 +5,7 @@ import json
 import random
 import socketserver
 import threading
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -77,6 +78,7 @@ def serve_rates(release: Release) -> None:
             if provider_hangs.is_set():
                 self.rfile.read()
             else:
+                time.sleep(release.provider_delay_s)
                 self.wfile.write(b'HTTP/1.0 200 OK\r\n\r\n{"EUR": 0.9}')
 
     class Server(socketserver.ThreadingTCPServer):
