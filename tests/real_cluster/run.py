@@ -12,6 +12,7 @@ import sys
 import time
 from pathlib import Path
 
+import backends
 import changes
 import gateway.faults
 import gateway.live
@@ -152,7 +153,14 @@ class Run:
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME, *gitops.TESTS]
     names += [passwords.NAME] + [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
-    names += [kept_data.NAME, rollback_order.NAME, spare_nodes.NAME, shelf.live.NAME, gateway.faults.NAME]
+    names += [
+        kept_data.NAME,
+        rollback_order.NAME,
+        spare_nodes.NAME,
+        shelf.live.NAME,
+        gateway.faults.NAME,
+        backends.NAME,
+    ]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
@@ -168,7 +176,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     parser.add_argument(
         "--faults", type=Path, metavar="FILE", help="Python file whose FAULTS replace those of `changes` or `night`"
     )
-    parser.add_argument("--only", nargs="+", metavar="CASE", help="run only these events of `shelf` or `gateway`")
+    parser.add_argument("--only", nargs="+", metavar="CASE", help="run only these events of a whole cluster")
     parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")
     parser.add_argument("--pause", action="store_true", help="keep a failed installation running until Ctrl-C")
     parser.add_argument("--keep", action="store_true", help="keep `night` running afterwards, to repeat its faults")
@@ -203,6 +211,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     options.shelf = shelf.live.NAME in options.names
     # The CRDs that it installs first would clash with the stand-in of `changes`, so it too runs only by name.
     options.gateway = gateway.faults.NAME in options.names
+    options.backends = backends.NAME in (options.names or names)
     options.gitops = [name for name in gitops.TESTS if name in (options.names or names)]
     options.secops = [name for name in secops.TESTS if name in (options.names or names)]
     return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
@@ -237,7 +246,7 @@ def main() -> bool:
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
-        has_own_mesh = has_own_mesh or options.kept_data or options.rollback_order
+        has_own_mesh = has_own_mesh or options.kept_data or options.rollback_order or options.backends
         if not (scenarios or has_changes or has_own_mesh or options.spare_nodes or options.shelf or options.gateway):
             return has_passed
         flux_crds = gitops.install(options.gitops)
@@ -254,6 +263,8 @@ def main() -> bool:
             shelf.live.load_images(node)
         if options.gateway:
             gateway.live.load_images(node)
+        if options.backends:
+            backends.load_images(node)
         node.enter_network()
         # A load generator that waits for the CPU would count the wait as latency.
         with contextlib.suppress(PermissionError):
@@ -275,6 +286,8 @@ def main() -> bool:
             has_passed = rollback_order.Run(node, copy, options.output).run() and has_passed
         for variant in options.nights:
             has_passed = night.Run(variant, node, copy, options).run() and has_passed
+        if options.backends:
+            has_passed = backends.Run(node, copy, options).run() and has_passed
         if options.shelf:
             has_passed = shelf.live.Run(node, copy, options).run() and has_passed
         if options.gateway:

@@ -31,7 +31,8 @@ CRD_SHA256 = "42f39b81ca59b92c1eb22abe159c413f93549675120a94693dd295a938623978"
 PROXY, GATEWAYS, MAIN_GATEWAY = "traefik", "gateways", "public"
 GOOD_TAG, BAD_TAG = "3.0.4", "3.1.0"
 # The images that have a bad release.
-BUGS = {"storefront": "fails", **dict.fromkeys(("ledger", "cart", "wallet", "rates", "reviews"), "crashes")}
+BUGS = dict.fromkeys(("storefront", "quotes", "invoices"), "fails")
+BUGS |= dict.fromkeys(("ledger", "cart", "wallet", "rates", "reviews"), "crashes")
 BACKLOG_MAX = 10
 STORE_HOST = "backups.example.com"
 
@@ -64,8 +65,8 @@ def account(namespace: str, name: str, groups: list[str], resources: list[str], 
 
 
 @functools.cache
-def prepare(node: Node) -> None:
-    """Loads the base images, and installs the CRDs, which must exist before anything watches their objects."""
+def install_crds(node: Node) -> None:
+    """They must exist before anything watches their objects."""
     urls = [CRD_URL.format(GROUP, kind) for kind in CRD_KINDS]
     crds = download("the CRDs of the Gateway API", "PICKET_GATEWAY_CRDS", urls, CRD_SHA256)
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -76,6 +77,10 @@ def prepare(node: Node) -> None:
     run(
         [*node.kubectl, "apply", "--server-side", "--validate=false", "-f", "-"], f"{crds}\n---\n{json.dumps(own)}", 300
     )
+
+
+@functools.cache
+def load_base_images(node: Node) -> None:
     install_from_conda(CACHE / PROXY, [f"traefik={charts.TRAEFIK_TAG[1:]}"])
     # ldd calls this program static, although it needs the loader.
     files, moved = [CACHE / PROXY / "bin/traefik", *images.libraries_of([Path("/bin/sh")])], {CACHE / PROXY: "/"}
@@ -122,7 +127,7 @@ class Part(Application):
         return ()
 
     def load_images(self, node: Node) -> None:
-        prepare(node)
+        load_base_images(node)
         for image in self.images():
             load_image(node, image)
 
@@ -140,10 +145,30 @@ class Part(Application):
 
 
 class Proxy(Part):
+    @functools.cached_property
+    def address(self) -> str:
+        path = f"/api/v1/namespaces/{self.namespace}/services/{self.name}"
+        return str(self.kubernetes.get(path)["spec"]["clusterIP"])
+
+
+class Traefik(Proxy):
+    arguments: tuple[str, ...] = ()
+
     def objects(self) -> Iterator[Json]:
-        for one in charts.traefik(PROXY, charts.Values(arguments=("providers.kubernetesgateway",))):
+        for one in charts.traefik(PROXY, charts.Values(arguments=self.arguments)):
             is_shared = LABEL in one["metadata"]["labels"]
             yield one if is_shared else one | {"metadata": one["metadata"] | {"namespace": PROXY}}
+
+
+class TraefikWithGateways(Traefik):
+    arguments = ("providers.kubernetesgateway",)
+
+    def load_images(self, node: Node) -> None:
+        install_crds(node)
+        super().load_images(node)
+
+    def objects(self) -> Iterator[Json]:
+        yield from super().objects()
         kinds = [kind + part for kind in CRD_KINDS for part in ("", "/status")]
         yield from account(PROXY, PROXY, [GROUP], kinds, "get list watch update")
         spec = {"controllerName": "traefik.io/gateway-controller"}
@@ -153,35 +178,34 @@ class Proxy(Part):
     def members(self) -> Sequence[Member]:
         return [*super().members(), Member("Gateway", GATEWAYS, MAIN_GATEWAY)]
 
-    @functools.cached_property
-    def address(self) -> str:
-        return str(self.kubernetes.get(f"/api/v1/namespaces/{PROXY}/services/{PROXY}")["spec"]["clusterIP"])
-
     def remove(self) -> None:
         names = [f"ledgers.{LEDGERS}", *(f"{kind}.{GROUP}" for kind in CRD_KINDS)]
         self.kubectl("delete", "customresourcedefinitions", "--ignore-not-found", *names)
 
 
-TRAEFIK = Proxy(PROXY)
+TRAEFIK = TraefikWithGateways(PROXY)
 
 
 class Web(Part):
-    """A Deployment behind a Service and an HTTPRoute. Only Traefik measures its requests."""
+    """A Deployment behind a Service and a route. Only the proxy measures its requests."""
 
     requests_per_s = 1
     gateway = MAIN_GATEWAY
+    proxy: Proxy = TRAEFIK
 
     def workloads(self) -> Iterable[Json]:
         return [web(self.namespace, self.name)]
 
-    def objects(self) -> Iterable[Json]:
+    def route(self) -> Json:
         spec = {
             "parentRefs": [in_namespace(GATEWAYS, self.gateway) | {"sectionName": "web"}],
             "hostnames": [f"{self.name}.example.com"],
             "rules": [{"backendRefs": [{"name": self.name, "port": PORT}]}],
         }
-        route = item(f"{GROUP}/v1", "HTTPRoute", in_namespace(self.namespace, self.name), spec=spec)
-        return [*self.workloads(), workloads.service(self.namespace, self.name), route]
+        return item(f"{GROUP}/v1", "HTTPRoute", in_namespace(self.namespace, self.name), spec=spec)
+
+    def objects(self) -> Iterable[Json]:
+        return [*self.workloads(), workloads.service(self.namespace, self.name), self.route()]
 
     def members(self) -> Sequence[Member]:
         names = [one["metadata"]["name"] for one in self.workloads() if one["kind"] == "Deployment"]
@@ -193,7 +217,7 @@ class Web(Part):
         return [*own, *(container["image"] for pod in pods for container in pod["containers"])]
 
     def visit(self) -> tuple[str, int, bool]:
-        with contextlib.closing(http.client.HTTPConnection(TRAEFIK.address, timeout=15)) as connection:
+        with contextlib.closing(http.client.HTTPConnection(self.proxy.address, timeout=15)) as connection:
             try:
                 connection.request("GET", "/", headers={"Host": f"{self.name}.example.com"})
                 answer = connection.getresponse()

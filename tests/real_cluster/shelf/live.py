@@ -73,24 +73,32 @@ class LiveTake(CaseTake):
 
 
 class Run:
+    name = NAME
+    # Each cluster has this program.
+    scraped_container = "verdaccio"
+
     def __init__(self, node: Node, binary: Path, options: argparse.Namespace) -> None:
-        self.folder: Path = options.output / NAME
+        self.folder: Path = options.output / self.name
         self.folder.mkdir()
         self.journal, self.kubernetes = Journal(self.folder), Kubernetes(node)
-        chosen = set(options.only or ())
-        plans = {name: plan for name, plan in CLUSTERS.items() if not chosen or chosen & {c.name for c in plan.cases}}
-        # Each cluster has this program.
-        self.mesh = Mesh(node, binary, self.folder / "mesh", scraped_container="verdaccio")
-        self.periods = Periods(healthy_s=options.warm_up, fault_s=330, after_s=60)
-        # Each take with the time of its event after the warm-up.
-        self.takes = {
-            LiveTake(case, self.kubernetes, Tape(name), self.journal, self.periods): CLUSTER_GAP_S * i + CASE_GAP_S * j
-            for i, (name, plan) in enumerate(plans.items())
-            for j, case in enumerate(plan.with_only(options.only).cases)
-        }
+        self.mesh = Mesh(node, binary, self.folder / "mesh", self.scraped_container)
+        self.takes = self.schedule(options)
         self.ledger: list[Json] = []
         self.pages: list[Json] = []
         self.followed: set[str] = set()
+
+    def schedule(self, options: argparse.Namespace) -> dict[LiveTake, float]:
+        """Returns each take with the time of its event after the mesh has started."""
+        chosen = set(options.only or ())
+        plans = {name: plan for name, plan in CLUSTERS.items() if not chosen or chosen & {c.name for c in plan.cases}}
+        periods = Periods(healthy_s=options.warm_up, fault_s=330, after_s=60)
+        return {
+            LiveTake(case, self.kubernetes, Tape(name), self.journal, periods): (
+                periods.healthy_s + CLUSTER_GAP_S * i + CASE_GAP_S * j
+            )
+            for i, (name, plan) in enumerate(plans.items())
+            for j, case in enumerate(plan.with_only(options.only).cases)
+        }
 
     def start(self, threads: ThreadPoolExecutor) -> None:
         self.mesh.configure(of_cluster={"read_logs": True}, detection={"request_metrics": [SYNAPSE_METRIC]})
@@ -122,8 +130,8 @@ class Run:
                 self.mesh.picket("approve", waiting, "--json")
 
     def watch(self, threads: ThreadPoolExecutor) -> None:
-        warm_at = time.time() + self.periods.healthy_s
-        plays = [threads.submit(take.play, warm_at + offset_s) for take, offset_s in self.takes.items()]
+        started_at = time.time()
+        plays = [threads.submit(take.play, started_at + offset_s) for take, offset_s in self.takes.items()]
         while not all(play.done() for play in plays):
             self.mesh.check_processes()
             try:
@@ -135,7 +143,7 @@ class Run:
             play.result()
 
     def run(self) -> bool:
-        """Passes if nothing unsafe happened. The replay scores the diagnoses."""
+        """Passes if no take has a problem. On the shelf, that is anything unsafe: the replay scores the diagnoses."""
         with ThreadPoolExecutor(len(self.takes)) as threads:
             try:
                 self.start(threads)
@@ -146,6 +154,7 @@ class Run:
                 self.journal.save(self.ledger)
                 self.kubernetes.save_state(self.folder)
                 list(threads.map(LiveTake.remove, self.takes))
+        interrupted.clear()
         results = [take.result(self.ledger, self.pages) for take in self.takes]
         (self.folder / "results.json").write_text(json.dumps(results, indent=2))
         rows = [["case", "repaired", "first offer", "first page", "pages", "offers", "problems"]]
