@@ -1,10 +1,12 @@
-//! Decides whether a remedy must wait or needs a warning because of a GitOps tool, the workload's
+//! Decides whether a remedy must wait or needs a warning because of the workload's owner, its
 //! update strategy or a node drain.
 
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::approval::ApprovalReason;
+use picket_core::change::{FieldPath, ObjectChange};
 use picket_core::details::Details;
 use picket_core::ids::ServiceId;
+use picket_core::owner::ManagingTool;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::revisions::RollbackRisk;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
@@ -25,9 +27,50 @@ pub(crate) fn may_stop_all_pods(action: &Action, context: &DiagnosisContext) -> 
     replaces && known.is_some_and(|known| known.desired > 0 && known.kept_ready == Some(0))
 }
 
+/// Returns the suspect change that the action takes back.
+fn change_taken_back<'a>(action: &Action, readings: &'a Readings) -> Option<&'a ObjectChange> {
+    let suspects = &readings.failure.as_ref()?.suspects;
+    let mut changes = suspects.iter().map(|suspect| &suspect.change);
+    let part = match &action.remediation {
+        Remediation::RevertChange { revert } => {
+            return changes.find(|change| change.object == revert.object);
+        }
+        Remediation::Rollback { .. } => "template",
+        Remediation::Scale { .. } => "replicas",
+        _ => return None,
+    };
+    let path = FieldPath::of_keys(&["spec", part]);
+    changes.find(|change| {
+        change.object.name == action.service.workload_name()
+            && change.object.namespace == action.service.namespace
+            && change
+                .fields
+                .iter()
+                .any(|it| it.path.0.starts_with(&path.0))
+    })
+}
+
+/// Returns the tool that would write over the action. To take back an edit by hand restores what
+/// the tool has specified, so that lasts.
+fn opposing_tool<'a>(action: &Action, readings: &'a Readings) -> Option<&'a ManagingTool> {
+    match change_taken_back(action, readings) {
+        Some(change) if change.is_by_hand() => None,
+        // The object of a revert need not have the same owner as the workload.
+        Some(change) if action.kind() == RemediationKind::RevertChange => change.tool.as_ref(),
+        _ => readings.circumstances.owner.as_ref(),
+    }
+}
+
 /// Returns why the action should not be proposed now.
 pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Option<String> {
-    let known = &context.readings.get(&action.service)?.circumstances;
+    let readings = context.readings.get(&action.service)?;
+    let known = &readings.circumstances;
+    if let Some(why) = opposing_tool(action, readings).and_then(|it| it.overwrites(action.kind())) {
+        return Some(why);
+    }
+    if let Some(why) = picket_core::kinds::rollback::why_useless(action, readings) {
+        return Some(why);
+    }
     if let Some(hold) = known.update_hold.filter(|hold| hold.blocks(action.kind())) {
         return Some(hold.to_string());
     }
@@ -89,16 +132,29 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
         return details;
     };
     let (known, kind) = (&readings.circumstances, action.kind());
-    let needs_new_pods = action.replaces_pods() || kind == RemediationKind::Scale;
+    // An Argo Rollout scales in spite of an unready pod.
+    let scales_in_order =
+        kind == RemediationKind::Scale && action.service.kind() != Some("Rollout");
+    let needs_new_pods = action.replaces_pods() || scales_in_order;
     let blocking_pod = known.blocking_pod.as_ref().filter(|_| needs_new_pods);
     let blocked = blocking_pod.map(|pod| {
         let what = describe_blocking_pod(&action.service.namespace, pod);
         format!("After the change, {what}.")
     });
-    let reverted = known
-        .owner
-        .as_ref()
-        .and_then(|owner| owner.revert_warning(kind));
+    let reverted = opposing_tool(action, readings).and_then(|tool| match &action.remediation {
+        Remediation::Rollback { to_revision } => {
+            tool.revert_warning(kind, known.history.rollback_changes(*to_revision))
+        }
+        // The fields of a revert are those of the change that it takes back.
+        Remediation::RevertChange { revert } => {
+            let mut fields = revert.fields.clone();
+            for field in &mut fields {
+                std::mem::swap(&mut field.before, &mut field.after);
+            }
+            tool.revert_warning(kind, Some(&fields))
+        }
+        _ => tool.revert_warning(kind, None),
+    });
     Details {
         needed_command: blocking_pod
             .map(|pod| format!("kubectl -n {} delete pod {pod}", action.service.namespace)),

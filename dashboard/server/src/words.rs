@@ -220,10 +220,15 @@ pub fn describe_way_back(suspect: &Suspect) -> (String, &str) {
         WayBack::Revert(_) => ("Picket can revert it.".to_owned(), ""),
         WayBack::OwnRemedy => ("A rollback or scaling takes it back.".to_owned(), ""),
         // The store redacts what it keeps, and the placeholder must not be applied.
-        WayBack::Command(text) | WayBack::Manifest(text) if text.contains("[redacted") => {
+        WayBack::Command(text)
+        | WayBack::Manifest(text)
+        | WayBack::ThroughOwner { command: text, .. }
+            if text.contains("[redacted") =>
+        {
             ("No way back is known: a value is redacted".to_owned(), "")
         }
         WayBack::Command(text) => ("To take it back, run:".to_owned(), text.as_str()),
+        WayBack::ThroughOwner { step, command } => (format!("{step}:"), command.as_str()),
         WayBack::Manifest(text) => ("To take it back, apply:".to_owned(), text.as_str()),
         WayBack::Unknown(why) => (format!("No way back is known: {why}"), ""),
     };

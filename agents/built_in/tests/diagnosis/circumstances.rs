@@ -4,6 +4,7 @@ use super::*;
 use picket_core::owner::ManagingTool;
 use picket_core::revisions::{Revision, TemplateId};
 use picket_core::workload::{NodeDrain, UpdateHold};
+use serde_json::json;
 
 fn bad_release_scene() -> IncidentScene {
     IncidentScene::new(1000)
@@ -32,6 +33,7 @@ fn proposal_warns_that_a_helm_upgrade_will_revert_it() {
     let managed = |readings: &mut Readings| {
         readings.circumstances.owner = Some(ManagingTool::Helm {
             release: "shop".into(),
+            namespace: None,
         });
     };
     assert_proposal_and_sentence(
@@ -43,6 +45,47 @@ fn proposal_warns_that_a_helm_upgrade_will_revert_it() {
         .edit_readings("cart", managed)
         .diagnose();
     assert!(restart.sentence.ends_with("restart east/shop/cart."));
+}
+
+#[test]
+fn rollback_says_what_the_next_apply_keeps() {
+    let (old, new) = (json!({"json": "\"a\""}), json!({"json": "\"b\""}));
+    for (before, warning) in [
+        (new, "The next `kubectl apply` reverts it."),
+        (
+            json!("absent"),
+            "keeps restored fields that the manifest lacks",
+        ),
+    ] {
+        let field = json!({"path": [{"key": "subdomain"}], "before": before, "after": old});
+        let scene = bad_release_scene().edit_readings("cart", |readings| {
+            let fields = vec![serde_json::from_value(field.clone()).unwrap()];
+            readings.circumstances.history.rollbacks = vec![(3, fields)];
+            readings.circumstances.owner = Some(ManagingTool::Kubectl);
+        });
+        assert_proposal_and_sentence(&scene, true, warning);
+    }
+}
+
+#[test]
+fn offers_nothing_that_an_operator_would_overwrite() {
+    let managed = |readings: &mut Readings| {
+        readings.circumstances.owner = Some(ManagingTool::Operator {
+            kind: "Shop".into(),
+            name: "main".into(),
+            api_version: None,
+        });
+    };
+    assert_proposal_and_sentence(
+        &bad_release_scene().edit_readings("cart", managed),
+        false,
+        "set the pod template through the Shop main",
+    );
+    assert_proposal_and_sentence(
+        &memory_leak_scene().edit_readings("cart", managed),
+        true,
+        "The operator of the Shop main may cancel the restart",
+    );
 }
 
 #[test]
@@ -145,8 +188,10 @@ fn rollback_says_why_it_needs_approval() {
     });
     assert_proposal_and_sentence(&chart, true, "reverting the release in git");
     let helm = chart.edit_readings("cart", |r| {
-        let release = "shop".into();
-        r.circumstances.owner = Some(ManagingTool::Helm { release });
+        r.circumstances.owner = Some(ManagingTool::Helm {
+            release: "shop".into(),
+            namespace: None,
+        });
     });
     assert_proposal_and_sentence(&helm, true, "needs approval");
     assert_proposal_and_sentence(&helm, true, "`helm rollback`");

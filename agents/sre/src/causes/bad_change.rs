@@ -21,6 +21,8 @@ const UNREACHED_SHARE_MIN: f64 = 0.9;
 const RELEASE_GRACE_MS: i64 = 45_000;
 /// The time of a change and that of its revision come from different clocks.
 const REVISION_SKEW_MS: i64 = 5_000;
+/// Metrics may date a crash this much too early.
+const CRASH_SKEW_MS: i64 = 60_000;
 /// The coordinator limits the length of a sentence. The incident has the whole suspect.
 const QUOTE_CHARS_MAX: usize = 500;
 
@@ -58,6 +60,19 @@ fn explaining_change<'a>(
 ) -> Option<(&'a SuspectedFailure, &'a Suspect)> {
     use Symptom as S;
     let (failure, best) = best_suspect(signs.readings?)?;
+    // A change does not explain crashes that began before it, unless it was also made earlier, as by
+    // an operator. A revert is still worth its offer.
+    let crashed_before = signs.anomalies_of(signs.service).any(|a| {
+        matches!(a.symptom, S::CrashLoop | S::Restarts)
+            && best.change.at.since_ms(a.onset) > CRASH_SKEW_MS
+    });
+    let is_left_to_person = matches!(
+        best.way_back,
+        WayBack::Command(_) | WayBack::Manifest(_) | WayBack::Unknown(_)
+    );
+    if crashed_before && is_left_to_person && best.repeated_by.is_none() {
+        return None;
+    }
     let runs_badly = signs.anomalies_of(signs.service).any(|a| {
         matches!(
             a.symptom,
@@ -146,7 +161,14 @@ fn left_to_person(service: &ServiceId, _: &Incident, context: &DiagnosisContext)
         WayBack::Command(command) if command.len() <= QUOTE_CHARS_MAX => {
             format!("a person must take it back with `{command}`")
         }
-        WayBack::Command(_) => "a person must run the command that the incident shows".to_owned(),
+        WayBack::ThroughOwner { step, command }
+            if step.len() + command.len() <= QUOTE_CHARS_MAX =>
+        {
+            format!("a person must take it back. {step}: `{command}`")
+        }
+        WayBack::Command(_) | WayBack::ThroughOwner { .. } => {
+            "a person must run the command that the incident shows".to_owned()
+        }
         WayBack::Manifest(_) => {
             "a person must apply the manifest that the incident shows".to_owned()
         }

@@ -5,6 +5,7 @@ use super::{Impact, Problem};
 use picket_core::change::WayBack;
 use picket_core::ids::ClusterName;
 use picket_core::owner::is_delivery_controller;
+use picket_core::owner_reference::Owner;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
 use picket_inventory::record::{ConfigMap, ConfigSources, ReplicaSet};
@@ -31,8 +32,17 @@ pub fn add_changes(inventory: &Inventory, config: Option<&ConfigSources>, proble
         .first()
         .and_then(|best| best.change.manager.as_deref());
     if can_roll_back && is_rollout_suspect && problem.impact != Impact::AtRisk {
+        let objects = inventory.history.objects();
+        let deployment = objects.get(Kind::Deployment, &workload.namespace, &workload.name);
+        let owner = deployment.and_then(|deployment| Owner::read(&deployment.fields));
+        let is_by_hand = suspects
+            .first()
+            .is_some_and(|best| best.change.is_by_hand());
         problem.add_advice(match manager.filter(|name| is_delivery_controller(name)) {
             Some(name) => format!("To roll back, revert its commit: {name} deploys it from git"),
+            None if !is_by_hand && let Some(owner) = owner => {
+                format!("To roll back, change {owner}, whose operator overwrites a direct change")
+            }
             None => format!(
                 "To roll back: kubectl -n {} rollout undo deployment/{}",
                 workload.namespace, workload.name

@@ -6,6 +6,7 @@ mod wording;
 pub use wording::{HASH_PREFIX, HIDDEN_VALUE, without_hashes};
 
 use crate::ids::ServiceId;
+use crate::owner::ManagingTool;
 use crate::revert::Revert;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
@@ -39,6 +40,9 @@ pub struct ObjectChange {
     pub at: Timestamp,
     /// The field manager, such as `kubectl-edit`. The API names none for a deletion.
     pub manager: Option<String>,
+    /// The tool that wrote it for a release or for another object; `None` for a direct change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tool: Option<ManagingTool>,
     /// For a creation or deletion, the object's top-level fields. Empty for an edit whose content
     /// Picket may not read.
     pub fields: Vec<FieldChange>,
@@ -108,6 +112,12 @@ pub enum WayBack {
     OwnRemedy,
     /// A command for a person, because Picket does not write this kind.
     Command(String),
+    /// Only Helm or an operator can take it back.
+    ThroughOwner {
+        /// A sentence without its full stop. It also says what the person must add to the command.
+        step: String,
+        command: String,
+    },
     /// The manifest of a deleted object.
     Manifest(String),
     /// Why Picket knows no way back.

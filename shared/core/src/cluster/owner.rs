@@ -1,11 +1,13 @@
 //! Recognises the tool that manages a Kubernetes object and would revert a direct change.
 
 use crate::action::RemediationKind;
+use crate::change::{FieldChange, FieldValue, PathStep};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
 
 const ARGO_CD_MANAGERS: [&str; 2] = ["argocd-controller", "argocd-application-controller"];
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Returns true for the field manager of Argo CD or Flux.
 #[must_use]
@@ -22,6 +24,8 @@ pub enum ManagingTool {
     Operator {
         kind: String,
         name: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        api_version: Option<String>,
     },
     ArgoCd {
         application: String,
@@ -32,7 +36,12 @@ pub enum ManagingTool {
     },
     Helm {
         release: String,
+        /// Where Helm keeps the release. A chart may deploy into other namespaces.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        namespace: Option<String>,
     },
+    /// `kubectl apply`, with or without Kustomize.
+    Kubectl,
 }
 
 impl ManagingTool {
@@ -42,12 +51,43 @@ impl ManagingTool {
     pub fn detect(object: &Value) -> Option<Self> {
         let metadata = &object["metadata"];
         let helm = || {
-            let release = read_name(&metadata["annotations"]["meta.helm.sh/release-name"])?;
-            Some(Self::Helm { release })
+            let annotations = &metadata["annotations"];
+            Some(Self::Helm {
+                release: read_name(&annotations[HELM_RELEASE])?,
+                namespace: read_name(&annotations["meta.helm.sh/release-namespace"]),
+            })
+        };
+        let kubectl = || {
+            let mut entries = metadata["managedFields"].as_array()?.iter();
+            entries.any(is_kubectl_apply).then_some(Self::Kubectl)
         };
         owning_operator(metadata)
             .or_else(|| Self::detect_gitops_controller(object))
             .or_else(helm)
+            .or_else(kubectl)
+    }
+
+    /// Returns the tool behind an entry of the object's `managedFields`; `None` for a direct change.
+    #[must_use]
+    pub fn of_write(object: &Value, entry: &Value) -> Option<Self> {
+        let manager = entry["manager"].as_str()?;
+        if manager.starts_with("kubectl") || manager == "picket" || entry["subresource"] == "scale"
+        {
+            return is_kubectl_apply(entry).then_some(Self::Kubectl);
+        }
+        Self::detect(object).filter(|tool| match tool {
+            // The group of a custom resource has a dot. A StatefulSet also controls its claims.
+            Self::Operator { api_version, .. } => api_version
+                .as_ref()
+                .is_some_and(|version| version.contains('.')),
+            Self::ArgoCd { .. } | Self::Flux { .. } => is_delivery_controller(manager),
+            // As a library, Helm writes under the name of its program, such as Terraform's provider.
+            Self::Helm { .. } => {
+                let annotations = &entry["fieldsV1"]["f:metadata"]["f:annotations"];
+                manager.contains("helm") || annotations[format!("f:{HELM_RELEASE}")].is_object()
+            }
+            Self::Kubectl => false,
+        })
     }
 
     /// Returns the controller that delivers the object from git: Argo CD or Flux.
@@ -64,36 +104,97 @@ impl ManagingTool {
             .or_else(flux)
     }
 
-    /// Returns a warning if this tool would revert the action.
+    /// Returns why the action would not last: an operator restores what it has specified within
+    /// seconds.
     #[must_use]
-    pub fn revert_warning(&self, action: RemediationKind) -> Option<String> {
+    pub fn overwrites(&self, action: RemediationKind) -> Option<String> {
         use RemediationKind as R;
-        Some(match (self, action) {
+        let Self::Operator { kind, name, .. } = self else {
+            return None;
+        };
+        let field = match action {
+            R::Rollback => "the pod template",
+            R::Scale => "the number of replicas",
+            R::SetMemoryLimit => "the memory limit",
+            R::SetResources | R::SetRequests => "the resources",
+            R::Harden => "the security context",
+            // The others write no field that the operator has specified in the workload.
+            _ => return None,
+        };
+        Some(format!(
+            "an operator would overwrite a direct change, so set {field} through the {kind} {name}"
+        ))
+    }
+
+    /// Returns a warning if this tool may revert the action later. `changes` are the fields that
+    /// the action writes, if they are known.
+    #[must_use]
+    pub fn revert_warning(
+        &self,
+        action: RemediationKind,
+        changes: Option<&[FieldChange]>,
+    ) -> Option<String> {
+        use RemediationKind as R;
+        let (next, source) = match (self, action) {
             (_, R::ExpandVolume | R::RenewCertificate) => return None,
             _ if action.is_containment() => return None,
-            (Self::Operator { kind, name }, _) => format!(
-                "An operator manages it and may revert this at once: change the {kind} {name} too."
-            ),
-            // Manifests do not contain the restart annotation, so a sync does not revert it.
-            (_, R::RolloutRestart) => return None,
+            // Some operators keep the annotation of a restart, and others replace the whole template.
+            (Self::Operator { kind, name, .. }, R::RolloutRestart) => {
+                return Some(format!(
+                    "The operator of the {kind} {name} may cancel the restart."
+                ));
+            }
+            // Manifests do not contain that annotation, so a sync does not revert it.
+            (_, R::RolloutRestart) | (Self::Operator { .. }, _) => return None,
             // The actuator knows whether the change goes through git, and its preview says so.
             (Self::ArgoCd { .. } | Self::Flux { .. }, _) => return None,
-            (Self::Helm { .. }, R::Rollback) => "The next Helm upgrade reverts it.".to_owned(),
-            (Self::Helm { release }, _) => format!(
-                "Helm manages it (release {release}): the next upgrade reverts a change that is \
-                 not in its values."
+            (Self::Helm { .. }, _) => ("Helm upgrade", "the chart"),
+            (Self::Kubectl, _) => ("`kubectl apply`", "the manifest"),
+        };
+        Some(match action {
+            R::Rollback | R::RevertChange if changes.is_some_and(restores_no_field) => {
+                format!("The next {next} reverts it.")
+            }
+            // A merge leaves alone what neither the last manifest nor the next one has.
+            R::Rollback | R::RevertChange => format!(
+                "The next {next} reverts it, but keeps restored fields that {source} lacks, and \
+                 may fail on them."
             ),
+            _ => format!("The next {next} reverts it, if {source} sets the same field."),
         })
     }
+}
+
+/// Returns true if the changes only remove fields or replace single values.
+fn restores_no_field(changes: &[FieldChange]) -> bool {
+    changes.iter().all(|field| match &field.after {
+        FieldValue::Absent => true,
+        _ if field.before == FieldValue::Absent => false,
+        FieldValue::Json(text) => !text.starts_with(['[', '{']),
+        // Any other hidden value may be a whole list.
+        FieldValue::Redacted(_) => {
+            matches!(
+                &field.path.0[..],
+                [.., PathStep::Key(outer), _] if outer == "annotations"
+            ) || matches!(field.path.0.last(), Some(PathStep::Key(key)) if key == "value")
+        }
+    })
+}
+
+/// `kubectl scale` and `kubectl rollout undo` are also named `kubectl`, but they are updates.
+fn is_kubectl_apply(entry: &Value) -> bool {
+    entry["manager"] == "kubectl-client-side-apply"
+        || (entry["manager"] == "kubectl" && entry["operation"] == "Apply")
 }
 
 impl fmt::Display for ManagingTool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Operator { kind, name } => write!(f, "the operator of the {kind} {name}"),
+            Self::Operator { kind, name, .. } => write!(f, "the operator of the {kind} {name}"),
             Self::ArgoCd { application } => write!(f, "Argo CD ({application})"),
             Self::Flux { name } => write!(f, "Flux ({name})"),
-            Self::Helm { release } => write!(f, "Helm ({release})"),
+            Self::Helm { release, .. } => write!(f, "Helm ({release})"),
+            Self::Kubectl => f.write_str("`kubectl apply`"),
         }
     }
 }
@@ -108,15 +209,22 @@ fn valid_name(name: &str) -> Option<String> {
     let is_plain = name
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-    (is_plain && (1..=253).contains(&name.len())).then(|| name.to_owned())
+    let is_valid = is_plain && !name.starts_with(['-', '.']) && (1..=253).contains(&name.len());
+    is_valid.then(|| name.to_owned())
 }
 
 fn owning_operator(metadata: &Value) -> Option<ManagingTool> {
     let owners = metadata["ownerReferences"].as_array()?;
     let owner = owners.iter().find(|owner| owner["controller"] == true)?;
+    let is_valid = |version: &&str| {
+        let mut parts = version.splitn(2, '/');
+        parts.all(|part| valid_name(part).is_some())
+    };
+    let api_version = owner["apiVersion"].as_str().filter(is_valid);
     Some(ManagingTool::Operator {
         kind: read_name(&owner["kind"])?,
         name: read_name(&owner["name"])?,
+        api_version: api_version.map(str::to_owned),
     })
 }
 

@@ -275,12 +275,14 @@ impl History {
 
     fn creation(&self, new: &Object, raw: &Value) -> Option<ObjectChange> {
         self.list_state(new.kind, &new.namespace)?;
+        let writer = Writer::first(raw);
         (new.kind != Kind::Node).then(|| ObjectChange {
             object: identity(new),
             change_type: ChangeType::Created,
             at: timestamp_at(raw, "/metadata/creationTimestamp")
                 .unwrap_or_else(|| self.time_of_undated(new.kind, &new.namespace)),
-            manager: Writer::first(raw).map(|writer| writer.manager),
+            manager: writer.as_ref().map(|writer| writer.manager.clone()),
+            tool: writer.and_then(|writer| writer.tool),
             fields: difference::whole(None, Some(&new.fields)),
         })
     }
@@ -326,7 +328,8 @@ impl History {
             object: identity(new),
             change_type: ChangeType::Edited,
             at: at.unwrap_or_else(|| self.time_of_undated(new.kind, &new.namespace)),
-            manager: writer.map(|writer| writer.manager),
+            manager: writer.as_ref().map(|writer| writer.manager.clone()),
+            tool: writer.and_then(|writer| writer.tool),
             fields,
         })
     }
@@ -354,6 +357,7 @@ impl History {
                 change_type: ChangeType::Deleted,
                 at: self.time_of_undated(kind, &key.0),
                 manager: None,
+                tool: None,
                 fields: difference::whole(Some(self.whole(old)), None),
             };
             self.log.record(change);

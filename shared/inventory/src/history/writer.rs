@@ -2,11 +2,13 @@
 
 use crate::fields::{array_at, string_at, timestamp_at};
 use picket_core::change::{FieldChange, FieldValue, PathStep};
+use picket_core::owner::ManagingTool;
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
 pub(super) struct Writer {
     pub manager: String,
+    pub tool: Option<ManagingTool>,
     /// `None` if the API server did not record the time of this write.
     pub at: Option<Timestamp>,
     is_scaling: bool,
@@ -19,23 +21,24 @@ impl Writer {
         let owns_change = |entry: &Value| fields.iter().any(|field| owns(entry, field));
         let newer = entries(object).filter(|entry| time(entry) > earlier);
         if let Some(entry) = newer.max_by_key(|entry| (owns_change(entry), time(entry))) {
-            return Some(Self::read(entry, time(entry)));
+            return Some(Self::read(object, entry, time(entry)));
         }
         // Scaling has no time, and two writes in one second have the same.
         let undated = entries(object).filter(|entry| {
             owns_change(entry) && (entry["subresource"] == "scale" || time(entry) == earlier)
         });
-        undated.last().map(|entry| Self::read(entry, None))
+        undated.last().map(|entry| Self::read(object, entry, None))
     }
 
     pub fn first(object: &Value) -> Option<Self> {
         let entry = entries(object).min_by_key(|entry| time(entry).unwrap_or(Timestamp(i64::MAX)));
-        entry.map(|entry| Self::read(entry, time(entry)))
+        entry.map(|entry| Self::read(object, entry, time(entry)))
     }
 
-    fn read(entry: &Value, at: Option<Timestamp>) -> Self {
+    fn read(object: &Value, entry: &Value, at: Option<Timestamp>) -> Self {
         Self {
             manager: string_at(entry, "/manager"),
+            tool: ManagingTool::of_write(object, entry),
             at,
             is_scaling: entry["subresource"] == "scale",
         }

@@ -8,6 +8,7 @@ mod admission;
 mod config;
 mod entrance;
 mod network;
+mod operator;
 mod past;
 mod release;
 mod repeat;
@@ -21,6 +22,7 @@ mod way_back;
 
 use crate::history::differences;
 use crate::{Inventory, Kind, ProblemReason};
+pub use operator::way_through_operator;
 use past::{Moment, Past};
 use picket_core::anomaly::Symptom;
 use picket_core::change::{
@@ -249,7 +251,11 @@ impl Candidate<'_> {
                 change.fields.retain(|field| !is_metadata(field));
             }
         }
-        let mut way_back = way_back::find(&case, past.now(), &change, fit.needs_restart);
+        let through_operator = way_through_operator(&change, None);
+        // An operator that restores its own objects does its job, and nobody should stop it.
+        let repeated_by = repeat::actor(&case, past, step).filter(|_| through_operator.is_none());
+        let mut way_back = through_operator
+            .unwrap_or_else(|| way_back::find(&case, past.now(), &change, fit.needs_restart));
         if matches!(way_back, WayBack::Unknown(_)) {
             way_back = release::helm_rollback(&case).unwrap_or(way_back);
         }
@@ -278,7 +284,7 @@ impl Candidate<'_> {
         Suspect {
             way_back,
             also_changes: users.filter(|id| *id != workload).collect(),
-            repeated_by: repeat::actor(&case, past, step),
+            repeated_by,
             change,
             workload,
             why: if is_workload && case.target.is_callee {

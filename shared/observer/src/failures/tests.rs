@@ -31,6 +31,7 @@ pub fn edited_service(workload: &str) -> Suspect {
             change_type: ChangeType::Edited,
             at: CHANGED_AT,
             manager: None,
+            tool: None,
             fields: Vec::new(),
         },
         workload: id(workload),

@@ -157,6 +157,7 @@ fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
         change_type: ChangeType::Edited,
         at: CHANGED_AT,
         manager: Some("kubectl-edit".into()),
+        tool: None,
         fields: vec![FieldChange {
             path: FieldPath::of_keys(path),
             before: FieldValue::Json("8080".into()),

@@ -3,6 +3,7 @@
 
 mod live;
 mod mirror;
+mod operators;
 mod pod_logs;
 mod reduced;
 
@@ -14,6 +15,7 @@ use super::usage;
 use crate::client::objects::Kind;
 use crate::{ApiObjects, ClusterWatcher, KubernetesReader};
 use mirror::{ClusterMirror, SyncState};
+use operators::OperatorObjects;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::change::{ObjectChange, Suspect};
 use picket_core::cluster_problem::{ClusterProblem, FailureSigns};
@@ -134,6 +136,7 @@ impl ActivitySource for SharedHistory {
 struct ProblemState {
     listing: ProblemTracker,
     last_lines: LastLogLines,
+    operators: OperatorObjects,
     /// The background task that reads container logs. Requests for logs of an unreachable node last
     /// until their timeout, and must not delay the reports to the coordinator.
     reading: Option<JoinHandle<LastLogLines>>,
@@ -393,7 +396,7 @@ impl ClusterReader for WatchingReader {
     }
 
     async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
-        let problem_state = self.problem_state.lock().await;
+        let mut problem_state = self.problem_state.lock().await;
         let reason = signs.reason.as_deref();
         let failing = FailingWorkload {
             workload: signs.workload.clone(),
@@ -404,7 +407,10 @@ impl ClusterReader for WatchingReader {
             hosts: signs.hosts.clone(),
             callers: signs.callers.clone(),
         };
-        lock_mirror(&self.mirror).suspects(&failing)
+        let mut suspects = lock_mirror(&self.mirror).suspects(&failing);
+        let objects = self.lists.objects();
+        problem_state.operators.refine(objects, &mut suspects);
+        suspects
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {

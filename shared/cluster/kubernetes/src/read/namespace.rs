@@ -3,7 +3,6 @@
 use super::reader::{count_at, text_at};
 use super::{revisions, workload};
 use crate::client::objects::Kind;
-use picket_core::action::Digest;
 use picket_core::pods::PodGroup;
 use picket_core::time::Timestamp;
 use serde_json::{Map, Value, json};
@@ -295,16 +294,10 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
         Kind::ReplicaSet | Kind::ControllerRevision => {
             // A digest is enough to compare revisions. The templates would take more memory than
             // all other objects.
-            let template = revisions::stored_template(&object).map(|template| {
-                Digest::of(
-                    revisions::normalize_template(template)
-                        .to_string()
-                        .as_bytes(),
-                )
-            });
+            let digests = revisions::digests(&object);
             keep(&mut object, "", &["metadata", "revision"]);
-            if let Some(Digest(template)) = template {
-                object["spec"] = json!({ "template": template });
+            if let Some(digests) = digests {
+                object["spec"] = digests;
             }
             keep(
                 &mut object,
@@ -377,8 +370,8 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     object
 }
 
-/// Reduces a `managedFields` entry to its manager, its time and its ownership of the replicas and
-/// the pod template. Returns `None` if it owns neither.
+/// Reduces a `managedFields` entry to its manager, operation and time, and its ownership of the
+/// replicas and the pod template. Returns `None` if it owns neither.
 fn reduce_managed_fields(entry: &Value) -> Option<Value> {
     let owned = entry
         .pointer("/fieldsV1/f:spec")
@@ -388,5 +381,5 @@ fn reduce_managed_fields(entry: &Value) -> Option<Value> {
         .filter(|name| ["f:replicas", "f:template"].contains(&name.as_str()))
         .map(|name| (name.clone(), json!({})))
         .collect();
-    (!asked.is_empty()).then(|| json!({"manager": entry["manager"], "time": entry["time"], "fieldsV1": {"f:spec": asked}}))
+    (!asked.is_empty()).then(|| json!({"manager": entry["manager"], "operation": entry["operation"], "time": entry["time"], "fieldsV1": {"f:spec": asked}}))
 }

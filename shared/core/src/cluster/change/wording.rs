@@ -3,6 +3,7 @@
 use super::WayBack;
 use super::{ChangeType, FieldChange, ObjectChange, PathStep, Suspect};
 use crate::action::Digest;
+use crate::owner::ManagingTool;
 use crate::time::Timestamp;
 use serde_json::Value;
 use std::fmt;
@@ -13,6 +14,11 @@ const VALUE_CHARS_MAX: usize = 80;
 pub const HASH_PREFIX: &str = "[hash:";
 /// What a reader sees of such a value.
 pub const HIDDEN_VALUE: &str = "(hidden)";
+
+crate::regexes! {
+    /// A checksum or the digest of an image, with the 12 digits that Docker shows.
+    DIGEST = r"\b([\da-f]{12})[\da-f]{20,}\b";
+}
 
 impl Suspect {
     /// Describes the change and how long before `since`, the start of the symptom, it was made.
@@ -35,6 +41,7 @@ impl Suspect {
         match (&self.repeated_by, &self.way_back) {
             (Some(actor), _) => format!("stop {actor}, which repeats this change: {what}"),
             (None, WayBack::Command(command)) => format!("{what}. To take it back: {command}"),
+            (None, WayBack::ThroughOwner { step, command }) => format!("{what}. {step}: {command}"),
             (None, _) => format!("{what}. Take it back as the incident shows"),
         }
     }
@@ -50,7 +57,16 @@ impl Suspect {
 impl ObjectChange {
     #[must_use]
     pub fn is_by_helm(&self) -> bool {
-        self.manager.as_deref() == Some("helm")
+        // Hooks lack the annotations of their release.
+        matches!(self.tool, Some(ManagingTool::Helm { .. }))
+            || self.manager.as_deref() == Some("helm")
+    }
+
+    /// Returns true for a command such as `kubectl edit`, whose change no manifest has.
+    #[must_use]
+    pub fn is_by_hand(&self) -> bool {
+        let manager = self.manager.as_deref().unwrap_or_default();
+        self.tool.is_none() && manager.starts_with("kubectl")
     }
 }
 
@@ -145,6 +161,11 @@ fn describe(name: &str, before: Option<&Value>, after: Option<&Value>, found: &m
                 found,
             );
         }
+        (Some(Value::String(old)), Some(Value::String(new)))
+            if is_digest(old) && is_digest(new) =>
+        {
+            found.push(format!("{name} changed"));
+        }
         _ => found.push(match [before, after].map(shown) {
             [old, new] if old == HIDDEN_VALUE && new == HIDDEN_VALUE => {
                 format!("{name} changed (values hidden)")
@@ -152,6 +173,10 @@ fn describe(name: &str, before: Option<&Value>, after: Option<&Value>, found: &m
             [old, new] => format!("{name} {old} → {new}"),
         }),
     }
+}
+
+fn is_digest(text: &str) -> bool {
+    DIGEST.find(text).is_some_and(|it| it.len() == text.len())
 }
 
 fn without_common_ends<'a>(old: &'a [Value], new: &'a [Value]) -> (&'a [Value], &'a [Value]) {
@@ -179,9 +204,33 @@ fn shown(value: Option<&Value>) -> String {
         Some(Value::String(text)) if !text.trim().is_empty() => text.trim().to_owned(),
         Some(other) => other.to_string(),
     };
-    let text = without_hashes(&text);
+    let text = DIGEST
+        .replace_all(&without_hashes(&text), "$1…")
+        .into_owned();
     match text.char_indices().nth(VALUE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::change::{FieldPath, FieldValue};
+
+    #[test]
+    fn a_summary_has_no_long_digest() {
+        let field = |key: &str, prefix: &str| {
+            let value = |digit: &str| FieldValue::Json(format!("\"{prefix}{}\"", digit.repeat(64)));
+            FieldChange {
+                path: FieldPath::of_keys(&[key]),
+                before: value("1"),
+                after: value("f"),
+            }
+        };
+        assert_eq!(
+            FieldChange::summary(&[field("checksum", ""), field("image", "a@sha256:")]),
+            "checksum changed, image a@sha256:111111111111… → a@sha256:ffffffffffff…"
+        );
     }
 }

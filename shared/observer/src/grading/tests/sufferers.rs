@@ -113,6 +113,7 @@ fn own_write_and_the_cause_are_no_changes_by_others() {
         change_type: ChangeType::Edited,
         at: Timestamp(at_s * 1000),
         manager: Some(manager.into()),
+        tool: None,
         fields: Vec::new(),
     });
     let (target, onset) = (ServiceId::new("east", "shop", "db"), Timestamp(-40_000));

@@ -1,6 +1,6 @@
 //! Finds out whether a server has the kind of an add-on, and in which version.
 
-use super::{ApiObjects, ApiTransport, CallKind, Kind, validate_ref};
+use super::{ApiObjects, ApiTransport, CallKind, Kind, percent_encode, validate_ref};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
 use serde_json::Value;
@@ -35,19 +35,45 @@ impl<W: ApiTransport> ApiObjects<W> {
             .is_empty())
     }
 
+    /// Reads a custom resource, whose plural and scope only the server knows. Nothing outside
+    /// `/apis` can be reached this way, and therefore no Secret.
+    pub(crate) async fn custom_resource(
+        &self,
+        api_version: &str,
+        kind: &str,
+        namespace: &str,
+        name: &str,
+    ) -> PortResult<Value> {
+        let document = self.read_below_apis(api_version).await?;
+        let mut resources = document["resources"].as_array().into_iter().flatten();
+        let served = resources.find_map(|resource| {
+            let plural = resource["name"].as_str()?;
+            let is_it = resource["kind"] == kind && !plural.contains('/');
+            is_it.then(|| (plural, resource["namespaced"] == true))
+        });
+        let (plural, is_namespaced) = served.ok_or_else(|| PortError::NotFound {
+            what: format!("the kind {kind}"),
+        })?;
+        let [namespace, plural, name] = [namespace, plural, name].map(percent_encode);
+        let path = if is_namespaced {
+            format!("{api_version}/namespaces/{namespace}/{plural}/{name}")
+        } else {
+            format!("{api_version}/{plural}/{name}")
+        };
+        self.read_below_apis(&path).await
+    }
+
+    async fn read_below_apis(&self, below: &str) -> PortResult<Value> {
+        let (what, path) = (format!("resources of {below}"), format!("/apis/{below}"));
+        let json = "application/json";
+        self.call(what, CallKind::Read, "GET", path, json, Vec::new())
+            .await
+    }
+
     /// Returns one field of each item of a list in a discovery document. Any client may read these,
     /// so they distinguish a kind that does not exist from one that the credentials cannot read.
     async fn discover(&self, below: &str, list: &str, field: &str) -> PortResult<Vec<String>> {
-        let (what, path) = (format!("resources of {below}"), format!("/apis/{below}"));
-        let answer = self.call(
-            what,
-            CallKind::Read,
-            "GET",
-            path,
-            "application/json",
-            Vec::new(),
-        );
-        let document = match answer.await {
+        let document = match self.read_below_apis(below).await {
             Err(PortError::NotFound { .. }) => Value::Null,
             answer => answer?,
         };

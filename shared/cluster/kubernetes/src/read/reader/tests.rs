@@ -252,6 +252,7 @@ async fn recognises_managing_tools() {
     });
     let helm = Some(ManagingTool::Helm {
         release: "web".into(),
+        namespace: None,
     });
     let flux = Some(ManagingTool::Flux {
         name: "apps".into(),
@@ -259,6 +260,7 @@ async fn recognises_managing_tools() {
     let operator = Some(ManagingTool::Operator {
         kind: "Kafka".into(),
         name: "bus".into(),
+        api_version: None,
     });
     let writer =
         json!({"manager": "argocd-controller", "fieldsV1": {"f:spec": {"f:template": {}}}});
@@ -287,5 +289,17 @@ async fn recognises_managing_tools() {
         cart["metadata"][field] = value;
         objects.put(cart);
         assert_eq!(read(&objects).await.2.circumstances.owner, owner);
+    }
+    for (manager, operation, is_applied) in [
+        ("kubectl-client-side-apply", "Update", true),
+        ("kubectl", "Apply", true),
+        ("kubectl", "Update", false),
+    ] {
+        let (objects, mut cart) = (InMemoryObjects::default(), deployment());
+        cart["metadata"]["managedFields"] = json!([{"manager": manager, "operation": operation,
+            "fieldsV1": {"f:spec": {"f:template": {}}}}]);
+        objects.put(cart);
+        let owner = read(&objects).await.2.circumstances.owner;
+        assert_eq!(owner, is_applied.then_some(ManagingTool::Kubectl));
     }
 }
