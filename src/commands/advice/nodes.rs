@@ -17,6 +17,7 @@ pub(super) fn to_json(nodes: &Result<RemovableNodes, String>) -> Value {
         Ok(nodes) => json!({
             "now": nodes.now,
             "after_advice": nodes.after_advice,
+            "drain_by_hand": nodes.drain_by_hand,
             "total": nodes.total,
             "monthly_saving_now": nodes.saving_now.value(),
             "monthly_saving_after_advice": nodes.saving_after_advice.value(),

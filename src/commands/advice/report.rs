@@ -106,6 +106,14 @@ impl<'a> AdviceReport<'a> {
     }
 
     pub fn print_table(&self) {
+        let rows = self.containers.iter();
+        if rows.clone().all(|row| row.memory_request.used.is_none())
+            && let Some(longest) = rows.max_by(|a, b| a.days.total_cmp(&b.days))
+        {
+            let (workload, why) = (longest.workload, &longest.memory_request.why);
+            let sentence = format!("No container has advice yet ({workload}: {why}).");
+            return println!("{}", printable(&sentence));
+        }
         let cores = |cores: f64| format!("{:.0}m", cores * 1_000.0);
         let bytes = |bytes: f64| format!("{:.0}Mi", bytes / MIB);
         let rows = self.containers.iter().map(|row| {

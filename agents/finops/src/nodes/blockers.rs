@@ -4,9 +4,10 @@ use super::model::{Model, Pod, Requests};
 use super::suitability::claims_of;
 use crate::cost::label;
 use crate::sizing::controller_of;
+use picket_core::owner_reference::Owner;
 use picket_inventory::fields::{array_at, bool_at, str_at};
 use picket_inventory::{ClusterObjects, Kind, Object, Selectors};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
@@ -18,11 +19,16 @@ const PROTECTIONS: [&str; 4] = [
     "karpenter.sh/do-not-evict",
     "karpenter.sh/do-not-consolidate",
 ];
+/// By default, the Cluster Autoscaler evicts only the pods of these controllers.
+const KNOWN_CONTROLLERS: [&str; 4] = ["ReplicaSet", "ReplicationController", "StatefulSet", "Job"];
+/// By default, the Cluster Autoscaler keeps a node with this much of its CPU or memory requested.
+const AUTOSCALER_KEEPS_PERCENT: i128 = 50;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockerKind {
     DisruptionBudget,
+    OperatorBudget,
     SeveralBudgets,
     Annotation,
     BoundVolume,
@@ -30,6 +36,7 @@ pub enum BlockerKind {
     UnknownVolume,
     LocalStorage,
     NoController,
+    CustomController,
     AntiAffinity,
     Affinity,
     TopologySpread,
@@ -46,6 +53,10 @@ impl BlockerKind {
             Self::DisruptionBudget => (
                 "allows no eviction",
                 "Allow one pod to be unavailable, add a replica, or repair the pods that are not ready",
+            ),
+            Self::OperatorBudget => (
+                "allows no eviction, and belongs to an operator",
+                "Add a replica or loosen the budget in the operator's object",
             ),
             Self::SeveralBudgets => (
                 "has several disruption budgets, so Kubernetes refuses to evict it",
@@ -74,6 +85,10 @@ impl BlockerKind {
             Self::NoController => (
                 "has no controller that would replace it",
                 "Run it in a Deployment or a Job",
+            ),
+            Self::CustomController => (
+                "has a controller whose pods the Cluster Autoscaler does not evict",
+                "If the controller replaces an evicted pod, drain the node yourself, or give the pod the annotation cluster-autoscaler.kubernetes.io/safe-to-evict: \"true\"",
             ),
             Self::AntiAffinity => (
                 "may run on no other node because of a required anti-affinity",
@@ -117,7 +132,7 @@ pub struct Blocker {
     pub kind: BlockerKind,
     /// The object that must change, as `NAMESPACE/KIND/NAME` or `KIND/NAME`.
     pub subject: String,
-    /// The annotation or the volume; empty for other kinds.
+    /// The annotation, the volume or the owner; empty for other kinds.
     pub detail: String,
 }
 
@@ -155,11 +170,48 @@ fn annotation<'a>(object: &'a Object, name: &str) -> Option<&'a str> {
 
 fn protection(object: &Object) -> Option<&'static str> {
     let is_set = |name: &&str| annotation(object, name).is_some_and(|value| value != "false");
-    let is_unsafe = annotation(object, SAFE_TO_EVICT) == Some("false");
+    let is_unsafe = matches!(
+        annotation(object, SAFE_TO_EVICT),
+        Some("false" | "on-completion")
+    );
     PROTECTIONS
         .into_iter()
         .find(is_set)
         .or(is_unsafe.then_some(SAFE_TO_EVICT))
+}
+
+fn is_of_karpenter(node: &Object) -> bool {
+    label(node, "karpenter.sh/nodepool").is_some()
+}
+
+/// Returns true for a primary of CloudNativePG with a replica on another node. Its budget never
+/// allows an eviction, but the operator promotes the replica once the node is cordoned.
+fn switches_over(pod: &Pod<'_>, model: &Model<'_>) -> bool {
+    let has_role = |pod: &Pod<'_>, role| label(pod.object, "cnpg.io/instanceRole") == Some(role);
+    has_role(pod, "primary")
+        && model.pods.iter().any(|other| {
+            has_role(other, "replica")
+                && other.object.namespace == pod.object.namespace
+                && controller_of(other.object) == controller_of(pod.object)
+                && other.home.is_some_and(|home| Some(home) != pod.home)
+        })
+}
+
+/// Returns the nodes that a drain would empty, but that an autoscaler does not begin to drain.
+pub(super) fn left_by_autoscaler(model: &Model<'_>, requests: Requests) -> BTreeSet<usize> {
+    let (mut found, mut used) = (BTreeSet::new(), vec![[0; 2]; model.nodes.len()]);
+    for (pod, home) in model.pods.iter().filter_map(|pod| Some((pod, pod.home?))) {
+        for (sum, size) in used[home].iter_mut().zip(pod.size(requests)) {
+            *sum += size;
+        }
+        found.extend(switches_over(pod, model).then_some(home));
+    }
+    for (position, node) in model.nodes.iter().enumerate() {
+        let mut amounts = used[position].iter().zip(&node.allocatable);
+        let is_full = amounts.any(|(used, all)| used * 100 >= all * AUTOSCALER_KEEPS_PERCENT);
+        found.extend((is_full && !is_of_karpenter(node.object)).then_some(position));
+    }
+    found
 }
 
 /// Returns each node's blockers that do not depend on the other nodes.
@@ -214,15 +266,18 @@ pub(super) fn of_nodes(model: &Model<'_>, objects: &ClusterObjects) -> Vec<Vec<B
         let budgets = budgets_of(pod.object);
         found.extend((budgets.len() > 1).then(|| blocker((BlockerKind::SeveralBudgets, ""))));
         for budget in budgets {
-            if bool_at(&budget.fields, "/isUsedUp")
-                || budget.allows_no_eviction(covered[&(&budget.namespace, &budget.name)])
-            {
-                found.push(Blocker::of_object(
-                    BlockerKind::DisruptionBudget,
-                    budget,
-                    "",
-                ));
+            let is_closed = bool_at(&budget.fields, "/isUsedUp")
+                || budget.allows_no_eviction(covered[&(&budget.namespace, &budget.name)]);
+            let is_of_operator = controller_of(budget) == controller_of(pod.object);
+            if !is_closed || (is_of_operator && switches_over(pod, model)) {
+                continue;
             }
+            found.push(match Owner::read(&budget.fields) {
+                Some(owner) => {
+                    Blocker::of_object(BlockerKind::OperatorBudget, budget, &owner.to_string())
+                }
+                None => Blocker::of_object(BlockerKind::DisruptionBudget, budget, ""),
+            });
         }
         for (name, volume) in claims_of(pod.object, objects) {
             let claim = objects.get(Kind::PersistentVolumeClaim, &pod.object.namespace, name);
@@ -271,15 +326,19 @@ fn of_spec<'a>(pod: &Pod<'a>, node: &Object) -> Vec<(BlockerKind, &'a str)> {
         .into_iter()
         .filter_map(|(kind, holds)| holds.then_some((kind, "")))
         .collect();
+    // Unlike the Cluster Autoscaler, Karpenter keeps no node for a controller or an `emptyDir`.
+    let is_strict = !is_of_karpenter(node);
+    let custom = controller_of(object).filter(|(kind, _)| !KNOWN_CONTROLLERS.contains(kind));
+    if let Some((kind, _)) = custom.filter(|_| is_strict && !is_safe) {
+        found.push((BlockerKind::CustomController, kind));
+    }
     let disposable = annotation(object, SAFE_VOLUMES).unwrap_or_default();
-    // Unlike the Cluster Autoscaler, Karpenter keeps no node for an `emptyDir`.
-    let keeps_empty_dirs = label(node, "karpenter.sh/nodepool").is_none();
     for volume in array_at(spec, "/volumes").iter().filter(|_| !is_safe) {
         let name = str_at(volume, "/name").unwrap_or_default();
         let is_on_disk = volume
             .get("emptyDir")
             .is_some_and(|folder| folder["medium"] != "Memory");
-        let is_local = volume.get("hostPath").is_some() || is_on_disk && keeps_empty_dirs;
+        let is_local = volume.get("hostPath").is_some() || is_on_disk && is_strict;
         if is_local && !disposable.split(',').any(|listed| listed.trim() == name) {
             found.push((BlockerKind::LocalStorage, name));
         }

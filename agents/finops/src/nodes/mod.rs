@@ -49,6 +49,8 @@ pub struct RemovableNodes {
     pub total: usize,
     pub now: Vec<String>,
     pub after_advice: Vec<String>,
+    /// Those of both lists that an autoscaler would keep, so that a person must drain them.
+    pub drain_by_hand: Vec<String>,
     pub saving_now: Monthly,
     pub saving_after_advice: Monthly,
     /// The further nodes that have a blocker. Those that could go without it come first.
@@ -132,12 +134,23 @@ impl RemovableNodes {
                     .fold(NodeSize::default(), NodeSize::plus),
             )
         };
+        let left_now = blockers::left_by_autoscaler(&model, Requests::Now);
+        let left_later = blockers::left_by_autoscaler(&model, Requests::Advised);
+        let by_hand = now.union(&after_advice).filter(|node| {
+            let left = if now.contains(*node) {
+                &left_now
+            } else {
+                &left_later
+            };
+            left.contains(*node)
+        });
         let unmeasured = model.pods.iter().filter(|pod| !pod.is_measured);
         let unmeasured: BTreeSet<_> = unmeasured.map(|pod| &pod.workload).collect();
         Ok(Self {
             total: model.nodes.len(),
             now: now.iter().map(name).collect(),
             after_advice: after_advice.iter().map(name).collect(),
+            drain_by_hand: by_hand.map(name).collect(),
             saving_now: cost(&now),
             saving_after_advice: cost(&after_advice),
             kept,
@@ -166,6 +179,12 @@ impl RemovableNodes {
             if !names.is_empty() {
                 lines.push(format!("{when}: {}", first_of(names, ", ")));
             }
+        }
+        if !self.drain_by_hand.is_empty() {
+            lines.push(format!(
+                "By default, an autoscaler keeps a node that is half full or runs a primary of CloudNativePG, so drain these yourself: {}",
+                first_of(&self.drain_by_hand, ", ")
+            ));
         }
         if let Some(first) = self.kept.first() {
             let further = self.kept.iter().filter(|node| node.could_go);

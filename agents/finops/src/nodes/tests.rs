@@ -2,6 +2,12 @@ use super::*;
 use picket_core::advice::{ContainerAdvice, RequestAdvice};
 use serde_json::{Value, json};
 
+const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
+
+fn owned_by_database() -> Value {
+    json!([{"kind": "Cluster", "name": "db", "controller": true}])
+}
+
 fn node(name: &str) -> Value {
     let size = json!({"cpu": 10, "memory": "16Gi", "pods": 110});
     json!({"kind": "Node", "metadata": {"name": name, "labels": {"host": name}}, "status": {"allocatable": size}})
@@ -107,6 +113,7 @@ fn fields_of_a_pod_keep_its_node() {
     let required = |app| json!({"requiredDuringSchedulingIgnoredDuringExecution": [term(app)]});
     let spread = |skew| json!([{"topologyKey": "host", "labelSelector": {}, "maxSkew": skew, "whenUnsatisfiable": "DoNotSchedule"}]);
     let scratch = ("spec.volumes", json!([{"name": "tmp", "emptyDir": {}}]));
+    let custom = ("metadata.ownerReferences", owned_by_database());
     let annotated = |name: &str, value| ("metadata.annotations", json!({name: value}));
     for (fields, expected) in [
         (vec![], None),
@@ -121,6 +128,12 @@ fn fields_of_a_pod_keep_its_node() {
             )],
             Some(Annotation),
         ),
+        (
+            vec![annotated(SAFE_TO_EVICT, "on-completion")],
+            Some(Annotation),
+        ),
+        (vec![custom.clone()], Some(CustomController)),
+        (vec![custom, annotated(SAFE_TO_EVICT, "true")], None),
         (vec![scratch.clone()], Some(LocalStorage)),
         (
             vec![
@@ -228,4 +241,46 @@ fn a_node_stays_if_small_pods_may_take_the_room_of_a_large_one() {
     assert_eq!(find(&manifests, &[]).now, ["x"]);
     manifests.extend([pod("small", "x", 1.0), pod("other", "x", 1.0)]);
     assert_eq!(find(&manifests, &[]).now, [""; 0]);
+}
+
+#[test]
+fn a_primary_can_be_drained_by_hand_if_it_has_a_replica() {
+    let instance = |role: &str, node| {
+        let mut pod = pod("db", node, 0.1);
+        pod["metadata"]["labels"]["cnpg.io/instanceRole"] = role.into();
+        pod["metadata"]["ownerReferences"] = owned_by_database();
+        pod["metadata"]["annotations"] = json!({SAFE_TO_EVICT: "true"});
+        pod
+    };
+    let selector = json!({"matchLabels": {"cnpg.io/instanceRole": "primary"}});
+    let spec = json!({"selector": selector, "minAvailable": 1});
+    let mut budget = object("PodDisruptionBudget", "db-primary", &spec);
+    budget["metadata"]["ownerReferences"] = owned_by_database();
+    let mut manifests = cluster(&["a", "b"], 5.0);
+    manifests.extend([node("x"), instance("primary", "x"), budget]);
+    assert_eq!(
+        find(&manifests, &[]).kept[0].reasons(),
+        "shop/PodDisruptionBudget/db-primary allows no eviction, and belongs to an operator (the Cluster db)"
+    );
+    manifests.push(instance("replica", "a"));
+    let found = find(&manifests, &[]);
+    assert_eq!([found.now, found.drain_by_hand], [["x"], ["x"]]);
+}
+
+#[test]
+fn only_karpenter_removes_a_node_that_is_half_full() {
+    let by_hand = |cores, labels: Value| {
+        let mut manifests = cluster(&["x", "a", "b"], cores);
+        manifests[0]["metadata"]["labels"] = labels;
+        for large in [2, 4] {
+            manifests[large]["status"]["allocatable"]["cpu"] = 20.into();
+            manifests[large]["metadata"]["annotations"] = json!({SAFE_TO_EVICT: "false"});
+        }
+        let found = find(&manifests, &[]);
+        assert_eq!(found.now, ["x"]);
+        found.drain_by_hand
+    };
+    assert_eq!(by_hand(5.0, json!({})), ["x"]);
+    assert_eq!(by_hand(4.9, json!({})), [""; 0]);
+    assert_eq!(by_hand(5.0, json!({"karpenter.sh/nodepool": "a"})), [""; 0]);
 }

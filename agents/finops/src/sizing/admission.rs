@@ -76,7 +76,12 @@ fn sum(requests: &[&mut RequestAdvice], amount: impl Fn(&RequestAdvice) -> Optio
 }
 
 /// Raises the largest advised request until the sum of all reaches `floor`.
-fn raise_sum(resource: Resource, requests: &mut [&mut RequestAdvice], floor: f64, why: &str) {
+pub(super) fn raise_sum(
+    resource: Resource,
+    requests: &mut [&mut RequestAdvice],
+    floor: f64,
+    why: &str,
+) {
     let missing = floor - sum(requests, RequestAdvice::after);
     let advised = requests
         .iter_mut()
@@ -103,6 +108,7 @@ impl<'a> Subject<'a> {
         promised: &mut PromisedQuota<'a>,
     ) -> Option<String> {
         self.fit_to_autopilot(containers);
+        self.fit_to_fargate(containers);
         for resource in Resource::BOTH {
             for container in containers
                 .iter_mut()

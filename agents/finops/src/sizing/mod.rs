@@ -4,6 +4,7 @@ mod admission;
 mod autoscaler;
 mod container;
 mod coverage;
+mod fargate;
 mod leak;
 #[cfg(test)]
 mod months;

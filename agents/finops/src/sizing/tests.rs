@@ -369,3 +369,24 @@ fn a_step_lowers_only_what_the_autoscaler_certainly_ignores() {
         assert_eq!(step.obstacle.is_some(), expected.is_empty());
     }
 }
+
+#[test]
+fn on_fargate_only_a_smaller_size_frees_anything() {
+    let freed = |cpu: &str, memory: &str, history: &ContainerHistory| {
+        let requests = json!({"cpu": cpu, "memory": memory});
+        let app = json!({"name": "app", "resources": {"requests": requests}});
+        let mut pod = object("Pod", &json!({"containers": [app]}));
+        pod["metadata"]["annotations"] = json!({"CapacityProvisioned": "1vCPU 3GB"});
+        pod["metadata"]["ownerReferences"] =
+            json!([{"kind": "StatefulSet", "name": "cart", "controller": true}]);
+        let set = workload("StatefulSet", &pod["spec"]);
+        let advice = advice_for(&[set, pod], history);
+        assert!(advice.obstacle.as_ref().unwrap().contains("Fargate"));
+        let (cores, bytes) = advice.freed();
+        [cores * 1000.0, bytes / MIB].map(|amount| (amount / advice.pods).round() as i64)
+    };
+    assert_eq!(freed("250m", "256Mi", &steady(336, 0.02, 50.0)), [0, 0]);
+    assert_eq!(freed("1", "2Gi", &steady(336, 0.3, 50.0)), [500, 1280]);
+    // Only a pod with a whole core can have 5 GiB.
+    assert_eq!(freed("1", "4864Mi", &steady(336, 0.02, 4000.0)), [0, 0]);
+}

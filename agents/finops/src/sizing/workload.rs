@@ -155,6 +155,9 @@ impl<'a> Subject<'a> {
             "a CronJob has no running pods that could prove the change"
         } else if (advice.containers.iter()).any(|one| one.container == WHOLE_POD) {
             "its pods have requests of their own"
+        } else if self.runs_on_fargate() {
+            // A step of Picket's could also end between two sizes, and save nothing.
+            "Fargate needs limits that equal the requests"
         } else if self.template.containers().all(is_guaranteed) {
             "its pods would lose the class Guaranteed unless their limits change too"
         } else {

@@ -24,7 +24,7 @@ pub struct Node {
     /// `DiskPressure`).
     pub pressures: Vec<(&'static str, Condition)>,
     pub cordoned: bool,
-    /// When the node was cordoned, or the Cluster Autoscaler began to remove it.
+    /// When the node was cordoned, or an autoscaler began to remove it.
     pub draining_since: Option<Timestamp>,
     pub addresses: NetworkNames,
     pub allocatable_millicores: u64,
@@ -66,19 +66,28 @@ impl Record for Node {
             cordoned: bool_at(object, "/spec/unschedulable"),
             draining_since: array_at(object, "/spec/taints")
                 .iter()
-                .filter_map(drain_start_time)
+                .filter_map(|taint| drain_start_time(object, taint))
                 .max(),
             addresses: addresses::of_node(object),
         }
     }
 }
 
-fn drain_start_time(taint: &Value) -> Option<Timestamp> {
+fn drain_start_time(node: &Value, taint: &Value) -> Option<Timestamp> {
     match str_at(taint, "/key")? {
         "node.kubernetes.io/unschedulable" => timestamp_at(taint, "/timeAdded"),
         "ToBeDeletedByClusterAutoscaler" => {
             let seconds: u32 = str_at(taint, "/value")?.parse().ok()?;
             Some(Timestamp(i64::from(seconds) * 1000))
+        }
+        // Karpenter does not cordon, and its taint has no time. It deletes the node before it evicts.
+        "karpenter.sh/disrupted" => {
+            timestamp_at(node, "/metadata/deletionTimestamp").or_else(|| {
+                let writes = array_at(node, "/metadata/managedFields").iter();
+                let of_taints =
+                    writes.filter(|it| it["fieldsV1"]["f:spec"]["f:taints"].is_object());
+                of_taints.filter_map(|it| timestamp_at(it, "/time")).max()
+            })
         }
         _ => None,
     }
@@ -284,5 +293,24 @@ impl Record for IssuanceStep {
                 .or(state)
                 .map_or(ready.message, Redacted::new),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn karpenters_taint_is_a_drain() {
+        let (tainted, deleted) = (Timestamp(60_000), Timestamp(120_000));
+        let write = json!({"time": tainted.to_rfc3339(), "fieldsV1": {"f:spec": {"f:taints": {}}}});
+        let mut node = json!({"metadata": {"managedFields": [write]},
+            "spec": {"taints": [{"key": "karpenter.sh/unregistered"}]}});
+        assert_eq!(Node::read(&node).draining_since, None);
+        node["spec"]["taints"][0]["key"] = "karpenter.sh/disrupted".into();
+        assert_eq!(Node::read(&node).draining_since, Some(tainted));
+        node["metadata"]["deletionTimestamp"] = deleted.to_rfc3339().into();
+        assert_eq!(Node::read(&node).draining_since, Some(deleted));
     }
 }
