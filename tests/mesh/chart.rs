@@ -389,7 +389,7 @@ fn a_joined_cluster_links_to_the_hubs_dashboard() {
 
 #[test]
 #[ignore = "needs helm"]
-fn only_the_history_of_the_observer_keeps_a_node() {
+fn no_empty_dir_keeps_a_node() {
     let mut kept = Vec::new();
     for object in render(&[EVERYTHING, &["--set=observer.storage="]].concat()) {
         let pod = &object["spec"]["template"];
@@ -406,7 +406,7 @@ fn only_the_history_of_the_observer_keeps_a_node() {
             }
         }
     }
-    assert_eq!(kept, [json!(["observer", "data"])]);
+    assert!(kept.is_empty(), "{kept:?}");
 }
 
 #[test]

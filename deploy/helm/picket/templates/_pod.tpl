@@ -10,10 +10,10 @@
 {{- $parts := include (ternary "picket.natsParts" "picket.picketParts" $isNats) . | fromYaml -}}
 {{- with $parts.Error }}{{ fail . }}{{ end -}}
 {{- $image := ternary $.Values.nats.image $.Values.image $isNats -}}
-{{- /* The Cluster Autoscaler keeps a node for each emptyDir that is not listed. The observer's has its history. */}}
+{{- /* The Cluster Autoscaler keeps a node for each emptyDir that is not listed. What must outlast a pod is on a claim. */}}
 {{- $disposable := list -}}
 {{- range $volume, $at := $parts.mounts }}
-{{- if and (hasKey $at "emptyDir") (not (and (eq $name "observer") (eq $volume "data"))) }}{{ $disposable = append $disposable $volume }}{{ end }}
+{{- if hasKey $at "emptyDir" }}{{ $disposable = append $disposable $volume }}{{ end }}
 {{- end }}
 {{- $annotations := merge (dict "checksum/config" $parts.checksum) $own.annotations -}}
 {{- with $disposable }}{{ $annotations = merge $annotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" (join "," .)) }}{{ end -}}
