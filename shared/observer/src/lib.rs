@@ -33,6 +33,7 @@ mod settings;
 mod suffering;
 mod suggestions;
 mod triggers;
+mod unclear;
 mod unused_routes;
 mod watching;
 
@@ -118,6 +119,7 @@ pub struct Observer<B, C, R> {
     /// The watched actions that were already graded `Recovered` or `NoEffect`. The observer still
     /// looks for harm until their monitoring window ends.
     settled: BTreeSet<EntryId>,
+    unclear: unclear::UnclearActions,
     /// The pods of each action's target when the action was permitted.
     pods_at_permit: BTreeMap<EntryId, (Timestamp, WorkloadPods)>,
     /// When the last successful read of the cluster began.
@@ -197,6 +199,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             has_read_ledger: false,
             watches: BTreeMap::new(),
             settled: BTreeSet::new(),
+            unclear: unclear::UnclearActions::default(),
             pods_at_permit: BTreeMap::new(),
             pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),

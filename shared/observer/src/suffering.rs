@@ -2,12 +2,14 @@
 //! from the observer's own measurements.
 
 use super::Observer;
-use crate::grading::{ApiHealth, Sufferers, WatchedAction};
+use crate::grading::{ApiHealth, Outages, Sufferers, WatchedAction};
 use crate::watching::{CALLERS_MAX, current_service_health};
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::change::ObjectChange;
+use picket_core::cluster_problem::Impact;
 use picket_core::ids::ServiceId;
+use picket_core::ports::{Bus, ClusterReader, Coordinator};
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +48,7 @@ fn linked_by_hints<'a>(
     linked
 }
 
-impl<B, C, R> Observer<B, C, R> {
+impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub(super) fn hinted_callees(&self, of: &ServiceId) -> Option<&BTreeSet<ServiceId>> {
         Some(&self.published.readings(of)?.wiring.as_ref()?.hinted_callees)
     }
@@ -80,7 +82,16 @@ impl<B, C, R> Observer<B, C, R> {
                     || (health.is_reporting() && health.suffers(&health)))
         };
         let has_target = before.target.suffers(&before.target);
-        let has_broken_pods = watch.were_pods_broken()
+        // The symptoms are those of the whole incident, also those that have ended.
+        let mut problems = self.listed_problems.iter().flatten();
+        let is_cut_off = before.target.active.contains(&Symptom::ReplicasUnavailable)
+            || problems.any(|problem| {
+                problem.workload == *target && problem.impact == Impact::Down && !problem.has_ended
+            });
+        let have_pods_recovered = before.has_sound_pods()
+            && !is_cut_off
+            && self.outages_around(target, watch) == Outages::default();
+        let has_broken_pods = (watch.were_pods_broken() && !have_pods_recovered)
             || matches!(before.api, ApiHealth::Problem(_))
             || before
                 .pods

@@ -48,30 +48,34 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 why: format!("{why}. To take the change back, revert {url}"),
             };
         }
-        let writes = self
-            .published
-            .readings(service)
-            .map(|readings| &readings.last_writes);
-        let by = writes.and_then(|last| match watch.kind {
-            RemediationKind::Scale => last.replicas_by.as_deref(),
-            _ => last.template_by.as_deref(),
-        });
-        match (&grade, &watch.written, by) {
-            (Outcome::Recovered { .. }, ..) => grade,
-            (_, Some(written), Some(by))
-                if by != "picket" && self.reader.shows(written).await == Ok(false) =>
-            {
-                let advice = if is_delivery_controller(by) {
-                    ": make it in git"
-                } else {
-                    ""
-                };
-                Outcome::Inconclusive {
-                    why: format!("{by} overwrote the change before it could work{advice}"),
-                }
-            }
-            _ => grade,
+        if matches!(grade, Outcome::Recovered { .. }) {
+            return grade;
         }
+        self.grade_if_overwritten(service, watch)
+            .await
+            .unwrap_or(grade)
+    }
+
+    async fn grade_if_overwritten(
+        &self,
+        service: &ServiceId,
+        watch: &WatchedAction,
+    ) -> Option<Outcome> {
+        let writes = &self.published.readings(service)?.last_writes;
+        let by = match watch.kind {
+            RemediationKind::Scale => writes.replicas_by.as_deref()?,
+            _ => writes.template_by.as_deref()?,
+        };
+        if by == "picket" || self.reader.shows(watch.written.as_ref()?).await != Ok(false) {
+            return None;
+        }
+        let advice = if is_delivery_controller(by) {
+            ": make it in git"
+        } else {
+            ""
+        };
+        let why = format!("{by} overwrote the change before it could work{advice}");
+        Some(Outcome::Inconclusive { why })
     }
 
     /// Returns the service's pods as last read, with the time of that read. The readers of clouds
@@ -222,8 +226,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                     self.explain(service, watch, grade).await
                 };
                 self.grades.push((id.clone(), grade));
+            } else if !is_settled && self.pods_read_at == now && watch.is_rolling_out() {
+                // The rollout of an overwritten change would hold its budget until the window ends.
+                let grade = self.grade_if_overwritten(service, watch).await;
+                self.grades.extend(grade.map(|grade| (id.clone(), grade)));
             }
         }
+        self.close_unclear_actions(seen);
         for (id, outcome) in &self.grades {
             let is_good = matches!(
                 outcome,
@@ -251,6 +260,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.foreign_changes.apply_entry(&entry);
         self.track_suspect(&entry);
+        self.unclear.follow(&entry);
         self.revision_health.note_rollback(&entry, &self.published);
         self.pending_watches.retain(|known| known.id != entry.id);
         let is_settled = entry.state == EntryState::Settled
@@ -297,7 +307,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let revert_for = revert.map(|one| self.failures.explained_by(service, &one.digest()));
             // The graph may lack a caller whose calls have never arrived.
             let failing = revert_for.iter().flatten().filter(|of| *of != service);
-            let before = HealthSample {
+            let mut before = HealthSample {
                 target: health(service),
                 callers: watched_callers(&self.graph, service)
                     .into_iter()
@@ -314,10 +324,20 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 has_lost_metrics: self.detector.has_lost_metrics_of(service),
                 quiet_needed_ms: self.published.quiet_needed_ms(service),
                 usual_start_ms: self.detector.usual_start_ms(service),
-                is_amid_shared_fault: false,
+                is_amid_shared_fault: (self.problems)
+                    .is_amid_shared_fault(service, &self.detector.nodes_of(service)),
                 api: self.api_health(revert_for.as_ref(), true),
                 outages: Outages::default(),
             };
+            // The write precedes the watch, and may already have taken pods away.
+            let is_older = |anomaly: &Anomaly| {
+                (anomaly.symptom, &anomaly.service) == (Symptom::ReplicasUnavailable, service)
+                    && before.pods.is_none_or(|(at, _)| anomaly.onset <= at)
+            };
+            if before.has_sound_pods() && !self.active.iter().any(is_older) {
+                let active = &mut before.target.active;
+                active.retain(|symptom| *symptom != Symptom::ReplicasUnavailable);
+            }
             let kind = match revert {
                 Some(revert) if revert.needs_restart => RemediationKind::RolloutRestart,
                 Some(revert) if revert.is_of_autoscaler() => RemediationKind::SetReplicaBounds,
@@ -341,6 +361,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             if watch.is_repair() {
                 self.find_sufferers(service, &mut watch);
             }
+            watch.before.outages = self.outages_around(service, &watch);
             watch.trigger = self.trigger_to_end(entry, &watch);
             self.watches
                 .insert(entry.id.clone(), (service.clone(), watch));
@@ -349,8 +370,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     pub(super) async fn send_grades(&mut self, epoch: u64) -> PortResult<()> {
         while let Some((entry, outcome)) = self.grades.first().cloned() {
-            let is_late =
-                self.settled.contains(&entry) && matches!(outcome, Outcome::Regressed { .. });
+            let is_late = self.unclear.contains(&entry)
+                || (self.settled.contains(&entry) && matches!(outcome, Outcome::Regressed { .. }));
             let late = if is_late {
                 format!("-{}", self.seq)
             } else {
@@ -417,7 +438,7 @@ fn blames_only_unrelated_services(
 }
 
 /// Returns the callers that are watched together with the service.
-fn watched_callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
+pub(super) fn watched_callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
     graph
         .callers(service)
         .into_iter()

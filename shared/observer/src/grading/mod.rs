@@ -5,6 +5,7 @@
 //! gives a yes or a no, and a sequential test decides when there are enough samples.
 
 pub(crate) mod breach;
+mod damage;
 mod isolation;
 mod outage;
 mod revert;
@@ -108,7 +109,11 @@ impl WatchedAction {
     #[must_use]
     pub fn grade(&self, now: Timestamp, window_ms: i64) -> Option<Outcome> {
         let measured = match self.grade_by_health(now, window_ms) {
-            good @ Some(Outcome::Recovered { .. }) => self.doubt_recovery().or(good),
+            good @ Some(Outcome::Recovered { .. }) => self
+                .doubt_recovery()
+                .or_else(|| self.doubt_end_of_delay())
+                .or(good),
+            useless @ Some(Outcome::NoEffect { .. }) => self.grade_lost_pods().or(useless),
             other => other,
         };
         let measured = match measured {

@@ -168,7 +168,7 @@ impl WatchedAction {
     pub(super) fn grade_stall(&self, stalled_ms: i64, window_ms: i64) -> Option<Outcome> {
         let (before, now) = (self.pods_before(), self.pod_readings().next_back());
         let now = now.map(|(_, pods)| pods);
-        let has_lost_pods = !self.were_pods_broken()
+        let has_lost_pods = (!self.were_pods_broken() || self.has_stopped_target())
             && before.zip(now).is_some_and(|(before, now)| {
                 before.lacking() == 0 && now.ready() < before.ready().min(now.desired)
             });

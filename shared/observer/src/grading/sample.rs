@@ -60,7 +60,6 @@ pub struct HealthSample {
     pub is_amid_shared_fault: bool,
     /// Known only for a revert.
     pub api: ApiHealth,
-    /// Known only after the action.
     pub outages: Outages,
 }
 

@@ -52,7 +52,7 @@ impl WatchedAction {
     }
 
     /// Returns each sufferer's health before the action and in a sample. The target has no name.
-    fn suffering<'a>(
+    pub(super) fn suffering<'a>(
         &'a self,
         now: &'a HealthSample,
     ) -> impl Iterator<Item = (Option<&'a ServiceId>, &'a ServiceHealth, &'a ServiceHealth)> {

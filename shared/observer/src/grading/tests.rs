@@ -1,5 +1,6 @@
 //! Tests the grades of actions with given samples.
 
+mod damage;
 mod reverts;
 mod rollouts;
 mod sufferers;

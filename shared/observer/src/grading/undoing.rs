@@ -72,7 +72,9 @@ impl WatchedAction {
         // The undo of a preventive action brings no fault back, whatever has caused the harm.
         let now = self.after.last().filter(|_| !self.is_preventive())?;
         let dependency = now.outages.dependency.as_ref()?;
-        Some(format!("its dependency {dependency} is down"))
+        // The earlier pods kept running through the same outage.
+        let is_own_doing = self.has_stopped_target() && before.outages.dependency.is_some();
+        (!is_own_doing).then(|| format!("its dependency {dependency} is down"))
     }
 }
 

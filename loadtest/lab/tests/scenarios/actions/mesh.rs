@@ -181,6 +181,18 @@ impl TestMesh {
         store.create(object).unwrap();
     }
 
+    /// Writes the object's original `spec` over whatever it has now, as its operator would.
+    pub fn restore_spec(&self, object: &Value, manager: &str) {
+        let key = ObjectKey::from_object(object).unwrap();
+        let owned = json!([{"manager": manager, "fieldsV1": {"f:spec": {"f:template": {}}}}]);
+        let store = &mut self.cluster.lock().unwrap().store;
+        let restore = |stored: &mut Value| {
+            stored["spec"] = object["spec"].clone();
+            stored["metadata"]["managedFields"] = owned;
+        };
+        store.update(&key, restore).unwrap();
+    }
+
     /// Gives an object the status that it has in `object`.
     pub fn set_status(&self, object: &Value) {
         let key = ObjectKey::from_object(object).unwrap();

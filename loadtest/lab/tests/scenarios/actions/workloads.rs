@@ -149,6 +149,32 @@ async fn stateful_set_is_changed_after_approval_and_can_be_restored() {
 }
 
 #[tokio::test]
+async fn overwritten_action_frees_its_budget_at_once_and_closes_with_its_fault() {
+    let mut invoices = InvoicesFixture::start("Deployment", Phase::Assist).await;
+    invoices.run_out_of_memory(40).await;
+    invoices.mesh.approve_first_entry().await;
+    invoices.run_out_of_memory(20).await;
+    assert!(invoices.mesh.first_entry().await.holds_budget());
+
+    invoices.mesh.restore_spec(&invoices.workload, "billing");
+    invoices.run_out_of_memory(20).await;
+    let entry = invoices.mesh.first_entry().await;
+    assert!(!entry.holds_budget(), "{entry:?}");
+    assert_contains(entry.outcome.unwrap().why(), "billing overwrote");
+
+    invoices.workload["status"]["observedGeneration"] = json!(100);
+    invoices.mesh.set_status(&invoices.workload);
+    invoices.run_out_of_memory(300).await;
+    assert!(invoices.mesh.first_entry().await.paging);
+    invoices.run_healthy(1200).await;
+    let entry = invoices.mesh.first_entry().await;
+    assert_eq!(
+        (entry.state, entry.paging, entry.helped()),
+        (EntryState::Settled, false, None)
+    );
+}
+
+#[tokio::test]
 async fn proposal_warns_that_helm_would_revert_it() {
     let annotations = json!({"meta.helm.sh/release-name": "finance"});
     let mut invoices =

@@ -197,3 +197,29 @@ fn repair_is_not_undone_for_the_outage_of_a_dependency() {
         assert_eq!(grade.as_str(), expected);
     }
 }
+
+#[test]
+fn action_that_turns_a_partial_outage_into_a_total_one_has_regressed() {
+    let down = Outages {
+        dependency: Some(service("search")),
+        nearby: None,
+    };
+    for (outages_before, now, expected) in [
+        (down.clone(), crashing(0, 10), "regressed"),
+        (down.clone(), pods(0), "regressed"),
+        // The old pods might not have outlasted this outage either.
+        (Outages::default(), crashing(0, 10), "inconclusive"),
+    ] {
+        let before = HealthSample {
+            outages: outages_before,
+            ..sample(report(0, 0, 0.4), pods(1))
+        };
+        // The symptom is that of the dependency.
+        let watch = rollback(Symptom::ReplicasUnavailable, before);
+        let grade = first_grade(watch, |at_s| HealthSample {
+            outages: down.clone(),
+            ..sample(report(at_s, at_s, 1.0), now)
+        });
+        assert_eq!(grade.as_str(), expected, "{grade:?}");
+    }
+}
