@@ -4,7 +4,11 @@
 use super::{reader, workload};
 use crate::client::objects::Kind;
 use crate::write::stamp;
-use serde_json::Value;
+use picket_core::action::Digest;
+use picket_core::kinds::rollback::without_marks;
+use picket_core::revisions::is_replaced_by_rollback;
+use picket_core::time::Timestamp;
+use serde_json::{Value, json};
 
 const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// The annotation with the time of a restart, written by `kubectl rollout restart` and by Picket.
@@ -95,19 +99,22 @@ pub(crate) fn template_to_restore(revision: &Value) -> Option<Value> {
     Some(template)
 }
 
-/// Returns whether a rollback has replaced this revision with an older one. The older `ReplicaSet`
-/// was created earlier but has a higher revision number since the rollback.
+/// Returns whether a rollback has replaced this revision with an older one.
 pub(crate) fn was_rolled_back(sets: &[Value], workload: &Value, revision: i64) -> bool {
     let created =
-        |set: &Value| reader::text_at(set, "/metadata/creationTimestamp").map(ToOwned::to_owned);
-    let Some(made) = find_revision(workload, sets, revision).and_then(created) else {
-        return false;
-    };
+        |set: &Value| Timestamp::parse(reader::text_at(set, "/metadata/creationTimestamp")?);
     let own = sets.iter().filter(|set| reader::is_owned_by(set, workload));
-    // The times are RFC 3339 in UTC with equal length, so they can be compared as text.
-    own.filter(|set| revision_number(set) > Some(revision))
-        .filter_map(created)
-        .any(|other| other < made)
+    let all = own.filter_map(|set| Some((revision_number(set)?, created(set))));
+    let made = find_revision(workload, sets, revision).and_then(created);
+    is_replaced_by_rollback((revision, made), all)
+}
+
+/// Returns what the observer keeps as a revision's `spec`: digests of its template with and without
+/// the marks of a release. The templates would take more memory than all other objects.
+pub(crate) fn digests(revision: &Value) -> Option<Value> {
+    let template = normalize_template(stored_template(revision)?);
+    let digest = |template: &Value| Digest::of(template.to_string().as_bytes()).0;
+    Some(json!({"template": digest(&template), "unmarked": digest(&without_marks(&template))}))
 }
 
 /// Returns whether two templates are equal apart from restarts.
@@ -123,7 +130,8 @@ pub(crate) fn normalize_template(template: &Value) -> Value {
         ("/metadata/labels", TEMPLATE_HASH_LABEL),
     ] {
         if let Some(Value::Object(entries)) = template.pointer_mut(pointer) {
-            entries.remove(key);
+            // The order of the other keys is part of the digest.
+            entries.shift_remove(key);
         }
     }
     without_empty_values(template)
@@ -175,7 +183,6 @@ pub(crate) fn current_and_previous_distinct_revision(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     fn replica_set(revision: i64, image: &str, restarted: Option<&str>) -> Value {
         let mut template = json!({"metadata": {"labels": {"app": "cart", TEMPLATE_HASH_LABEL: revision.to_string()}}, "spec": {"containers": [{"image": image}]}});
@@ -199,6 +206,17 @@ mod tests {
         let sets = [made(1, 1), made(4, 2), made(3, 3)];
         assert!(was_rolled_back(&sets, &deployment, 3));
         assert!(!was_rolled_back(&sets, &deployment, 1) && !was_rolled_back(&sets, &deployment, 9));
+    }
+
+    #[test]
+    fn restart_keeps_the_digest_of_a_template_with_other_annotations() {
+        let of = |annotations: Value| {
+            digests(&json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}))
+        };
+        assert_eq!(
+            of(json!({RESTARTED_AT_ANNOTATION: "today", "x.io/a": "1", "x.io/b": "2"})),
+            of(json!({"x.io/a": "1", "x.io/b": "2"}))
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Rules that apply only to StatefulSets (Kubernetes documentation, "StatefulSets").
+//! Where StatefulSets and Argo Rollouts treat their pods differently from Deployments.
 
 use super::namespace::PodSummary;
 use super::reader::text_at;
@@ -6,24 +6,31 @@ use super::{strategy, workload};
 use crate::client::objects::Kind;
 use serde_json::Value;
 
-/// Returns whether one unready pod blocks the rollout. The controller then does not replace any
-/// pod, including the unready one.
-pub(crate) fn waits_for_ready_pods(set: &Value) -> bool {
-    workload::kind(set) == Kind::StatefulSet
-        && text_at(set, "/spec/podManagementPolicy") != Some("Parallel")
+/// Returns how many pods must be ready before the controller replaces any, even an unready one.
+/// `None` if it does not wait for them.
+pub(crate) fn ready_pods_needed(workload: &Value) -> Option<u32> {
+    match workload::kind(workload) {
+        Kind::StatefulSet => {
+            (text_at(workload, "/spec/podManagementPolicy") != Some("Parallel")).then_some(u32::MAX)
+        }
+        // Unready pods use up `maxUnavailable` (argoproj/argo-rollouts, rollout/restart.go).
+        Kind::Rollout => Some(strategy::min_ready_during_rollout(workload)? + 1),
+        _ => None,
+    }
 }
 
 /// Returns the pod that the controller waits for: the first one that is not ready.
 pub(crate) fn blocking_pod<'a>(
-    set: &Value,
+    workload: &Value,
     pods: impl Iterator<Item = &'a PodSummary>,
 ) -> Option<&'a str> {
-    if !waits_for_ready_pods(set) {
-        return None;
-    }
-    pods.filter(|pod| pod.is_live && !pod.is_ready)
-        .map(|pod| &*pod.name)
+    let needed = ready_pods_needed(workload)?;
+    let (ready, unready): (Vec<_>, Vec<_>) =
+        pods.filter(|pod| pod.is_live).partition(|pod| pod.is_ready);
+    let names = unready.into_iter().map(|pod| &*pod.name);
+    names
         .min_by_key(|name| (name.len(), *name))
+        .filter(|_| ready.len() < needed as usize)
 }
 
 /// Returns whether the change removes pods together with their volumes.

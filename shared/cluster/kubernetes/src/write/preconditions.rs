@@ -9,7 +9,7 @@ use crate::read::{
 use picket_core::action::{Action, Remediation};
 use picket_core::kinds::{container_pointer, volume::STORAGE_POINTER};
 use picket_core::ports::{PortError, PortResult};
-use picket_core::precondition::{GROWTH_FACTOR_MAX, Precondition};
+use picket_core::precondition::{GROWTH_FACTOR_MAX, Precondition, largest_step};
 use picket_core::quantity;
 use picket_core::workload::describe_blocking_pod;
 use serde_json::Value;
@@ -80,14 +80,25 @@ async fn blocking_pod<O: VersionedStore>(
     target: &Value,
 ) -> PortResult<Option<String>> {
     let repairs_template = matches!(action.remediation, Remediation::SetMemoryLimit { .. });
-    if repairs_template || !stateful::waits_for_ready_pods(target) {
+    if repairs_template || stateful::ready_pods_needed(target).is_none() {
         return Ok(None);
     }
     let namespace = &action.service.namespace;
     let pods = list_related(objects, Kind::Pod, namespace).await?;
+    // The pods of an Argo Rollout belong to its ReplicaSets.
+    let mut sets = Vec::new();
+    if workload::kind(target) == Kind::Rollout {
+        sets = list_related(objects, Kind::ReplicaSet, namespace).await?;
+        sets.retain(|set| reader::is_owned_by(set, target));
+    }
     let own: Vec<PodSummary> = pods
         .iter()
-        .filter(|pod| reader::is_owned_by(pod, target))
+        .filter(|pod| {
+            reader::is_owned_by(pod, target)
+                || sets
+                    .iter()
+                    .any(|set| revisions::is_revision_of_pod(set, pod))
+        })
         .map(PodSummary::from_json)
         .collect();
     Ok(stateful::blocking_pod(target, own.iter()).map(|pod| describe_blocking_pod(namespace, pod)))
@@ -96,7 +107,7 @@ async fn blocking_pod<O: VersionedStore>(
 /// Describes the first value that would grow by more than the allowed factor. A value that is not
 /// set yet is not checked.
 fn describe_excessive_growth(action: &Action, target: &Value, planned: &Value) -> Option<String> {
-    let is_leap = |(old, new): (f64, f64)| new > old * GROWTH_FACTOR_MAX;
+    let is_leap = |(old, new): (f64, f64)| new > largest_step(old);
     let leaps_at = |pointer: &str| {
         let amount = |object: &Value| quantity::parse_json_field(object.pointer(pointer)?);
         amount(target).zip(amount(planned)).is_some_and(is_leap)

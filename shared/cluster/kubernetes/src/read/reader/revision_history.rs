@@ -29,7 +29,16 @@ pub(super) fn build_history(
     {
         found.clear();
     }
+    let unmarked = |revision: &Revision| {
+        let is_it = |set: &&&Value| revisions::revision_number(set) == Some(revision.number);
+        text_at(sets.iter().find(is_it)?, "/spec/unmarked")
+    };
+    let current = found.first().and_then(unmarked);
+    let alike = found.iter().filter(|revision| {
+        revision.template != found[0].template && current.is_some() && unmarked(revision) == current
+    });
     RevisionHistory {
+        differ_in_marks: alike.map(|revision| revision.number).collect(),
         revisions: found,
         is_from_chart: label(workload, "app.kubernetes.io/managed-by") == Some("Helm")
             || stamp::annotation_value(workload, "meta.helm.sh/release-name").is_some(),
@@ -72,6 +81,19 @@ mod tests {
             let history = build_history(&workload, &[], &[]);
             assert_eq!(history.deletes_old_revisions, deletes);
         }
+    }
+
+    #[test]
+    fn finds_the_revisions_that_differ_only_in_marks() {
+        let releases = [(1, "api:1", "a"), (2, "api:2", "a"), (3, "api:2", "b")];
+        let sets = releases.map(|(number, image, checksum)| {
+            let template = json!({"metadata": {"annotations": {"checksum/config": checksum}},
+                "spec": {"containers": [{"image": image}]}});
+            let spec = revisions::digests(&json!({"spec": {"template": template}}));
+            json!({"metadata": {"name": "api"}, "revision": number, "spec": spec})
+        });
+        let history = build_history(&json!({"revision": 3}), &sets.each_ref(), &[]);
+        assert_eq!(history.differ_in_marks, [2]);
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
         .await;
         quarantine_selects_its_pods(&with_workload(make().await, kind), kind).await;
     }
+    unready_pods_block_a_rollouts_restart(&with_workload(make().await, Kind::Rollout)).await;
     undo_does_not_delete_volumes(&with_workload(make().await, Kind::StatefulSet)).await;
     detects_rewritten_pods(
         &with_workload(make().await, Kind::StatefulSet),
@@ -160,6 +161,30 @@ async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
         .await
         .unwrap();
     assert_eq!(spec(), lifted_policy_spec());
+}
+
+async fn unready_pods_block_a_rollouts_restart<W: TestCluster>(world: &W) {
+    let set = owned_metadata(world, Kind::Rollout, "cart-5f", "5f");
+    world.put_external(json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": set}));
+    for (name, ready) in [("a", "True"), ("b", "False"), ("c", "True")] {
+        world.put_external(json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": format!("cart-5f-{name}"), "namespace": "shop",
+                "ownerReferences": [{"kind": "ReplicaSet", "name": "cart-5f"}]},
+            "status": {"conditions": [{"type": "Ready", "status": ready}]},
+        }));
+    }
+    let restart = action_on_workload_kind(Kind::Rollout, Remediation::RolloutRestart);
+    for (max_unavailable, is_blocked) in [(1, true), (2, false)] {
+        let at = Kind::Rollout.object_ref("shop", "cart");
+        let mut rollout = world.read(&at).unwrap();
+        rollout["spec"]["strategy"] = json!({"canary": {"maxUnavailable": max_unavailable}});
+        rollout["status"]["observedGeneration"] = json!(100);
+        world.put_external(rollout);
+        let refusal = executor(world).prepare(&restart).await.err();
+        let names_pod = refusal.map(|why| why.to_string().contains("delete pod cart-5f-b"));
+        assert_eq!(names_pod, is_blocked.then_some(true));
+    }
 }
 
 async fn undo_does_not_delete_volumes<W: TestCluster>(world: &W) {
