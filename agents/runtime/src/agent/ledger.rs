@@ -42,6 +42,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 release: None,
             });
         }
+        // A write that never landed has changed nothing, so nothing waits for its result.
+        for entry in entries.iter().filter(|e| e.state == EntryState::Failed) {
+            let action = entry.work.action();
+            let mut acts = self.acts.iter();
+            let own = acts.rposition(|act| act.what == action.sentence());
+            if let Some(index) = own {
+                self.acts.remove(index);
+            }
+        }
         self.acts
             .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
         entries.iter().for_each(|entry| self.denials.record(entry));
@@ -239,15 +248,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let Some(entry) = &case.entry else {
             return Ok(());
         };
+        let is_waiting =
+            case.queued_entry().is_some() || case.has_pull_request || case.is_offer_open();
         let command = match case.reason_to_withdraw() {
             Some(why) => Command::Withdraw {
                 entry: entry.clone(),
                 actuator_epoch: 0,
                 why,
             },
-            None if !case.is_open() && (case.queued_entry().is_some() || case.has_pull_request) => {
-                withdrawal(entry, &case.incident.service)
-            }
+            None if !case.is_open() && is_waiting => withdrawal(entry, &case.incident.service),
             None => return Ok(()),
         };
         self.update_entry(entry, command, now).await

@@ -48,3 +48,27 @@ fn guess_stays_an_offer_and_names_its_cause_once_carried_out() {
     assert_eq!(shown.verdict, verdict);
     assert_eq!(shown.named_cause().unwrap().0, Cause::LoadSurge);
 }
+
+#[test]
+fn undone_action_is_not_reported_as_merely_useless() {
+    let mut entry = withdrawn_entry(LimitRule::NotNeeded, Some("kim"));
+    let why = "60 % of requests fail".to_owned();
+    entry.state = EntryState::RolledBack;
+    entry.outcome = Some(Outcome::Regressed { why: why.clone() });
+    let action = entry.work.action();
+    let diagnosis = Diagnosis {
+        verdict: Verdict::Cause {
+            cause: Cause::LoadSurge,
+            service: action.service.clone(),
+            action: Some(action.clone()),
+        },
+        ..abstaining_diagnosis(Abstention::Stale)
+    };
+    let mut case = sample_case();
+    case.apply_ledger_entry(&entry, Timestamp(60_000), 3);
+    let step = case.next_step(&diagnosis, CAUSES);
+    assert!(matches!(step, NextStep::Exhausted(_)));
+    case.record_diagnosis(diagnosis, &step, Timestamp(65_000));
+    let undone = CaseDecision::Reached(EntryState::RolledBack, Some(why));
+    assert_eq!(case.decision, Some(undone));
+}
