@@ -17,7 +17,11 @@ picket_core::regexes! {
     /// In a trace of Go, the function stands on the line before.
     GO_PLACE = r"^\t\S+\.(?:go|s):\d+";
     /// Without a word of failure, these end a program just as well.
-    COMPLAINT = r"(?i)\b(?:not (?:set|found|defined)|must|missing|required|invalid|unknown|unbound)\b";
+    COMPLAINT = r"(?i)\b(?:not (?:set|found|defined)|must|missing|required|invalid|unknown|unbound"
+        r"|bad|wrong|corrupt(?:ed)?|illegal|unsupported|incompatible|unrecogni[sz]ed|aborting)\b";
+    /// A program that goes on with its start has survived the errors before.
+    PROGRESS = r"(?i)\b(?:starting|started|loading|loaded|initiali[sz](?:ed|ing)|listening|ready)\b";
+    FAREWELL = r"(?i)shut ?(?:ting )?down|stop|clos(?:e|ing)|exit|terminat|clean|destroy|not ready";
     KEY_BOUNDARY = r"-----(BEGIN|END) [A-Z\d ]*PRIVATE KEY";
 }
 
@@ -40,7 +44,12 @@ pub fn termination_message(text: &str) -> Redacted {
         return Redacted::new(text);
     }
     let messages = messages_of(text);
-    let chosen = messages.get(last_error(&messages).unwrap_or(0));
+    let chosen = match (last_error(&messages), messages.first()) {
+        (Some(error), _) => messages.get(error),
+        // The program has survived what it began with.
+        (None, Some(first)) if first.level != Level::Info => messages.last(),
+        (None, first) => first,
+    };
     chosen.map_or_else(|| Redacted::new(text), one_line)
 }
 
@@ -61,17 +70,35 @@ fn messages_of(log: &str) -> Vec<Message> {
             is_in_key = &boundary[1] == "BEGIN" && text.trim_end().ends_with("-----");
         }
     }
+    let last_line = lines
+        .iter()
+        .copied()
+        .rfind(|(_, text)| !text.trim().is_empty());
     let mut messages = join_lines(lines);
     messages.retain(|message| !message.text.is_empty());
+    // A warning takes the lines after it for its rest, but no program ends because of a warning.
+    if let Some(warning) = messages.last().filter(|last| last.level == Level::Warning) {
+        let mut own = join_lines(last_line.filter(|(_, text)| !text.starts_with([' ', '\t'])));
+        own.retain(|line| !line.text.is_empty() && !warning.text.contains(&line.text));
+        messages.extend(own);
+    }
     messages
 }
 
 fn last_error(messages: &[Message]) -> Option<usize> {
     let end = messages.last()?.at;
-    messages.iter().rposition(|message| {
+    let error = messages.iter().rposition(|message| {
+        let is_complaint = message.level == Level::Info && COMPLAINT.is_match(&message.text);
         end.since_ms(message.at) <= SHUTDOWN_MS_MAX
-            && (message.level == Level::Error || COMPLAINT.is_match(&message.text))
-    })
+            && (message.level == Level::Error || is_complaint)
+    })?;
+    // The last message may be a fatal one that has none of the known words.
+    let between = messages
+        .get(error + 1..messages.len() - 1)
+        .unwrap_or_default();
+    let goes_on =
+        |later: &Message| PROGRESS.is_match(&later.text) && !FAREWELL.is_match(&later.text);
+    (!between.iter().any(goes_on)).then_some(error)
 }
 
 fn one_line(message: &Message) -> Redacted {
@@ -98,6 +125,20 @@ mod tests {
         let log = "2027-01-04T03:00:00Z ERROR no stock\n2027-01-04T03:00:11Z INFO loading\n";
         assert_eq!(last_messages(log), ["no stock", "loading"]);
         assert_eq!(last_messages(&log.replace(":11Z", ":09Z")), ["no stock"]);
+    }
+
+    #[test]
+    fn a_harmless_message_does_not_hide_the_fatal_one() {
+        let fatal = "The journal is from a newer server";
+        for before in [
+            "1:C 04 Jan 2027 09:41:00.123 # WARNING Memory overcommit must be enabled!\n\
+             1:M 04 Jan 2027 09:41:00.130 # ",
+            "Warning: the option legacy is invalid and ignored\n",
+            "ERROR cannot read the optional file\nINFO server initialized\n",
+        ] {
+            let log = format!("{before}{fatal}\n");
+            assert_eq!(*last_messages(&log).last().unwrap(), fatal);
+        }
     }
 
     #[test]

@@ -25,7 +25,12 @@ picket_core::regexes! {
     DECORATION = r"^(?:/[\w-]+\]|\])?(?:[\s:|*#-]+|<[\d.]+>|\d+#\d+: (?:\*\d+)?|\d+ ---|\[ *[^\]\s]*\])*";
     ACCESS = r#""[A-Z]{3,7} \S+(?: HTTP/[\d.]+)?" \d{1,3}\b|(?:-?\d+/){4}\+?\d+ -?\d+ |\| \d{3} \|"#
         r"|\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /\S* (?:HTTP/\S+ |- |-> |responded )?\d{3}(?: |$)"
-        r"|\b\d{3} (?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /|\bCompleted \d{3} .* in \d+ms";
+        r"|\b\d{3} (?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /|\bCompleted \d{3} .* in \d+ms"
+        r"|\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /.* \d{3} [A-Z][A-Za-z ]+ in [\d.]+ ?[mµ]?s\b";
+    /// A line that names a request, or a step of Rails in serving one.
+    REQUEST = r#"\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) "?/"#
+        r"|\bProcessing by \S+#\w+ as |\bRendered .* \(Duration: |\bParameters: \{";
+    DELAY = r"(?i)\b(?:slow|timeout|retry\w*)\b[ :]";
     WARNING = r"(?i)warning\b|\bdeprecated\b";
     HOST = r"^(?:[\w+]+://\S+|(?:[\w.-]+|\[[\da-fA-F:]+\]):\d{2,5}|[a-z\d-]+(?:\.[a-z\d-]+)+)$";
     LOGFMT = r"^[\w.@]+=(?:.* )?(?:level|lvl|msg|method)=|^(?:level|lvl|msg|method)=";
@@ -54,6 +59,15 @@ pub fn head(text: &str, bytes_max: usize) -> &str {
 
 pub fn is_access(text: &str) -> bool {
     ACCESS.is_match(text)
+}
+
+/// Returns true for a line that only notes a request, in whatever format. Paths and clients vary,
+/// so such lines would always look new.
+pub fn is_routine(text: &str, level: impl FnOnce() -> Level) -> bool {
+    REQUEST.is_match(text)
+        && level() == Level::Info
+        && !tells_of_failure(text)
+        && !DELAY.is_match(text)
 }
 
 fn level_named(name: &str) -> Level {
@@ -146,6 +160,9 @@ pub fn read_fields(line: &str) -> Option<(Level, Vec<String>)> {
         None if first("err error exception").is_some() => Level::Error,
         None => level_of_words(&message),
     };
+    if errors.is_empty() && is_routine(&message, || level) {
+        return Some((Level::Info, Vec::new()));
+    }
     for (key, value) in values(&fields, PLACE_KEYS).chain(values(&fields, "host")) {
         // These may also be a street or a person.
         let is_vague = matches!(

@@ -1,7 +1,7 @@
 //! Joins the lines of a log into messages. Of a stack trace, only the exception and its root cause
 //! remain.
 
-use super::line::{Level, head, is_access, read_fields, split_line};
+use super::line::{Level, head, is_access, is_routine, read_fields, split_line};
 use picket_core::redact::strip_colours;
 use picket_core::time::Timestamp;
 
@@ -83,7 +83,9 @@ pub(super) fn join_lines<'a>(
         }
         if let Some((level, texts)) = read_fields(&whole) {
             messages.push(Draft::of_fields(at, level, &texts).finish());
-        } else if is_access(line) && !EXCEPTION.is_match(line) {
+        } else if (is_access(line) || is_routine(line, || split_line(line).level))
+            && !EXCEPTION.is_match(line)
+        {
             // It may stand amid a trace, which goes to another stream.
             messages.push(Draft::of_fields(at, Level::Info, &[]).finish());
         } else if !open.as_mut().is_some_and(|draft| draft.absorb(at, line)) {

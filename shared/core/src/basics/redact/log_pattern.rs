@@ -1,10 +1,12 @@
 //! Turns a message into the pattern that may leave the cluster. Words, classes, hosts and codes
 //! stay, because runbooks are searched with them. Values go.
 
+use super::patterns::follows_version_label;
 use super::{mask_objects, mask_random_words, redact, tells_of_failure};
+use crate::shorten::shorten_middle;
 use regex::Captures;
 
-const PART_BYTES_MAX: usize = 300;
+const PART_BYTES_MAX: usize = 600;
 
 crate::regexes! {
     URL = r#"([A-Za-z][\w+.-]*://)(?:[^\s"]*@)?([\w.-]*(?::\d+)?)(?:[^\s"]*[^\s"'),:.\\])?"#;
@@ -66,7 +68,14 @@ fn mask_part(text: &str) -> String {
     });
     let text = SECRET_FLAG.replace_all(&text, "$1<value>");
     let text = ID.replace_all(&text, "<id>");
-    let text = IP.replace_all(&text, "<ip>");
+    let text = IP.replace_all(&text, |found: &Captures<'_>| {
+        let before = &text[..found.get(0).map_or(0, |address| address.start())];
+        if follows_version_label(before) {
+            "<n>"
+        } else {
+            "<ip>"
+        }
+    });
     let text = TIME.replace_all(&text, "<time>");
     let text = redact(&VERDICT.replace_all(&text, "$1 $2"));
     let text = PARAMETERS.replace_all(&text, "$1<value>");
@@ -87,13 +96,7 @@ fn mask_part(text: &str) -> String {
     let text = mask_numbers(&text);
     let text = Vec::from_iter(mask_random_words(&text).split_whitespace()).join(" ");
     let text = text.trim_end_matches([' ', '.', ':', '{']);
-    if text.len() <= PART_BYTES_MAX {
-        return text.to_owned();
-    }
-    // A wrapped error ends with its cause.
-    let end = text.floor_char_boundary(text.len() - PART_BYTES_MAX / 2);
-    let head = &text[..text.floor_char_boundary(PART_BYTES_MAX / 2)];
-    format!("{head}…{}", &text[end..])
+    shorten_middle(text, PART_BYTES_MAX)
 }
 
 fn mask_quoted(text: &str) -> String {

@@ -7,6 +7,19 @@ use regex::{Captures, Regex};
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
+crate::regexes! {
+    /// Four numbers after one of these are a version. After any other word they may be an address.
+    VERSION_LABEL = r#"(?i)(?:(?:\b|_)version["']?[ :=]{1,2}["']?|\b(?:rails|jruby) |\b(?:chrome|openresty)/"#
+        r"|/gems/[a-z_-]+-)$";
+}
+
+pub(super) fn follows_version_label(before: &str) -> bool {
+    /// Longer than any label. It bounds the work for a text with many addresses.
+    const LABEL_BYTES_MAX: usize = 64;
+    let start = before.len().saturating_sub(LABEL_BYTES_MAX);
+    VERSION_LABEL.is_match(&before[before.floor_char_boundary(start)..])
+}
+
 /// One kind of secret or personal data.
 pub(super) struct RedactionPattern {
     /// The name that appears in `[redacted: …]`.
@@ -17,7 +30,8 @@ pub(super) struct RedactionPattern {
 }
 
 impl RedactionPattern {
-    /// Replaces all matches. Text in the group `keep` is kept, and so is a match with `unless`.
+    /// Replaces all matches. Text in the group `keep` is kept, and so is a match with `unless`,
+    /// or with a `version` that follows its label.
     pub(super) fn apply<'a>(&self, text: &'a str, rules: Rules) -> Cow<'a, str> {
         let is_of_names = matches!(self.what, "address" | "e-mail");
         // Nearly no text matches, and a search for groups costs more.
@@ -29,7 +43,10 @@ impl RedactionPattern {
             let is_sentence = rules == Rules::Prose
                 && label
                     .is_some_and(|label| continues_sentence(label.as_str(), &text[label.end()..]));
-            if is_sentence || found.name("unless").is_some() || !(self.holds)(&found[0]) {
+            let numbers = found.name("version");
+            let is_version = numbers.is_some_and(|at| follows_version_label(&text[..at.start()]));
+            let is_exempt = is_sentence || is_version || found.name("unless").is_some();
+            if is_exempt || !(self.holds)(&found[0]) {
                 return found[0].to_owned();
             }
             let label = label.map_or("", |label| label.as_str());
@@ -136,7 +153,7 @@ pub(super) static FORMATS: LazyLock<Vec<RedactionPattern>> = LazyLock::new(|| {
         (
             "address",
             // The server that a program calls is not a person.
-            r"(?P<unless>dial tcp |ECONNREFUSED |ETIMEDOUT )?\b[0-9]{1,3}(?:\.[0-9]{1,3}){3}\b",
+            r"(?P<unless>dial tcp |ECONNREFUSED |ETIMEDOUT )?\b(?P<version>[0-9]{1,3}(?:\.[0-9]{1,3}){3})\b",
             is_public_address,
         ),
         (

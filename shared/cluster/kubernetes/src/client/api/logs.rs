@@ -27,7 +27,7 @@ impl ApiObjects {
         /// Enough to reach the error above a long stack trace.
         const LINES: u32 = 500;
         /// A trace has two errors, each with a class and a message.
-        const MESSAGE_BYTES_MAX: usize = 400;
+        const MESSAGE_BYTES_MAX: usize = 800;
         let query = format!("tailLines={LINES}&timestamps=true");
         let messages = last_messages(&self.log_tail(log, &query).await?);
         let shorten =
