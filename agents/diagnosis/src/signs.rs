@@ -28,7 +28,9 @@ pub use traffic::{
 use crate::intervals::window_for_reports_ms;
 pub use crate::reach::{callees_of, callers_of};
 use crate::words::summarise_anomaly;
-pub use crate::words::{describe_idle_time, describe_measured_and_usual, symptom_description};
+pub use crate::words::{
+    anomaly_description, describe_idle_time, describe_measured_and_usual, symptom_description,
+};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -265,7 +267,10 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         match self.earliest_anomaly_with_symptom(symptom) {
             Some(anomaly) => Observation {
                 summary: summarise_anomaly(anomaly),
-                ..self.observation_from_anomaly(anomaly, format!("{name}: {words}"))
+                ..self.observation_from_anomaly(
+                    anomaly,
+                    format!("{name}: {}", anomaly_description(anomaly)),
+                )
             },
             None => self.absent_observation(format!("{name} does not show: {words}")),
         }

@@ -1,6 +1,7 @@
 //! Describes symptoms and measured values in words.
 
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
+use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::harm::{BACKLOG_GROWING, BUDGET_BURNING, WORK_STOPPED};
 use std::borrow::Cow;
 
@@ -41,6 +42,15 @@ pub fn symptom_description(symptom: Symptom) -> Cow<'static, str> {
     })
 }
 
+/// Describes what an anomaly shows. Pods that no request reaches share a symptom with missing ones.
+#[must_use]
+pub fn anomaly_description(anomaly: &Anomaly) -> Cow<'static, str> {
+    if is_about_unreached_pods(anomaly) {
+        return "no request reaches it".into();
+    }
+    symptom_description(anomaly.symptom)
+}
+
 /// Describes how many days a service has had no requests. If that is too few to act on, it also
 /// gives the required number.
 #[must_use]
@@ -58,7 +68,7 @@ pub(crate) fn summarise_anomaly(anomaly: &Anomaly) -> String {
     /// The coordinator limits the length of a sentence.
     const SUMMARY_CHARS_MAX: usize = 120;
     if anomaly.symptom.is_built_in() {
-        describe_expiry(anomaly).unwrap_or_else(|| symptom_description(anomaly.symptom).into())
+        describe_expiry(anomaly).unwrap_or_else(|| anomaly_description(anomaly).into())
     } else {
         // The check that found the symptom has described it.
         anomaly.series.chars().take(SUMMARY_CHARS_MAX).collect()

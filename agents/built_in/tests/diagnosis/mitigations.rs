@@ -3,10 +3,11 @@
 use super::comparisons::{FAILING, TIMING_OUT, WELL, failing, offer, pod};
 use super::*;
 use picket_core::action::RemediationKind::{Rollback, RolloutRestart, Scale};
+use picket_core::decided::Question;
 use picket_core::harm::{Harm, Urgency, WORK_STOPPED};
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
 use picket_core::store_state::{StoreState, StoreTrouble};
-use picket_core::wiring::Wiring;
+use picket_core::wiring::{ClientJob, Wiring};
 
 const NO_DESCRIPTORS: &str = "OSError: [Errno 24] Too many open files";
 const READ_ONLY: &str = "cannot execute INSERT in a read-only transaction";
@@ -80,6 +81,24 @@ fn runbook_of_the_error_decides_between_an_offer_and_an_explanation() {
     );
     assert!(found.meaning.unwrap().contains("privilege"));
     assert!(found.check.is_some() && !found.rejected.is_empty());
+}
+
+#[test]
+fn an_error_that_has_ended_is_not_quoted() {
+    for (last_second, is_quoted) in [(795, true), (570, false)] {
+        let scene = broken()
+            .logging(NO_DESCRIPTORS)
+            .edit_clues("pricing", |clues| {
+                let error = &mut clues.logs.as_mut().unwrap().patterns[0];
+                error.first_at = timestamp_at_second(500);
+                error.last_at = timestamp_at_second(last_second);
+            });
+        let found = scene.diagnose().details.assessment.unwrap_or_default();
+        assert_eq!(
+            (found.error.is_some(), found.meaning.is_some()),
+            (is_quoted, is_quoted)
+        );
+    }
 }
 
 #[test]
@@ -220,5 +239,82 @@ fn silent_database_is_next_if_a_restart_does_not_refill_its_clients_pool() {
     assert_eq!(
         scene.after_useless_offer().remedy(),
         offer("db", RolloutRestart)
+    );
+}
+
+fn rules_of(scene: &IncidentScene, question: Question) -> Vec<String> {
+    let decided = scene.diagnose().details.decided.into_iter();
+    let own = decided.filter(|decided| decided.question == question);
+    own.map(|decided| decided.rule).collect()
+}
+
+#[test]
+fn diagnosis_names_the_rules_that_decided() {
+    let scene = broken().logging("permission denied for table items");
+    assert_eq!(rules_of(&scene, Question::Blame), ["only_callee"]);
+    assert_eq!(rules_of(&scene, Question::Offer), ["may_be_stuck"]);
+    assert_eq!(
+        rules_of(&scene, Question::Veto),
+        ["runbook_advises_against"]
+    );
+}
+
+#[test]
+fn caller_keeps_its_pods_while_a_dependency_that_failed_first_is_down() {
+    let released = || broken().with_rollout("pricing", 590);
+    let restartable = || broken().logging(NO_DESCRIPTORS);
+    for (scene, kind) in [
+        (&released as &dyn Fn() -> _, Rollback),
+        (&restartable, RolloutRestart),
+    ] {
+        let with_outage = |second| {
+            scene().edit_clues("db", |clues| {
+                clues.down_since = Some(timestamp_at_second(second))
+            })
+        };
+        assert_eq!(with_outage(595).remedy(), None);
+        assert!(
+            rules_of(&with_outage(595), Question::Veto).contains(&"dependency_failed_first".into())
+        );
+        for unrelated in [-3_000, 750] {
+            assert_eq!(
+                with_outage(unrelated).remedy().map(|step| step.1),
+                Some(kind)
+            );
+        }
+    }
+}
+
+#[test]
+fn restart_is_not_guessed_for_a_program_that_answers_or_after_a_job() {
+    assert_eq!(broken().remedy(), offer("pricing", RolloutRestart));
+    let quiet_logs = broken().logging("").edit_clues("pricing", |clues| {
+        clues.logs.as_mut().unwrap().patterns.clear();
+    });
+    assert_eq!(
+        rules_of(&quiet_logs, Question::Veto),
+        ["answers_with_errors"]
+    );
+    for (status, expected) in [(503, None), (504, offer("pricing", RolloutRestart))] {
+        let probed = broken().edit_readings("pricing", |known| {
+            let pods = known
+                .api
+                .get_or_insert_default()
+                .pods
+                .get_or_insert_default();
+            pods.probe_status = Some(status);
+        });
+        assert_eq!(probed.remedy(), expected);
+    }
+    let after_job = broken().wired("pricing", |wiring| {
+        wiring.jobs.push(ClientJob {
+            name: "import".into(),
+            started_at: timestamp_at_second(595),
+            ended_at: None,
+        });
+    });
+    assert_eq!(
+        rules_of(&after_job, Question::Veto),
+        ["job_began_with_harm"]
     );
 }

@@ -20,6 +20,8 @@ pub(super) struct Example {
     pub text: String,
     /// `None` for a harmless message.
     pub runbook: Option<Arc<ErrorRunbook>>,
+    /// Its runbook claims more than a mere likeness shows, unless the error has one of these.
+    needed_words: Vec<&'static str>,
     /// The total weight of its terms.
     weight: f64,
 }
@@ -45,6 +47,7 @@ impl ExampleIndex {
                 examples.push(Example {
                     text,
                     runbook: runbook.clone(),
+                    needed_words: runbooks::needed_words(file),
                     weight: 0.0,
                 });
             }
@@ -74,6 +77,10 @@ impl ExampleIndex {
             let whole = (1.0 - QUERY_SHARE) * example.weight + QUERY_SHARE * of_query;
             (example, shared / (whole + WEIGHT_PRIOR))
         });
+        let query = query.to_lowercase();
+        let fits =
+            |words: &[&str]| words.is_empty() || words.iter().any(|word| query.contains(word));
+        let scored = scored.filter(|(example, _)| fits(&example.needed_words));
         let mut scored: Vec<(&Example, f64)> = scored.collect();
         scored.sort_by(|a, b| b.1.total_cmp(&a.1));
         scored

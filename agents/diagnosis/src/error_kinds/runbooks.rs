@@ -66,6 +66,13 @@ pub(super) fn examples(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter_map(|line| line.strip_prefix("    "))
 }
 
+/// Returns the parts of words of which an error must have one, if the runbook lists any.
+pub(super) fn needed_words(text: &str) -> Vec<&str> {
+    let list = text.lines().find_map(|line| line.strip_prefix("needs:"));
+    let list = list.unwrap_or_default().trim().trim_matches(['[', ']']);
+    list.split_terminator(',').map(str::trim).collect()
+}
+
 pub(super) fn parse(id: &str, text: &str) -> Result<ErrorRunbook, String> {
     let value = |key: &str| {
         let found = text.lines().find_map(|line| line.strip_prefix(key));

@@ -39,6 +39,18 @@ fn a_retriever_explains_errors_unless_its_runbooks_are_removed() {
     assert_eq!(without.explain_error(LOCKED).unwrap(), None);
 }
 
+#[test]
+fn a_likeness_alone_shows_no_poison_message() {
+    for error in [
+        "putting the job back on the queue",
+        "failed to process message",
+    ] {
+        let found = ErrorKinds::new(None).explain(error).unwrap();
+        let meaning = found.map(|runbook| runbook.meaning.clone());
+        assert!(!meaning.unwrap_or_default().contains("poison"), "{error}");
+    }
+}
+
 struct CountingEmbedder(AtomicUsize);
 
 impl Embedder for CountingEmbedder {
