@@ -87,6 +87,7 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
             problem,
         );
     }
+    name_awaited_workloads(inventory, &mut of_workloads);
     let mut problems: Vec<Problem> = node::find_node_problems(inventory, now)
         .map(|node| merge_affected_workloads(node, &mut of_workloads))
         .collect();
@@ -96,6 +97,40 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
     );
     problems.extend(of_workloads.into_values());
     problems
+}
+
+/// Points from a pod that waits in an init container to a workload that its settings name, and that
+/// is down for a reason of its own. Another namespace's problems may be hidden from its team.
+fn name_awaited_workloads(inventory: &Inventory, problems: &mut BTreeMap<ProblemSubject, Problem>) {
+    let waiting = problems
+        .values()
+        .filter(|problem| problem.reason == ProblemReason::Initializing);
+    let pairs = waiting.filter_map(|problem| {
+        let callees = inventory.hinted_callees(&problem.workload).iter();
+        let awaited = callees
+            .filter_map(|callee| problems.get(callee))
+            .find(|other| {
+                other.impact == Impact::Down
+                    && other.reason != ProblemReason::Initializing
+                    && other.workload.namespace == problem.workload.namespace
+            })?;
+        Some((
+            problem.workload.clone(),
+            awaited.workload.clone(),
+            awaited.reason,
+        ))
+    });
+    for (waiting, awaited, reason) in Vec::from_iter(pairs) {
+        let Some(problem) = problems.get_mut(&waiting) else {
+            continue;
+        };
+        let name = format!("{} {}", awaited.kind, awaited.name);
+        let fact = format!("Its settings name {name}, which is down ({reason})");
+        problem.evidence.insert(0, fact);
+        let next = problem.facts.next.get_or_insert_default();
+        next.step = format!("Repair {name} first. To see whether it waits for that");
+        problem.next_step = next.to_string();
+    }
 }
 
 /// Adds a symptom as evidence to the problem that explains it. If there is none, or the symptom is

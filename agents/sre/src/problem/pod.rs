@@ -29,7 +29,7 @@ pub struct PodProblem<'a> {
     pub facts: PodFacts,
     pub since: Timestamp,
     /// What to do, if the reason alone would suggest the wrong thing.
-    advice: Option<&'static str>,
+    advice: Option<Advice>,
 }
 
 impl<'a> PodProblem<'a> {
@@ -51,6 +51,11 @@ impl<'a> PodProblem<'a> {
     }
 
     pub fn with_advice(self, advice: &'static str) -> Self {
+        self.with_step(advice.to_owned().into())
+    }
+
+    /// A step without a command gets the one that describes the pod.
+    pub fn with_step(self, advice: Advice) -> Self {
         let advice = Some(advice);
         Self { advice, ..self }
     }
@@ -75,8 +80,9 @@ impl<'a> PodProblem<'a> {
     pub fn next_step(&self, namespace: &str) -> Advice {
         let pod = &self.pod.name;
         let describe = format!("kubectl -n {namespace} describe pod {pod}");
-        if let Some(advice) = self.advice {
-            return Advice::new(advice, describe);
+        if let Some(mut advice) = self.advice.clone() {
+            advice.command.get_or_insert(describe);
+            return advice;
         }
         let container = self
             .container

@@ -2,10 +2,11 @@
 
 use super::pod::{PodContext, PodProblem};
 use super::{ProblemReason, pluralise, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_core::pods::start_grace_ms;
 use picket_core::time::Timestamp;
-use picket_inventory::Inventory;
 use picket_inventory::record::{Container, ContainerState, Pod};
+use picket_inventory::{Inventory, Kind};
 use std::collections::HashMap;
 
 /// Time for one step of a start: the set-up of the pod, an init container, or the application.
@@ -131,7 +132,10 @@ pub fn readiness_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<P
     let probes = context.events(pod, Some(container), &["Unhealthy", "ProbeWarning"]);
     let why = probes.first().map_or("", |event| &event.message);
     let what = with_reason(format!("container {name} is running but not ready"), why);
-    Some(found(ProblemReason::Unhealthy, what).in_container(container))
+    let mut problem = found(ProblemReason::Unhealthy, what);
+    let status = why.rsplit_once("statuscode: ");
+    problem.facts.probe_status = status.and_then(|(_, status)| status.trim().parse().ok());
+    Some(problem.in_container(container))
 }
 
 /// Returns the problem of a pod whose next container the kubelet has not started.
@@ -167,8 +171,17 @@ fn setup_problem<'a>(
         };
         let what = with_reason("a volume cannot be mounted".into(), &event.message);
         return (stalled_ms >= grace_ms).then(|| {
-            PodProblem::new(pod, ProblemReason::FailedMount, what, since)
-                .with_advice("Create what the volume refers to, or correct the volume")
+            let problem = PodProblem::new(pod, ProblemReason::FailedMount, what, since);
+            if missing.is_some() {
+                problem.with_advice("Create what the volume refers to, or correct the volume")
+            } else if mounts
+                .iter()
+                .any(|event| event.message.contains("Multi-Attach"))
+            {
+                problem.with_step(advice_to_free_volume(pod, context))
+            } else {
+                problem.with_advice("See its events, and the log of the volume's driver")
+            }
         });
     }
     let warning = warnings(&SETUP_WARNINGS).first().copied();
@@ -177,6 +190,50 @@ fn setup_problem<'a>(
     let what = format!("not started after {}", pluralise(minutes, "minute"));
     let what = with_reason(what, warning.map_or("", |event| &event.message));
     (stalled_ms >= grace_ms).then(|| PodProblem::new(pod, ProblemReason::FailedSetup, what, since))
+}
+
+/// Returns the step for a pod whose volume is attached to another node.
+fn advice_to_free_volume(pod: &Pod, context: &PodContext<'_>) -> Advice {
+    let (inventory, namespace) = (context.inventory, context.namespace);
+    let neighbours = inventory
+        .pods
+        .range((namespace.to_owned(), String::new())..);
+    let mut neighbours = neighbours.take_while(|(key, _)| key.0 == namespace);
+    let holder = neighbours.find(|(_, other)| {
+        other.phase == "Running"
+            && other.node != pod.node
+            && other.deletion_deadline.is_none()
+            && other.claims.iter().any(|claim| pod.claims.contains(claim))
+    });
+    let Some((_, holder)) = holder else {
+        let step = "See why the volume's former node does not release it";
+        return Advice::new(step, "kubectl get volumeattachments".to_owned());
+    };
+    let (name, node) = (&holder.name, &holder.node);
+    let workload = inventory.workload_of(namespace, pod);
+    if inventory.workload_of(namespace, holder) != workload {
+        return format!(
+            "Pod {name} holds the volume on node {node}. Stop it, or run both on that node"
+        )
+        .into();
+    }
+    if holder.owner == pod.owner || workload.kind != Kind::Deployment.as_str() {
+        return format!(
+            "Its own pod {name} holds the volume on node {node}. Run one replica, or give each its own volume"
+        )
+        .into();
+    }
+    // A deleted old pod would be replaced, and its successor might get the volume first.
+    Advice::new(
+        &format!(
+            "Its own old pod {name} holds the volume until the new one is ready, so the rollout cannot end. \
+             Let it stop old pods first, also in its manifest or chart"
+        ),
+        format!(
+            r#"kubectl -n {namespace} patch deployment {} -p '{{"spec":{{"strategy":{{"type":"Recreate","rollingUpdate":null}}}}}}'"#,
+            workload.name
+        ),
+    )
 }
 
 /// Returns the longest time that one of the ready pods needed to start.

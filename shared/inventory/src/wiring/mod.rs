@@ -137,6 +137,13 @@ impl Inventory {
         })
     }
 
+    /// Returns the workloads behind the Services that a workload names.
+    #[must_use]
+    pub fn hinted_callees(&self, workload: &ProblemSubject) -> &[ProblemSubject] {
+        let links = self.links().get(workload);
+        links.map_or(&[], |links| links.callees.as_slice())
+    }
+
     /// Returns the Services that a workload names, each as `name.namespace`.
     pub(crate) fn hinted_hosts(&self, workload: &ServiceId) -> Vec<String> {
         let links = self.links().get(&subject_of(workload));
