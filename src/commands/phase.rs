@@ -278,6 +278,10 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
 /// Says what the agent's next promotion needs.
 fn describe_next_step(agent: AgentKind, view: &PhaseView) -> String {
     let (opening, next) = match view.state.phase {
+        Phase::Observe if !view.state.assist_in.is_empty() => (
+            format!("{agent} has Assist where it was granted. It"),
+            "Assist in all clusters",
+        ),
         Phase::Observe => (agent.to_string(), "Assist"),
         Phase::Assist => (agent.to_string(), "Autonomous"),
         Phase::Autonomous if view.state.is_reversible_only() => (

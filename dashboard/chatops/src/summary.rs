@@ -10,8 +10,8 @@ use crate::bridge::pending::MessageSubject;
 use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
 use fields::{
-    approval_reason, describe_actuator_report, describe_blast_radius, describe_evidence,
-    describe_outcome, format_percent, violation_reasons,
+    describe_actuator_report, describe_cost, describe_evidence, describe_outcome, describe_risk,
+    violation_reasons,
 };
 use picket_core::change::FieldValue;
 use picket_core::coordination::LedgerEntry;
@@ -23,6 +23,7 @@ use picket_core::pages::{ProblemPage, StepKind};
 use picket_core::parts::{PartHealth, PartState};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+use picket_core::words::{IncidentWords, PageLines, describe_entry};
 
 /// Maximum length of the value in a message's label-value pair.
 const FIELD_VALUE_CHARS_MAX: usize = 500;
@@ -34,8 +35,8 @@ const BODY_CHARS_MAX: usize = 1500;
 const NAME_CHARS_MAX: usize = 120;
 /// Maximum number of listed symptoms or violated limits.
 const LIST_ITEMS_MAX: usize = 8;
-/// Number of digits shown of a digest.
-const DIGEST_DIGITS_SHOWN: usize = 12;
+/// The line that every page and every request for approval has.
+const NEXT_STEP: &str = "Do";
 
 /// The content of a message. All texts are sanitised (see [`sanitize_line`]).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +54,20 @@ pub struct MessageContent {
 }
 
 impl MessageContent {
+    /// Returns the line Why of a page or a request for approval, which is its body.
+    #[must_use]
+    pub fn why(&self) -> Option<&str> {
+        let is_page = self.facts.iter().any(|(label, _)| *label == NEXT_STEP);
+        (is_page && !self.body.is_empty()).then_some(&self.body)
+    }
+
+    /// Returns the body as a chat shows it, above the other lines.
+    #[must_use]
+    pub fn labelled_body(&self) -> String {
+        self.why()
+            .map_or_else(|| self.body.clone(), |why| format!("Why: {why}"))
+    }
+
     /// Creates the content of any message. `now` is the time on the mesh's clock.
     #[must_use]
     pub fn for_subject(kind: MessageKind, subject: &MessageSubject, now: Timestamp) -> Self {
@@ -157,19 +172,17 @@ impl MessageContent {
     /// Creates the content for a workload that is broken or works again.
     #[must_use]
     pub fn for_workload_problem(problem: &ProblemPage) -> Self {
-        let (name, footer, broken, over) = if problem.is_cap() {
-            let name = format!("cluster {}", problem.workload.cluster);
-            (name.clone(), name, "is capped", "needs no more attention")
+        let (footer, over) = if problem.is_cap() {
+            (problem.subject(), "needs no more attention")
         } else {
             let footer = format!("incident {}", problem.incident);
-            let name = problem.workload.to_string();
             let over = match problem.has_recovered {
                 true => "works again",
                 false => "no longer pages; recovery is not confirmed",
             };
-            (name, footer, "is broken", over)
+            (footer, over)
         };
-        let name = sanitize_line(&name, NAME_CHARS_MAX);
+        let name = sanitize_line(&problem.subject(), NAME_CHARS_MAX);
         let footer = sanitize_line(&footer, NAME_CHARS_MAX);
         if problem.over_at.is_some() {
             let title = sanitize_line(&format!("Resolved: {name} {over}"), TITLE_CHARS_MAX);
@@ -181,19 +194,14 @@ impl MessageContent {
                 footer,
             };
         }
-        let mut title = format!("{}: {name} {broken}", problem.severity);
-        let mut body = problem.summary.clone();
-        let mut facts = vec![("Next", problem.next_step.clone())];
-        if let Some(lines) = &problem.context.lines {
-            title = lines.heading(problem.severity, &problem.workload);
-            let mut labelled = lines.labelled("");
-            let why = labelled.extract_if(.., |(label, _)| *label == "Why").next();
-            body = why.map_or_else(|| lines.what.clone(), |(_, text)| text);
-            facts.extend(labelled);
-        }
+        let lines = problem.lines();
+        let title = lines.heading(problem.severity, &name);
+        let mut facts = lines.labelled(&problem.next_step);
+        let why = facts.extract_if(.., |(label, _)| *label == "Why").next();
+        let body = why.map_or(lines.what, |(_, text)| text);
         facts.push(("Since", problem.since.time_of_day()));
         for (_, text) in &mut facts {
-            *text = sanitize_line(text, FIELD_VALUE_CHARS_MAX);
+            *text = sanitize_line(text, BODY_CHARS_MAX);
         }
         Self {
             title: sanitize_line(&title, TITLE_CHARS_MAX),
@@ -254,13 +262,53 @@ pub fn describe_action(entry: &LedgerEntry) -> String {
     sanitize_line(&sentence, TITLE_CHARS_MAX)
 }
 
-fn format_title(label: TitlePrefix, entry: &LedgerEntry) -> String {
-    let action = describe_action(entry);
-    let title = match label {
+fn with_prefix(prefix: TitlePrefix, action: &str) -> String {
+    match prefix {
         TitlePrefix::Status(status) => format!("{status}: {action}"),
         TitlePrefix::Question(question) => format!("{question}? {action}"),
+    }
+}
+
+fn format_title(prefix: TitlePrefix, entry: &LedgerEntry) -> String {
+    sanitize_line(
+        &with_prefix(prefix, &describe_action(entry)),
+        TITLE_CHARS_MAX,
+    )
+}
+
+/// Returns a message that needs a person, with the title and the lines of any other page.
+fn as_page(entry: &LedgerEntry, prefix: TitlePrefix, next_step: &str) -> MessageContent {
+    let proposal = &entry.proposal;
+    // The author of a request writes only its reason.
+    let [why, cost, risk] = if proposal.is_requested() {
+        [proposal.sentence.as_str(), "", ""]
+    } else {
+        IncidentWords::break_lines(&proposal.sentence)
     };
-    sanitize_line(&title, TITLE_CHARS_MAX)
+    let mut lines = PageLines::new(&with_prefix(prefix, &describe_entry(entry, None)), "");
+    lines.cost = describe_cost(entry, cost);
+    if entry.state == EntryState::AwaitingApproval {
+        lines.doubts = describe_risk(entry, risk);
+    }
+    let facts = lines.labelled(next_step).into_iter();
+    let title = lines.heading(entry.severity, &entry.work.action().service);
+    MessageContent {
+        title: sanitize_line(&title, TITLE_CHARS_MAX),
+        body: sanitize_line(why, BODY_CHARS_MAX),
+        facts: facts
+            .map(|(label, text)| (label, sanitize_line(&text, BODY_CHARS_MAX)))
+            .collect(),
+        until: None,
+        footer: format_footer(entry),
+    }
+}
+
+fn step_to_approve(entry: &LedgerEntry) -> String {
+    format!(
+        "{}: picket approve {}",
+        describe_entry(entry, None),
+        entry.id
+    )
 }
 
 fn format_footer(entry: &LedgerEntry) -> String {
@@ -290,40 +338,16 @@ fn format_footer(entry: &LedgerEntry) -> String {
 
 fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageContent {
     let proposal = &entry.proposal;
-    let graver = entry.severity != proposal.severity && !proposal.is_requested();
-    let severity = if graver {
-        format!("{} (the agent says {})", entry.severity, proposal.severity)
-    } else {
-        entry.severity.to_string()
-    };
-    let shown = entry
-        .digest
-        .0
-        .chars()
-        .take(DIGEST_DIGITS_SHOWN)
-        .collect::<String>();
-    let mut facts = vec![
-        ("Cause", proposal.describe_cause()),
-        ("Confidence", format_percent(proposal.confidence)),
-        ("Severity", severity),
-        ("Blast radius", describe_blast_radius(entry)),
-        ("Evidence", describe_evidence(entry, now)),
-        (
-            "Can be undone",
-            words::describe_reversibility(entry.work.action().kind().reversibility()).to_owned(),
-        ),
-        ("Approval needed because", approval_reason(entry)),
-        ("Digest", sanitize_line(&shown, DIGEST_DIGITS_SHOWN)),
-    ];
-    if proposal.is_requested() {
-        facts.retain(|(label, _)| !matches!(*label, "Cause" | "Confidence" | "Evidence"));
-    }
+    let prefix = words::title_prefix_for_state(EntryState::AwaitingApproval);
+    let mut page = as_page(entry, prefix, &step_to_approve(entry));
+    let facts = &mut page.facts;
     if let Some(playbook) = &entry.playbook {
-        facts.retain(|(label, _)| !matches!(*label, "Cause" | "Confidence"));
-        facts.insert(
-            0,
-            ("Playbook", sanitize_line(&playbook.name, NAME_CHARS_MAX)),
-        );
+        facts.push(("Playbook", sanitize_line(&playbook.name, NAME_CHARS_MAX)));
+    } else if !proposal.is_requested() {
+        facts.push(("Cause", proposal.describe_cause()));
+    }
+    if !proposal.is_requested() {
+        facts.push(("Evidence", describe_evidence(entry, now)));
     }
     if let Some(suggestion) = &entry.suggestion {
         let reason = sanitize_line(&suggestion.reason, FIELD_VALUE_CHARS_MAX);
@@ -332,10 +356,7 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         }
     } else if let Some(model) = &proposal.model {
         let named = format!("the language model {model}");
-        facts.insert(
-            1,
-            ("Named by", sanitize_line(&named, FIELD_VALUE_CHARS_MAX)),
-        );
+        facts.push(("Named by", sanitize_line(&named, FIELD_VALUE_CHARS_MAX)));
     }
     if let Some(preview) = entry.preview.as_ref().filter(|one| !one.diff.is_empty()) {
         let lines = preview
@@ -367,16 +388,8 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
     if let Some(deadline) = entry.deadline {
         facts.push(("Time left", words::format_duration(deadline.since_ms(now))));
     }
-    MessageContent {
-        title: format_title(
-            words::title_prefix_for_state(EntryState::AwaitingApproval),
-            entry,
-        ),
-        body: sanitize_line(&proposal.sentence, BODY_CHARS_MAX),
-        facts,
-        until: entry.deadline,
-        footer: format_footer(entry),
-    }
+    page.until = entry.deadline;
+    page
 }
 
 /// Gives each action whose undo has failed the reasons of that undo, so that its page has them. The
@@ -405,11 +418,14 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
         _ if entry.paging => words::title_prefix_for_state(entry.state),
         _ => TitlePrefix::Status("In progress"),
     };
-    let mut facts = vec![
-        ("Severity", entry.severity.to_string()),
-        ("Cause", entry.proposal.describe_cause()),
-        ("Blast radius", describe_blast_radius(entry)),
-    ];
+    let next_step = if entry.state == EntryState::AwaitingApproval {
+        step_to_approve(entry)
+    } else {
+        format!("Check the workload, and open {} on the dashboard", entry.id)
+    };
+    let mut page = as_page(entry, what, &next_step);
+    let facts = &mut page.facts;
+    facts.push(("Cause", entry.proposal.describe_cause()));
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
     facts.extend(describe_outcome(entry).map(|text| ("Result", text)));
     let is_refused = |one: &Violation| one.rule == LimitRule::NotPossible;
@@ -418,13 +434,7 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     {
         facts.push(("Not undone because", violation_reasons(entry)));
     }
-    MessageContent {
-        title: format_title(what, entry),
-        body: sanitize_line(&entry.proposal.sentence, BODY_CHARS_MAX),
-        facts,
-        until: None,
-        footer: format_footer(entry),
-    }
+    page
 }
 
 fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {

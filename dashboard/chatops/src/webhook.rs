@@ -153,6 +153,8 @@ impl WebhookDelivery {
         };
         let name = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         let status = if is_firing { "firing" } else { "resolved" };
+        let mut details = BTreeMap::from_iter(content.facts.iter().cloned());
+        details.extend(content.why().map(|why| ("Why", why.to_owned())));
         let mut body = json!({
             "version": 1,
             "receiver": self.receiver,
@@ -167,7 +169,7 @@ impl WebhookDelivery {
             "incident": incident,
             "title": content.title,
             "text": content.body,
-            "details": BTreeMap::from_iter(content.facts),
+            "details": details,
             "link": link,
             "approvals": approvals,
             "resolution": (!is_firing).then_some(resolution),

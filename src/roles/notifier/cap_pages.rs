@@ -100,8 +100,7 @@ async fn send_unsent(
         }
         let page = cap_page(cluster, Some(cap), cap.since);
         let key = format!("cap-{}|{cluster}", cap.since.0);
-        let text = format!("{} (Next: {})", page.summary, page.next_step);
-        pager.notify(&key, &text).await?;
+        pager.notify(&key, &page.text()).await?;
         sent.insert(cluster.clone(), cap.since);
     }
     Ok(())
@@ -158,7 +157,9 @@ mod tests {
         }
         let texts = pager.0.lock().unwrap();
         assert_eq!(texts.len(), 1);
-        assert!(texts[0].starts_with("Agents are capped at assist in west: act-1 made"));
+        assert!(texts[0].starts_with(
+            "Sev-2 cluster west: its agents are capped\nWhy:  Agents are capped at assist in west: act-1 made"
+        ));
         assert!(texts[0].contains("picket cluster cap west"));
     }
 }

@@ -16,6 +16,7 @@ use picket_core::ports::{
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use picket_core::words::PageLines;
 use picket_diagnosis::playbook::reason_not_to_run;
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
@@ -143,12 +144,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             );
             let mark = Digest::of(key.as_bytes()).0;
             if !lifted.remove(&mark) {
-                let text = format!(
-                    "{} {service}: {what}. Next: {}",
-                    Severity::Two,
-                    record.way_to_resume()
-                );
                 let severity = Severity::Two;
+                let lines = PageLines::new("a playbook is suspended", &what);
+                let text = lines.text(severity, service, &record.way_to_resume());
                 self.queue_notice(
                     mark.clone(),
                     Notice {

@@ -15,6 +15,7 @@ use picket_core::pages::Notice;
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use picket_core::words::PageLines;
 use picket_diagnosis::mitigation::{review_request, size_request};
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
@@ -93,11 +94,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(());
         }
         if entry.paging && entry.parent.is_none() {
-            let text = format!(
-                "{} {service}: {}. Next: check the workload and action {id}",
-                entry.severity,
-                describe_request(entry)
+            let lines = PageLines::new(
+                "a requested action needs a person",
+                &describe_request(entry),
             );
+            let step = format!("Check the workload and action {id}");
+            let text = lines.text(entry.severity, service, &step);
             let (key, severity) = (format!("{id}|{service}"), entry.severity);
             self.queue_notice(
                 id.to_string(),

@@ -13,6 +13,7 @@ use picket_core::pages::{
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use picket_core::words::PageLines;
 use std::sync::Arc;
 
 const ID_PREFIX: &str = "problem-";
@@ -28,11 +29,13 @@ pub fn cap_page(cluster: &ClusterName, cap: Option<&ClusterCap>, now: Timestamp)
         let (phase, why) = (cap.at_most, &cap.why);
         format!("Agents are capped at {phase} in {cluster}: {why}")
     };
+    let summary = cap.map(describe).unwrap_or_default();
+    let lines = PageLines::new("its agents are capped", &summary);
     ProblemPage {
         workload: ServiceId::new(cluster.clone(), "", ""),
         incident: IncidentId::default(),
         severity: Severity::Two,
-        summary: cap.map(describe).unwrap_or_default(),
+        summary,
         next_step: format!(
             "find the cause, then run `picket cluster cap {cluster} --at-most PHASE --why REASON`"
         ),
@@ -41,7 +44,10 @@ pub fn cap_page(cluster: &ClusterName, cap: Option<&ClusterCap>, now: Timestamp)
         sent_by_agent: false,
         has_recovered: false,
         is_about_action: true,
-        context: PageContext::default(),
+        context: PageContext {
+            lines: Some(Box::new(lines)),
+            ..PageContext::default()
+        },
     }
 }
 

@@ -55,11 +55,11 @@ fn page(record: &PlaybookRecord) -> Option<Notice> {
         kind: NoticeKind::Playbook,
         event: Some(event_at(service.clone())),
         title: format!(
-            "{}: the playbook {name} is suspended for {service}",
+            "{} {service}: the playbook {name} is suspended",
             Severity::Two
         ),
         body: format!(
-            "Picket no longer runs it, because {why}. Next: {}.",
+            "Why: Picket no longer runs it, because {why}. Do: {}.",
             record.way_to_resume()
         ),
         is_over: false,

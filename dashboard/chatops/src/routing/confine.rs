@@ -10,7 +10,7 @@ use picket_core::ids::{Principal, ServiceId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{Outcome, Report};
 use picket_core::pages::ProblemPage;
-use picket_core::words::describe_failed_rule;
+use picket_core::words::{PageLines, describe_failed_rule};
 use std::collections::BTreeSet;
 
 const ALL_LEFT_OUT: &str =
@@ -63,12 +63,24 @@ pub fn confine(
                 }));
             };
             let problem = &mut update.step.page;
-            // The summary says the same, and only it is filtered.
-            problem.context.lines = None;
             if has_team(&problem.workload) {
                 (problem.summary, problem.next_step) = (SHARED.to_owned(), NEXT_STEP.to_owned());
+                problem.context.lines = None;
             } else {
-                TextFilter::new(own, &shows, parties, surroundings).apply_to_problem(problem);
+                let filter = TextFilter::new(own, &shows, parties, surroundings);
+                filter.apply_to_problem(problem);
+                let fault = parties.and_then(|one| one.shared_fault.as_ref());
+                if let Some(fault) = fault.filter(|_| !filter.is_own_story) {
+                    problem.summary = format!("{fault}. {SOME_LEFT_OUT}");
+                    problem.context.lines = Some(Box::new(PageLines::new(fault, &problem.summary)));
+                }
+                // The title will name another workload than the one that was down.
+                if let Some(lines) = &mut problem.context.lines
+                    && lines.down_min.take().is_some()
+                    && lines.what.is_empty()
+                {
+                    lines.what = format!("{} is down", problem.workload.name);
+                }
             }
             problem.workload = own.clone();
             problem.has_recovered &= parties.is_some_and(|one| one.has_recovered);
@@ -233,12 +245,31 @@ impl<'a> TextFilter<'a> {
     }
 
     fn apply_to_problem(&self, problem: &mut ProblemPage) {
-        problem.context.lines = None;
+        let lines = problem.context.lines.take();
+        problem.context.lines = lines.and_then(|lines| self.apply_to_lines(*lines).map(Box::new));
         problem.summary = self.filter(&problem.summary, self.is_own_story);
         // A command with a gap would not run.
         if self.filter(&problem.next_step, self.is_own_story) != problem.next_step {
             NEXT_STEP.clone_into(&mut problem.next_step);
         }
+    }
+
+    /// Returns `None` if not even the title may be shown. The filtered summary then stands in.
+    fn apply_to_lines(&self, mut lines: PageLines) -> Option<PageLines> {
+        let is_shown = |text: &String| self.filter(text, self.is_own_story) == *text;
+        if !is_shown(&lines.what) {
+            return None;
+        }
+        lines.also.retain(is_shown);
+        for text in [
+            &mut lines.why,
+            &mut lines.status,
+            &mut lines.cost,
+            &mut lines.doubts,
+        ] {
+            *text = self.filter(text, true);
+        }
+        Some(lines)
     }
 
     fn apply_to_entry(&self, entry: &mut LedgerEntry) {

@@ -232,7 +232,7 @@ fn render_with_link(
     ];
     if !summary.body.is_empty() {
         blocks.push(
-            json!({ "type": "section", "text": plain_text_object(&summary.body, SECTION_LENGTH_MAX) }),
+            json!({ "type": "section", "text": plain_text_object(&summary.labelled_body(), SECTION_LENGTH_MAX) }),
         );
     }
     let fields: Vec<_> = summary

@@ -1,6 +1,6 @@
 //! The values of the fields in a message about an entry.
 
-use super::{BODY_CHARS_MAX, FIELD_VALUE_CHARS_MAX, LIST_ITEMS_MAX};
+use super::{FIELD_VALUE_CHARS_MAX, LIST_ITEMS_MAX};
 use crate::text::sanitize_line;
 use crate::words;
 use picket_core::coordination::LedgerEntry;
@@ -39,21 +39,17 @@ pub(super) fn describe_actuator_report(entry: &LedgerEntry) -> Option<String> {
     Some(sanitize_line(&text, FIELD_VALUE_CHARS_MAX))
 }
 
-pub(super) fn describe_blast_radius(entry: &LedgerEntry) -> String {
-    let pods = entry.cost_pods;
-    let services = entry.proposal.services_degraded;
-    // Nobody has counted them for a request.
-    let degraded = match entry.proposal.is_requested() {
-        true => String::new(),
-        false => format!(
-            "; {services} {} degraded",
-            format_count(services, "service")
+/// Adds what the ledger knows to the costs that the agent has `told`.
+pub(super) fn describe_cost(entry: &LedgerEntry, told: &str) -> String {
+    let pods = match entry.cost_pods {
+        0 => String::new(),
+        pods => format!(
+            "{pods} {} unavailable at a time. ",
+            format_count(pods, "pod")
         ),
     };
-    format!(
-        "{pods} {} unavailable at a time{degraded}",
-        format_count(pods, "pod"),
-    )
+    let undo = words::describe_reversibility(entry.work.action().kind().reversibility());
+    format!("{told} {pods}Can be undone: {undo}.")
 }
 
 fn format_count(n: u32, one: &str) -> String {
@@ -84,18 +80,9 @@ pub(super) fn describe_evidence(entry: &LedgerEntry, now: Timestamp) -> String {
     )
 }
 
-/// Rounds down, so that 99.9 % is not shown as 100 %.
-pub(super) fn format_percent(ratio: f64) -> String {
-    if ratio.is_finite() {
-        format!("{} %", (ratio.clamp(0.0, 1.0) * 100.0).floor())
-    } else {
-        "not a number".to_owned()
-    }
-}
-
-/// Explains why the entry needs approval. Reasons are checked in the order given in docs/internals/protocol.md.
-/// The agent's autonomy phase is the fallback reason, because the entry does not record it.
-pub(super) fn approval_reason(entry: &LedgerEntry) -> String {
+/// Adds the coordinator's reasons for the approval to those that the agent has `told`. That the
+/// agent's phase asks for every approval is no risk of this action.
+pub(super) fn describe_risk(entry: &LedgerEntry, told: &str) -> String {
     let reversals = entry
         .violations
         .iter()
@@ -104,7 +91,7 @@ pub(super) fn approval_reason(entry: &LedgerEntry) -> String {
     let warnings: Vec<_> = reversals
         .chain(entry.safeguards().map(|v| v.reason.clone()))
         .collect();
-    if entry.suggestion.is_some() {
+    let reasons = if entry.suggestion.is_some() {
         let note = entry
             .preview
             .iter()
@@ -113,14 +100,17 @@ pub(super) fn approval_reason(entry: &LedgerEntry) -> String {
         let all: Vec<_> = note
             .chain(entry.violations.iter().map(|v| v.reason.as_str()))
             .collect();
-        sanitize_line(&all.join("; "), FIELD_VALUE_CHARS_MAX)
+        all.join("; ")
     } else if !warnings.is_empty() {
-        sanitize_line(&warnings.join("; "), BODY_CHARS_MAX)
+        warnings.join("; ")
     } else if entry.proposal.is_requested() && entry.first_approved_by.is_some() {
         "this request needs a second person".to_owned()
-    } else if entry.severity.number() <= 2 {
+    } else if entry.severity.number() <= 2 && told.is_empty() {
         format!("severity is {}", entry.severity.number())
     } else {
-        "the agent's phase or a policy rule requires it".to_owned()
-    }
+        String::new()
+    };
+    // The coordinator's come first, so that a wordy agent cannot push them out.
+    let parts = [reasons.as_str(), told].into_iter();
+    Vec::from_iter(parts.filter(|part| !part.is_empty())).join(". ")
 }

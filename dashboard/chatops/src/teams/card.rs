@@ -17,7 +17,11 @@ const CONCLUSION_UTF16_LEN_MAX: usize = 3500;
 pub fn render_with_link(summary: &MessageContent, link: Option<String>) -> Value {
     let mut body = vec![rich_text_block(&summary.title, "Large", "Bolder")];
     if !summary.body.is_empty() {
-        body.push(rich_text_block(&summary.body, "Default", "Default"));
+        body.push(rich_text_block(
+            &summary.labelled_body(),
+            "Default",
+            "Default",
+        ));
     }
     let facts: Vec<_> = summary
         .facts

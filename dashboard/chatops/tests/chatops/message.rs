@@ -75,20 +75,23 @@ fn approval_request_names_the_model_that_found_the_cause() {
 
 #[test]
 fn approval_request_contains_all_details() {
-    let entry = entry_awaiting_approval("act-7");
+    let mut entry = entry_awaiting_approval("act-7");
+    entry.proposal.sentence += " Cost: This erases its files. Risk: It may not help.";
     let body = slack_body(MessageKind::Ask, &entry);
     check_body(&body);
     let text = all_text(&body);
+    assert!(
+        !text.contains(&entry.digest.0[..12]) && !text.contains("93 %"),
+        "{text}"
+    );
     for needed in [
-        "Approve? restart east/shop/cart",
-        "cart leaks memory since 09:40; a restart gives it back",
+        "Sev-2 east/shop/cart: Approve? Restart the pods",
+        "Why: cart leaks memory since 09:40; a restart gives it back",
         "Cause\nmemory leak",
-        "Confidence\n93 %",
-        "Severity\nSev-2 (the agent says Sev-3)",
-        "2 pods unavailable at a time",
+        "Do\nRestart the pods: picket approve act-7",
+        "Cost\nThis erases its files. 2 pods unavailable at a time",
+        "Risk\nIt may not help.",
         "memory high, latency high; read 20 s ago",
-        "severity is 2",
-        &format!("Digest\n{}", &entry.digest.0[..12]),
         "Time left\n15 min 0 s",
         "<!date^1760000900^{time_secs}|",
         "act-7, proposed by sre, incident inc-3",
@@ -221,7 +224,7 @@ fn page_includes_report() {
     };
     let text = all_text(&slack_body(MessageKind::Page, &lost));
     assert!(
-        text.contains("Outcome unknown, please resolve: restart")
+        text.contains("Outcome unknown, please resolve: Restart")
             && text.contains("outcome unknown: the version before is gone"),
         "{text}"
     );

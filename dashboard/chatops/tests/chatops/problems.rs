@@ -61,7 +61,10 @@ async fn reports_broken_workload_once_then_resolves() {
     check_body(&sent.body);
     let text = all_text(&sent.body);
     assert!(
-        text.contains("Sev-1: east/shop/cart is broken") && text.contains("no such table"),
+        text.contains("Sev-1 east/shop/cart: it needs a person")
+            && text.contains("Why: Container cart")
+            && text.contains("no such table")
+            && text.contains("Do\nkubectl"),
         "{text}"
     );
     let raised = mock.wait_for_requests("/pagerduty", 1).await.remove(0).body;
@@ -141,6 +144,11 @@ async fn a_page_is_raised_and_closed_on_every_channel() {
     assert_eq!(
         (&raised["severity"], &raised["text"]),
         (&json!(1), &json!("No pod runs"))
+    );
+    let details = &raised["details"];
+    assert!(
+        details["Why"] == "No pod runs" && details["Do"].is_string(),
+        "{details}"
     );
     stop().await;
 }

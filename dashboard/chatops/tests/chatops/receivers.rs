@@ -27,6 +27,7 @@ use picket_core::requested::ActionRequest;
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
 use picket_core::steering::{Mute, MuteRequest, MutedPages, Steering};
+use picket_core::words::PageLines;
 use picket_test_kit::ScriptedCoordinator;
 use std::sync::{Arc, Mutex};
 
@@ -183,6 +184,13 @@ fn a_node_is_no_other_team() {
     let (routes, node) = (Routes::new(&parse(ROUTES).routes), "east/_/Node/n-1");
     let page = ProblemPage {
         summary: "Node n-1 is full. ledger slows.".into(),
+        context: PageContext {
+            lines: Some(Box::new(PageLines {
+                also: vec!["east/pay-eu/ledger is hit by the same change".to_owned()],
+                ..PageLines::new("Node n-1 is full", "A pod takes its CPU. ledger slows.")
+            })),
+            ..PageContext::default()
+        },
         ..problem(node)
     };
     let step = Step {
@@ -203,10 +211,19 @@ fn a_node_is_no_other_team() {
         page,
     };
     let subject = MessageSubject::Problem(Box::new(ProblemUpdate::new(step, None)));
+    let mut namesakes = shared_incident(node);
+    let parties = namesakes.incidents.values_mut().next().unwrap();
+    parties.named.insert(service("east/pay-eu/cart"));
+    parties.shared_fault = Some("Node n-1 is full".into());
+    let bare = confine(subject.clone(), "shop", &routes, &namesakes);
+    let bare = MessageContent::for_subject(MessageKind::Page, &bare, START_TIME);
+    assert!(bare.body.starts_with("Node n-1 is full."), "{bare:?}");
+    assert!(!format!("{bare:?}").contains("ledger"), "{bare:?}");
+
     let subject = confine(subject, "shop", &routes, &shared_incident(node));
     let shown = MessageContent::for_subject(MessageKind::Page, &subject, START_TIME);
-    assert_eq!(shown.title, "Sev-1: east/shop/cart is broken");
-    assert!(shown.body.starts_with("Node n-1 is full."), "{shown:?}");
+    assert_eq!(shown.title, "Sev-1 east/shop/cart: Node n-1 is full");
+    assert!(shown.body.starts_with("A pod takes its CPU."), "{shown:?}");
     assert!(!format!("{shown:?}").contains("ledger"), "{shown:?}");
 }
 
@@ -245,14 +262,14 @@ async fn a_mute_closes_the_page_and_its_expiry_pages_again() {
     let task = tokio::spawn(chat.run(ledger, std::future::pending()));
     let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
     for (step, now, event, (method, count), title) in [
-        (1, None, "trigger", ("postMessage", 1), "is broken"),
+        (1, None, "trigger", ("postMessage", 1), "needs a person"),
         (2, Some(START_TIME), "resolve", ("update", 1), "Muted for"),
         (
             3,
             Some(START_TIME.plus_ms(60_000)),
             "trigger",
             ("postMessage", 2),
-            "is broken",
+            "needs a person",
         ),
     ] {
         surroundings.send_modify(|all| all.mutes = now.map(|now| (mute("shop"), now)));
@@ -283,7 +300,7 @@ fn a_team_reads_who_has_requested_an_action_and_why() {
     let shown = MessageContent::for_subject(MessageKind::Ask, &subject, START_TIME);
     assert_eq!(shown.footer, "act-1, requested by user:kim");
     assert!(shown.body.contains("a stale cache"), "{shown:?}");
-    assert!(shown.facts.iter().all(|(label, _)| *label != "Confidence"));
+    assert!(shown.facts.iter().all(|(label, _)| *label != "Evidence"));
 }
 
 #[tokio::test]

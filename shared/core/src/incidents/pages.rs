@@ -7,6 +7,7 @@ mod outbox;
 mod page_url;
 mod published;
 mod quiet;
+mod same_change;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ pub use outbox::{Notice, Outbox};
 pub use page_url::PageUrlSender;
 pub use published::PublishedPages;
 pub use quiet::{Effort, Quiet, Situation, Stake, why_quiet};
+pub use same_change::keys_of_write;
 
 use crate::action::Digest;
 use crate::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
@@ -80,7 +82,7 @@ pub struct PageContext {
     /// False in the records of earlier releases, whose sentences are masked on reading.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_masked: bool,
-    /// The summary of an agent's page, line by line.
+    /// The summary, line by line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lines: Option<Box<PageLines>>,
     /// Identify the change and the workload that are blamed. A receiver gets one of the pages that share an entry.
@@ -159,22 +161,28 @@ impl ProblemPage {
         self.context.is_merged = record.incident.merged_into.is_some();
     }
 
+    /// Returns what every channel shows, apart from the next step.
+    #[must_use]
+    pub fn lines(&self) -> PageLines {
+        let lines = self.context.lines.as_deref().cloned();
+        lines.unwrap_or_else(|| PageLines::new("it needs a person", &self.summary))
+    }
+
+    /// Returns the workload, or the capped cluster, as a title names it.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        if self.is_cap() {
+            format!("cluster {}", self.workload.cluster)
+        } else {
+            self.workload.to_string()
+        }
+    }
+
     /// Returns the message text.
     #[must_use]
     pub fn text(&self) -> String {
-        if let Some(lines) = &self.context.lines {
-            let heading = lines.heading(self.severity, &self.workload);
-            let labelled = lines.labelled(&self.next_step).into_iter();
-            return labelled.fold(heading, |page, (label, text)| {
-                format!("{page}\n{:5} {text}", format!("{label}:"))
-            });
-        }
-        let start = format!("{} {}: {}", self.severity, self.workload, self.summary);
-        if self.sent_by_agent {
-            format!("{start} Next: {}", self.next_step)
-        } else {
-            format!("{start} (Next: {})", self.next_step)
-        }
+        self.lines()
+            .text(self.severity, &self.subject(), &self.next_step)
     }
 
     /// Publishes the page on the bus.

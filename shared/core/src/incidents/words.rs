@@ -18,7 +18,7 @@ pub use conclusion::ConclusionWords;
 pub use facts::describe_evidence;
 pub(crate) use figures::{count, format_size};
 pub use figures::{describe_deviation, format_number};
-pub use page::{PageLines, quote_in_short};
+pub use page::PageLines;
 pub use paging::{PagingWords, Undelivered};
 pub(crate) use repair::Replaced;
 pub use repair::{describe_decision, describe_entry, describe_repair, describe_state};
@@ -30,12 +30,16 @@ use reading::Reading;
 
 /// Titles and sentences quote names and values that users choose.
 const TITLE_BYTES_MAX: usize = 200;
-const SENTENCE_BYTES_MAX: usize = 400;
-const QUOTE_BYTES_MAX: usize = 300;
+const SENTENCE_BYTES_MAX: usize = 900;
+/// Enough for an exception with its root cause.
+const QUOTE_BYTES_MAX: usize = 800;
 /// The coordinator refuses a proposal whose sentence is longer than 4 KiB.
 const TEXT_BYTES_MAX: usize = 4_000;
 /// Chat shows at least this much of a proposal's sentence.
 const CHAT_BYTES_MIN: usize = 1_400;
+/// The ledger keeps a proposal's lines as one paragraph, with these labels between them.
+const COST_LABEL: &str = " Cost: ";
+const RISK_LABEL: &str = " Risk: ";
 
 /// An incident in plain words. All texts are single lines without markup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,8 +58,9 @@ pub struct IncidentWords {
     pub log_lines: Vec<String>,
     /// Sentences on what an approver must know, or on why there is no repair, until it ends.
     pub notes: Vec<String>,
-    /// The length of the first notes, which say what the repair costs.
-    cost_bytes: usize,
+    /// The notes on a repair that say what it costs, and those that say why it may go wrong.
+    costs: Vec<String>,
+    risks: Vec<String>,
     /// What a person can do, while the incident lasts and Picket has no repair left.
     pub next_step: Option<String>,
     pub next_command: Option<String>,
@@ -74,9 +79,18 @@ impl IncidentWords {
             .map(|one| to_sentence(&reading.capitalise(one)));
         let explanation = keep_news(&mut told, sentences, 2).join(" ");
         let mut notes = reading.costs();
-        let cost_bytes = notes.iter().map(|cost| cost.len() + 1).sum();
         told.extend(notes.iter().map(|cost| format!(" {cost}")));
-        notes.extend(keep_news(&mut told, reading.notes(), usize::MAX));
+        let others = keep_news(&mut told, reading.notes(), usize::MAX);
+        let (mut costs, mut risks) = (notes.clone(), Vec::new());
+        for note in others.iter().filter(|_| reading.has_repair()) {
+            let mut warnings = reading.details.warnings.iter();
+            if !warnings.any(|warning| one_line(warning) == *note) {
+                risks.push(note.clone());
+            } else if !costs.is_empty() {
+                costs.push(note.clone());
+            }
+        }
+        notes.extend(others);
         let (next_step, next_command) = reading.next();
         Self {
             title,
@@ -85,7 +99,8 @@ impl IncidentWords {
             pods: reading.pods().filter(|_| !reading.is_over).map(one_line),
             log_lines: reading.log_lines().map(|line| one_line(&line)).collect(),
             notes,
-            cost_bytes,
+            costs,
+            risks,
             next_step: next_step.as_deref().map(one_line),
             next_command: next_command.as_deref().map(one_line),
             explanation,
@@ -96,12 +111,29 @@ impl IncidentWords {
     /// The explanation gives way to the costs.
     #[must_use]
     pub fn text(&self) -> String {
-        let room = CHAT_BYTES_MIN.saturating_sub(self.title.len() + self.cost_bytes);
-        let start = format!("{}. {}", self.title, clip(&self.explanation, room));
-        clip(
-            &format!("{} {}", start.trim_end(), self.notes.join(" ")),
-            TEXT_BYTES_MAX,
-        )
+        let [costs, risks] = [&self.costs, &self.risks].map(|notes| notes.join(" "));
+        let room = CHAT_BYTES_MIN.saturating_sub(self.title.len() + costs.len());
+        let mut why = format!("{}. {}", self.title, clip(&self.explanation, room));
+        let is_labelled = |note: &String| self.costs.contains(note) || self.risks.contains(note);
+        for note in self.notes.iter().filter(|note| !is_labelled(note)) {
+            why = format!("{} {note}", why.trim_end());
+        }
+        let mut text = without_labels(why.trim_end());
+        for (label, notes) in [(COST_LABEL, costs), (RISK_LABEL, risks)] {
+            if !notes.is_empty() {
+                text.extend([label, &without_labels(&notes)]);
+            }
+        }
+        clip(&text, TEXT_BYTES_MAX)
+    }
+
+    /// Breaks a paragraph of [`Self::text`] into the lines Why, Cost and Risk. It is only layout: any
+    /// other text stays whole, as the first line.
+    #[must_use]
+    pub fn break_lines(text: &str) -> [&str; 3] {
+        let (rest, risk) = text.split_once(RISK_LABEL).unwrap_or((text, ""));
+        let (why, cost) = rest.split_once(COST_LABEL).unwrap_or((rest, ""));
+        [why, cost, risk]
     }
 
     /// Returns the next step with its command.
@@ -112,6 +144,16 @@ impl IncidentWords {
             (step, command) => step.clone().or_else(|| command.clone()),
         }
     }
+}
+
+/// A program's text cannot begin a line in Picket's voice.
+fn without_labels(text: &str) -> String {
+    let labels = [COST_LABEL, RISK_LABEL].into_iter();
+    labels.fold(text.to_owned(), |text, label| {
+        // Two labels in a row share the space between them.
+        let label = label.trim();
+        text.replace(label, &label.to_lowercase())
+    })
 }
 
 /// Programs write some of these texts, and terminals print them.
@@ -147,7 +189,8 @@ fn upper_first(text: &str) -> String {
 }
 
 /// A program's text cannot close the quotation and go on in Picket's voice.
-fn quote(text: &str) -> String {
+#[must_use]
+pub fn quote(text: &str) -> String {
     format!(
         "“{}”",
         clip_middle(&text.replace(['“', '”'], "\""), QUOTE_BYTES_MAX)

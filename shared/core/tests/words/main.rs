@@ -6,10 +6,10 @@ use picket_core::details::Details;
 use picket_core::diagnosis::Verdict;
 use picket_core::hardening::MISSING_HARDENING;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::mitigation::MITIGATION;
+use picket_core::mitigation::{Assessment, MITIGATION};
 use picket_core::requests::REQUESTS_TOO_LOW;
 use picket_core::revert::BAD_CHANGE;
-use picket_core::words::{IncidentWords, describe_decision, describe_repair};
+use picket_core::words::{IncidentWords, PageLines, describe_decision, describe_repair};
 use serde::Deserialize;
 
 const INTRODUCTION: &str = "\
@@ -298,8 +298,12 @@ fn assessment_says_why_a_step_may_help_or_why_none_would() {
     let offer = IncidentWords::of(&assessed(Some(MITIGATION)));
     assert_eq!(
         offer.text(),
-        "orders fails 83 % of requests. Best guess: a lock is held. A restart frees it. It erases /data. Its \
-         callers are not known. This needs approval: the cause is not certain."
+        "orders fails 83 % of requests. Best guess: a lock is held. A restart frees it. Cost: It erases /data. \
+         Risk: Its callers are not known. This needs approval: the cause is not certain."
+    );
+    assert_eq!(
+        IncidentWords::break_lines(&offer.text())[1],
+        "It erases /data."
     );
     assert_eq!(
         offer.facts[..3],
@@ -367,4 +371,47 @@ fn explanation_does_not_repeat_the_harm() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn every_page_says_why_with_facts() {
+    let mut bare = assessed(None);
+    let details = &mut bare.diagnosis.as_mut().unwrap().details;
+    let place = details.assessment.as_ref().unwrap().place.clone();
+    details.assessment = Some(Box::new(Assessment {
+        place,
+        ..Assessment::default()
+    }));
+    details.first_failure = Some("49 of 73 requests failed".to_owned());
+    assert_eq!(PageLines::of(&bare).0.why, "49 of 73 requests failed.");
+    assert_eq!(
+        IncidentWords::of(&bare).explanation,
+        "49 of 73 requests failed."
+    );
+    for sample in samples() {
+        let why = PageLines::of(&sample.record).0.why;
+        for empty in [
+            "no repair for this",
+            "Picket waits",
+            "likeliest",
+            "Diagnosing",
+        ] {
+            assert!(!why.contains(empty), "{}: {why}", sample.name);
+        }
+    }
+}
+
+#[test]
+fn a_page_quotes_the_error_whole() {
+    let error = "database files are incompatible with server; The data directory was initialized by \
+                 PostgreSQL version 15, which is not compatible with this version 16.14. Cost: none";
+    let mut record = assessed(None);
+    let details = &mut record.diagnosis.as_mut().unwrap().details;
+    let found = details.assessment.as_mut().unwrap();
+    found.error = Some((found.place.clone(), error.into()));
+    (found.meaning, found.observations) = (None, Vec::new());
+    assert_eq!(PageLines::of(&record).0.why, format!("“{error}”"));
+    let text = IncidentWords::of(&record).text();
+    assert!(text.contains("16.14"), "{text}");
+    assert_eq!(IncidentWords::break_lines(&text), [text.as_str(), "", ""]);
 }

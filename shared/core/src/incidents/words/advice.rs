@@ -4,6 +4,7 @@ use super::reading::Reading;
 use super::{clip, is_plain, to_sentence, with_full_stop};
 use crate::anomaly::Symptom;
 use crate::approval::{ApprovalReason, NOT_CERTAIN};
+use crate::cause::Cause;
 use crate::change::WayBack;
 use crate::cluster_problem::Advice;
 use crate::details::Obstacle;
@@ -117,7 +118,10 @@ impl Reading<'_> {
     pub fn obstacle(&self) -> Option<String> {
         let is_told = self.cause.is_some()
             && !self.has_repair()
-            && self.details.obstacle != Some(Obstacle::NoRemedy);
+            && !matches!(
+                self.details.obstacle,
+                Some(Obstacle::NoRemedy | Obstacle::MissingReadings)
+            );
         is_told.then(|| self.why_no_repair().into_iter().next())?
     }
 
@@ -131,12 +135,9 @@ impl Reading<'_> {
             Some(Obstacle::Protected) => {
                 Some("Picket may not change it, and leaves it to its owners".to_owned())
             }
-            Some(Obstacle::MissingReadings) => {
-                Some("Picket lacks the readings to work out a repair".to_owned())
-            }
             Some(Obstacle::NeedsCommand) => Some("A person must take the change back".to_owned()),
             Some(Obstacle::Other(why)) => Some(to_sentence(&format!("There is no repair: {why}"))),
-            Some(Obstacle::NoRemedy) | None => self.reason_to_wait(),
+            Some(Obstacle::NoRemedy | Obstacle::MissingReadings) | None => self.reason_to_wait(),
         };
         let rejected = self.assessed.iter().flat_map(|one| &one.rejected);
         let mut notes = Vec::from_iter(
@@ -169,7 +170,10 @@ impl Reading<'_> {
             &self.record.suspects.first()?.way_back,
             &self.details.obstacle,
         ) {
-            (WayBack::Command(command), Some(Obstacle::NeedsCommand)) => Some(command),
+            (
+                WayBack::Command(command) | WayBack::ThroughOwner { command, .. },
+                Some(Obstacle::NeedsCommand),
+            ) => Some(command),
             _ => None,
         }
     }
@@ -194,15 +198,17 @@ impl Reading<'_> {
         if self.incident.status != IncidentStatus::Open || is_on_its_way {
             return (None, None);
         }
+        if let Some(suspect) = self.record.suspects.first()
+            && let WayBack::ThroughOwner { step, command } = &suspect.way_back
+            && ((self.record.is_from_api() && !suspect.is_hinted) || self.way_back().is_some())
+        {
+            return (Some(step.clone()), Some(command.clone()));
+        }
         if let Some(advice) = self.api_advice() {
             return (Some(advice.step.clone()), advice.command.clone());
         }
         if let Some(command) = self.way_back() {
-            let step = if command.starts_with("helm ") {
-                "Roll the whole release back, which also restores its old Secrets"
-            } else {
-                "Take the change back"
-            };
+            let step = "Take the change back";
             return (Some(step.to_owned()), Some(command.to_owned()));
         }
         let check = self
@@ -210,7 +216,16 @@ impl Reading<'_> {
             .assessment
             .as_ref()
             .and_then(|one| one.check.as_deref());
-        let step = check.or(self.work_advice().filter(|_| self.cause.is_none()));
+        // A guess at an error's meaning must not lead away from a named cause.
+        let check = check.filter(|_| self.cause.is_none());
+        let step = check.or_else(|| match self.cause {
+            Some(Cause::DiskFilling) => Some("Delete old data, or move it to a larger volume"),
+            None => self.work_advice(),
+            Some(Cause::BadDeployment | Cause::CrashLoop) if !self.has_repair() => {
+                Some("Correct the release, or roll it back by hand. To see how it fails")
+            }
+            Some(_) => None,
+        });
         let command = self
             .details
             .next_command

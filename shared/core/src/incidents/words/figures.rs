@@ -86,6 +86,11 @@ pub fn describe_deviation(anomaly: &Anomaly, value: f64, expected: f64) -> Strin
                 usually(percent(expected))
             )
         }
+        Symptom::ReplicasUnavailable
+            if crate::cluster_problem::is_about_unreached_pods(anomaly) =>
+        {
+            "its pods are ready".to_owned()
+        }
         // Only this metric counts pods. The values of the API's problems are flags.
         Symptom::ReplicasUnavailable if anomaly.series.starts_with("k8s.") && value < expected => {
             format!("{now} of {usual} pods are ready")

@@ -56,14 +56,18 @@ impl Reading<'_> {
                 .filter(|one| one.service == *service)
         };
         let is_harmed = own().any(Anomaly::is_noticeable);
+        let outage = own().find(|one| one.is_down());
+        // That its last answers were slow does not explain an outage.
+        let is_told = |symptom: S| outage.is_none() || symptom != S::LatencyHigh;
         let has = |symptom: S| {
-            own().any(|one| one.symptom == symptom && !(is_harmed && one.is_harmless()))
+            is_told(symptom)
+                && own().any(|one| one.symptom == symptom && !(is_harmed && one.is_harmless()))
         };
         let value = |symptom: S| {
             let found = self.measured_at(service, symptom).filter(|_| has(symptom));
             found.map(|one| self.value(one))
         };
-        let worst = self.worst_harm(service);
+        let worst = self.worst_harm(service).filter(|one| is_told(one.symptom));
         let measured = || self.tell_harm(worst?);
         let is_of_requests =
             worst.is_some_and(|one| matches!(one.symptom, S::ErrorRateHigh | S::LatencyHigh));
@@ -93,7 +97,7 @@ impl Reading<'_> {
                 said("has pods that fit no node", "had pods that fit no node")
             }
             () if own().any(is_about_unreached_pods) => said("gets no requests", "got no requests"),
-            () if own().any(Anomaly::is_down) => is("down"),
+            () if outage.is_some() => is("down"),
             () if has(S::ReplicasUnavailable) => is("short of ready pods"),
             () if let Some(calls) = self.calls_from(service) => calls,
             () if has(S::Restarts) => said("has restarted", "restarted"),

@@ -2,22 +2,21 @@
 
 use super::reading::Reading;
 use super::{
-    TITLE_BYTES_MAX, clip, clip_middle, describe_decision, describe_repair, one_line, to_sentence,
+    TITLE_BYTES_MAX, clip, describe_decision, describe_repair, one_line, quote, to_sentence,
     with_full_stop,
 };
+use crate::action::RemediationKind;
 use crate::case_decision::CaseDecision;
+use crate::cause::Cause;
 use crate::change::{FieldChange, WayBack};
 use crate::cluster_problem::is_about_unreached_pods;
 use crate::diagnosis::Verdict;
-use crate::ids::ServiceId;
 use crate::incident_record::IncidentRecord;
 use crate::ledger::EntryState;
 use crate::revert::BAD_CHANGE;
 use crate::severity::Severity;
 use serde::{Deserialize, Serialize};
-
-/// A page quotes about one line of a terminal.
-const QUOTE_BYTES_MAX: usize = 100;
+use std::fmt::Display;
 
 /// The lines of a page, apart from its next step. An empty one is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +32,7 @@ pub struct PageLines {
     pub cost: String,
     /// Why a person must decide.
     pub doubts: String,
-    /// The offers for other workloads that the same change has hit.
+    /// The other workloads that the same change has hit, with their offers.
     pub also: Vec<String>,
 }
 
@@ -42,11 +41,13 @@ impl PageLines {
     #[must_use]
     pub fn of(record: &IncidentRecord) -> (Self, Option<String>) {
         let reading = Reading::new(record);
-        let (title, sentences) = reading.title_and_explanation();
+        let (title, sentences) = reading.title_and_reasons();
+        // Why Picket names no cause says nothing about the fault.
+        let doubt = reading.doubt();
         let told = sentences
             .into_iter()
             .flatten()
-            .filter(|text| *text != title);
+            .filter(|text| *text != title && Some(text) != doubt.as_ref());
         let upgrade = reading.fields_of_upgrade();
         // The usual reasons of an error are on the incident's page.
         let gist = |text: String| text.split(", usually because").next().map(str::to_owned);
@@ -54,16 +55,23 @@ impl PageLines {
             .take(usize::from(upgrade.is_none()))
             .filter_map(gist)
             .collect();
+        let error = reading.quoted_error();
+        if why.is_empty() && upgrade.is_none() && error.is_none() {
+            why.extend(reading.plainest_fact(&title));
+        }
+        let release = reading.fields_of_release().filter(|_| upgrade.is_none());
+        let release = release.filter(|fields| !why.concat().contains(fields));
+        why.extend(release.map(|fields| format!("The release changed {fields}")));
         why.extend(reading.obstacle());
         let mut why: Vec<_> = why
             .iter()
             .map(|text| to_sentence(&reading.capitalise(text)))
             .collect();
-        why.extend(
-            reading
-                .error_in_short()
-                .filter(|_| !why.concat().contains('“')),
-        );
+        let said = why.concat().to_lowercase();
+        let is_new = |quoted: &String| {
+            !said.contains(quoted.trim_matches(['“', '”']).to_lowercase().as_str())
+        };
+        why.extend(error.map(|error| quote(&error)).filter(is_new));
 
         let repair = reading.verdict.and_then(Verdict::remedy);
         let repair = repair.map(|(_, action)| {
@@ -135,6 +143,8 @@ impl PageLines {
         if repair.is_some() || !matches!(decision, Some(CaseDecision::Abstained(_))) {
             let parts = repair.into_iter().chain(describe_decision(record));
             lines.status = parts.map(with_full_stop).collect::<Vec<_>>().join(" ");
+        } else if let Some(wait) = reading.reason_to_wait() {
+            lines.status = to_sentence(&wait);
         }
         let (step, command) = reading.next();
         let next: Vec<_> = step
@@ -148,8 +158,39 @@ impl PageLines {
         )
     }
 
+    /// Returns the lines of a page that has no more to say than these two.
     #[must_use]
-    pub fn heading(&self, severity: Severity, workload: &ServiceId) -> String {
+    pub fn new(what: &str, why: &str) -> Self {
+        Self {
+            what: clip(what, TITLE_BYTES_MAX),
+            why: why.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the lines about a problem in the cluster's API. `record` is its own incident.
+    #[must_use]
+    pub fn of_problem(record: &IncidentRecord, why: &str) -> Self {
+        let reading = Reading::new(record);
+        let (title, _) = reading.title_and_reasons();
+        // The heading names the workload.
+        let named = format!("{}: ", reading.place.name);
+        let what = title.strip_prefix(&named).unwrap_or(&title);
+        Self::new(if what.is_empty() { why } else { what }, why)
+    }
+
+    /// Returns the whole page as text.
+    #[must_use]
+    pub fn text(&self, severity: Severity, workload: &dyn Display, next_step: &str) -> String {
+        let labelled = self.labelled(next_step).into_iter();
+        labelled.fold(self.heading(severity, workload), |page, (label, text)| {
+            format!("{page}\n{:5} {text}", format!("{label}:"))
+        })
+    }
+
+    /// Returns the title that all channels show.
+    #[must_use]
+    pub fn heading(&self, severity: Severity, workload: &dyn Display) -> String {
         match self.down_min {
             Some(minutes) => format!("{severity} Down: {workload}, for {minutes} min"),
             None => format!("{severity} {workload}: {}", self.what),
@@ -217,25 +258,34 @@ impl Reading<'_> {
         .then(|| FieldChange::summary(&change.fields))
     }
 
-    fn error_in_short(&self) -> Option<String> {
-        let assessed = self
-            .details
-            .assessment
-            .as_ref()
-            .and_then(|found| found.error.as_ref());
-        let logged = assessed
-            .or(self.details.new_error.as_ref())
-            .map(|(_, text)| text.clone());
-        let text = logged
-            .or_else(|| self.details.api.as_ref()?.last_words())
-            .map(String::from)
-            .or_else(|| self.state_and_message()?.1.map(str::to_owned))?;
-        Some(quote_in_short(&text))
+    /// Returns what a blamed release has changed, unless its version says all of that.
+    fn fields_of_release(&self) -> Option<String> {
+        let remedy = self.verdict.and_then(Verdict::remedy);
+        let is_blamed = matches!(self.cause, Some(Cause::BadDeployment | Cause::CrashLoop))
+            || remedy.is_some_and(|(_, action)| action.kind() == RemediationKind::Rollback);
+        let fields = &self.release().filter(|_| is_blamed)?.change.fields;
+        let is_only_version =
+            fields.len() == 1 && self.images().is_some() && self.version().is_some();
+        let summary = FieldChange::summary(fields);
+        (!is_only_version && !summary.is_empty()).then_some(summary)
     }
-}
 
-/// Quotes a program's error for a page.
-#[must_use]
-pub fn quote_in_short(text: &str) -> String {
-    super::quote(&clip_middle(text, QUOTE_BYTES_MAX))
+    /// Returns the error that explains the most, as the program or the kubelet wrote it.
+    fn quoted_error(&self) -> Option<String> {
+        let assessment = self.details.assessment.as_ref();
+        let assessed = assessment.and_then(|found| found.error.as_ref());
+        let logged = assessed.or(self.details.new_error.as_ref());
+        let logged = logged.map(|(_, text)| text.to_string());
+        let output = self.details.api.as_ref().and_then(|api| api.last_words());
+        let output = output.map(String::from);
+        let message = self.state_and_message().and_then(|(_, message)| message);
+        let message = message.map(str::to_owned);
+        match self.pod_facts() {
+            // What a program writes as it exits outweighs all that it has logged before.
+            Some(pods) if pods.exit_code.is_some() => output.or(logged).or(message),
+            // A killed program has not chosen its last line.
+            Some(pods) if pods.killed_by.is_some() => logged.or(message),
+            _ => logged.or(output).or(message),
+        }
+    }
 }

@@ -206,14 +206,19 @@ impl<'a> Reading<'a> {
         self.details.release.as_ref()?.revision
     }
 
-    /// Returns the images before and after the newest suspect release.
-    fn images(&self) -> Option<(String, String)> {
+    /// Returns the newest suspect release at the place of the fault.
+    pub fn release(&self) -> Option<&Suspect> {
         let own = self
             .record
             .suspects
             .iter()
             .filter(|one| one.workload == *self.place && one.way_back == WayBack::OwnRemedy);
-        let release: &Suspect = own.max_by_key(|one| one.change.at)?;
+        own.max_by_key(|one| one.change.at)
+    }
+
+    /// Returns the images before and after that release.
+    pub fn images(&self) -> Option<(String, String)> {
+        let release = self.release()?;
         let image = PathStep::Key("image".to_owned());
         let mut fields = release.change.fields.iter();
         let field = fields.find(|field| field.path.0.last() == Some(&image))?;

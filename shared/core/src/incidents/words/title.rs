@@ -23,7 +23,8 @@ const NAMED_GUESS_MIN: f64 = 0.5;
 type Told = (String, Vec<Option<String>>);
 
 impl Reading<'_> {
-    pub fn title_and_explanation(&self) -> Told {
+    /// Without a known reason, there may be no sentence.
+    pub fn title_and_reasons(&self) -> Told {
         let (title, mut sentences) = match (self.incident.shared_fault(), self.cause) {
             (Some(fault), _) => self.tell_shared_fault(fault),
             _ if let Some(assessment) = self.assessed => self.tell_assessment(assessment),
@@ -35,6 +36,24 @@ impl Reading<'_> {
             let why = "It gave way to graver incidents at a limit, and may still go on";
             sentences.insert(0, Some(why.to_owned()));
         }
+        (title, sentences)
+    }
+
+    /// Returns what Picket has seen beyond the title, for an incident without a known reason.
+    pub fn plainest_fact(&self, title: &str) -> Option<String> {
+        let facts = [
+            self.new_error(),
+            self.work_figures(),
+            self.details.first_failure.clone(),
+            self.harm_counts(),
+            self.pods().map(str::to_owned),
+            self.victim(),
+        ];
+        facts.into_iter().flatten().find(|fact| fact != title)
+    }
+
+    pub fn title_and_explanation(&self) -> Told {
+        let (title, mut sentences) = self.title_and_reasons();
         if sentences.iter().flatten().all(|one| *one == title) {
             sentences.push(Some(match self.verdict {
                 _ if self.incident.merged_into.is_some() => {
@@ -42,10 +61,8 @@ impl Reading<'_> {
                 }
                 _ if self.is_over => "It has ended".to_owned(),
                 None => "Diagnosing…".to_owned(),
-                Some(_) if self.assessed.is_some() => {
-                    format!("The fault is probably in {}", self.place.name)
-                }
-                Some(_) => "Picket sees nothing else wrong with it".to_owned(),
+                Some(_) if let Some(fact) = self.plainest_fact(&title) => fact,
+                Some(_) => "Picket has found no cause".to_owned(),
             }));
         }
         (title, sentences)
@@ -310,8 +327,15 @@ impl Reading<'_> {
         } else {
             format!("{kind} {name} was {verb}")
         };
+        let is_route = matches!(kind.as_str(), "Ingress" | "Gateway") || kind.ends_with("Route");
+        // No route makes a program crash, so that is another fault.
+        let title = if is_route && self.has(self.place, Symptom::CrashLoop) {
+            format!("{harm}, and {kind} {name} was {verb}")
+        } else {
+            format!("{harm} {since} {change}")
+        };
         (
-            format!("{harm} {since} {change}"),
+            title,
             vec![Some(blamed.what.clone()), Some(blamed.why.clone())],
         )
     }
@@ -369,8 +393,13 @@ impl Reading<'_> {
     }
 
     fn last_words(&self) -> Option<String> {
-        let line = self.output().last();
-        let line = line.map(|line| format!("Its last log line is {}", quote(line)));
+        // A killed program has not chosen its last line.
+        let is_killed = self
+            .pod_facts()
+            .is_some_and(|pods| pods.killed_by.is_some());
+        let api = self.details.api.as_ref().filter(|_| !is_killed);
+        let line = api.and_then(|api| api.last_words());
+        let line = line.map(|line| format!("Its last log line is {}", quote(&line)));
         // The title says how a container crashes.
         let message = self.crash("It").and_then(|_| self.state_and_message()?.1);
         let message = message.map(|text| format!("Its last message is {}", quote(text)));
@@ -388,7 +417,7 @@ impl Reading<'_> {
     }
 
     /// Says why Picket names no cause.
-    fn doubt(&self) -> Option<String> {
+    pub fn doubt(&self) -> Option<String> {
         let Some(Verdict::Abstained { why }) = self.verdict else {
             let is_open = self.incident.status == IncidentStatus::Open;
             return is_open.then(|| "Diagnosing…".to_owned());
@@ -398,9 +427,9 @@ impl Reading<'_> {
         let best = best.filter(|best| best.probability >= NAMED_GUESS_MIN);
         let best = best.filter(|_| self.new_error().is_none());
         Some(match why {
-            Abstention::LowConfidence { percent } if let Some(best) = best => {
+            Abstention::LowConfidence { .. } if let Some(best) = best => {
                 let (cause, place) = (describe_cause(best.cause), &best.service.name);
-                format!("The likeliest cause, at only {percent} %, is {cause} in {place}")
+                format!("The likeliest cause is {cause} in {place}, but it is not certain")
             }
             Abstention::Ambiguous { between: [a, b] } if a == b => {
                 format!(
