@@ -15,6 +15,7 @@ mod steps;
 
 pub(crate) use lookup::is_incident_open;
 mod suspects;
+mod waits;
 
 pub(crate) use blocked::has_blocker;
 pub(crate) use decision::is_offer;
@@ -270,7 +271,14 @@ impl IncidentCase {
                 self.decision = Some(CaseDecision::Abstained(Box::new(why.clone())))
             }
             NextStep::Exhausted(why) => {
-                self.decision = Some(why.clone());
+                // An undone action did harm and is not in place, which "did not help" would hide.
+                let is_undone = matches!(
+                    self.decision,
+                    Some(CaseDecision::Reached(EntryState::RolledBack, _))
+                );
+                if !(is_undone && matches!(why, CaseDecision::DidNotHelp(_))) {
+                    self.decision = Some(why.clone());
+                }
                 self.give_up();
             }
             NextStep::Abstain(_) | NextStep::Propose(_) => {}

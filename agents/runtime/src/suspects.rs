@@ -8,6 +8,7 @@ use picket_core::cluster_problem::{Impact, SuspectedFailure, UNREACHED_PODS_SERI
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::owner::ManagingTool;
+use picket_core::pages::keys_of_write;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
@@ -186,16 +187,17 @@ pub(crate) fn clears_rollout(failure: &SuspectedFailure, service: &ServiceId) ->
         && failure.suspects.iter().any(|suspect| !suspect.is_hinted)
 }
 
-/// Returns keys of which two suspects share one if they are the same change: one write, one Helm
-/// release, or the same new values by the same writer. The writer and the time alone join nothing.
+/// Returns keys of which two suspects share one if they are the same change: by [`keys_of_write`],
+/// one Helm release, or the same new values by the same writer. The writer and the time alone join nothing.
 pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTreeSet<String> {
     let (change, cluster) = (&suspect.change, &suspect.workload.cluster);
     let mut keys = Vec::new();
-    if let Some(ManagingTool::Helm { release }) =
+    if let Some(ManagingTool::Helm { release, namespace }) =
         known.and_then(|known| known.circumstances.owner.as_ref())
         && change.is_by_helm()
     {
-        keys.push(format!("{} {release}", change.object.namespace));
+        let namespace = namespace.as_ref().unwrap_or(&change.object.namespace);
+        keys.push(format!("{namespace} {release}"));
     }
     if is_release(suspect) {
         let values: Vec<_> = change
@@ -207,6 +209,6 @@ pub(crate) fn keys_of_change(suspect: &Suspect, known: Option<&Readings>) -> BTr
     }
     keys.iter()
         .map(|key| Digest::of(format!("{cluster} {key}").as_bytes()).0)
-        .chain([suspect.cause_key()])
+        .chain(keys_of_write(suspect))
         .collect()
 }

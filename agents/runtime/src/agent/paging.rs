@@ -11,7 +11,7 @@ use picket_core::severity::has_impact;
 
 use picket_core::incident::Incident;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{ProblemPage, Quiet, Situation, Stake, why_quiet};
+use picket_core::pages::{Effort, ProblemPage, Quiet, Situation, Stake, why_quiet};
 
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
@@ -19,8 +19,8 @@ use picket_core::topics;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A page lists this many offers for other workloads.
-const OTHER_OFFERS_MAX: usize = 8;
+/// A page lists this many other workloads.
+const ALSO_BROKEN_MAX: usize = 8;
 /// A coordinator that is away for longer has not just lost its leader.
 const ELECTION_MS_MAX: i64 = 20_000;
 /// After this much real time, the other pages wait for the next step. A graver one may be due by then.
@@ -58,7 +58,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let is_new = |case: &&IncidentCase| case.paging.quiet.is_none() && !case.paged;
         let new = self.cases.get(id).filter(is_new);
         let quiet =
-            new.and_then(|case| why_quiet(&self.situation(case, view, interval_ms, now), now));
+            new.and_then(|case| why_quiet(&self.situation(case, view, interval_ms, now).0, now));
         if let Some(case) = self.cases.get_mut(id).filter(|_| quiet.is_some()) {
             case.paging.quiet = quiet;
         }
@@ -76,9 +76,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             case.paging.is_ledger_lost = self.cut_off_since.is_some_and(is_lost);
             case.note_repair(now);
         }
-        let with_new_offers = self.gather_offers_by_change();
+        let with_new_victims = self.gather_victims_by_change();
         let (leads, mut intervals_ms) = (self.leading_pages(), BTreeMap::new());
-        let mut due = Vec::new();
+        let (mut due, mut waits) = (Vec::new(), Vec::new());
         for (id, case) in &self.cases {
             let cluster = &case.incident.service.cluster;
             // The harm of a cluster that this step has not read may have ended.
@@ -91,11 +91,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             let interval_ms = *intervals_ms
                 .entry(cluster)
                 .or_insert_with(|| view.report_interval_ms());
-            let situation = Situation {
-                same_fault: leads.get(id).cloned(),
-                ..self.situation(case, view, interval_ms, now)
-            };
+            let (mut situation, rule) = self.situation(case, view, interval_ms, now);
+            situation.same_fault = leads.get(id).cloned();
             let quiet = why_quiet(&situation, now);
+            if case.paging.waited_for != Some(rule) && waits_for_agent(&situation, now) {
+                waits.push((id.clone(), rule));
+            }
             let pages = pages(quiet.as_ref());
             let is_news = match case.open_page() {
                 None => pages,
@@ -103,13 +104,18 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                     page.context.is_handled
                         || case.needs_person_since.is_none()
                         || case.severity() > page.severity
-                        || with_new_offers.contains(id)
+                        || with_new_victims.contains(id)
                 }
                 Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
             };
             let is_old = pages && now.since_ms(case.paging.renewed_at) >= self.settings.again_ms;
             if is_news || is_old || quiet != case.paging.quiet {
                 due.push((id.clone(), quiet, is_news));
+            }
+        }
+        for (id, rule) in waits {
+            if let Some(case) = self.cases.get_mut(&id) {
+                case.paging.waited_for = Some(rule);
             }
         }
         due.sort_by_key(|(id, quiet, is_news)| {
@@ -144,21 +150,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         leads
     }
 
-    /// Lets each page list the offers for the other workloads that its change has hit. Returns the
-    /// incidents whose list is new.
-    fn gather_offers_by_change(&mut self) -> Vec<IncidentId> {
-        let mut offers: BTreeMap<String, Vec<(ServiceId, EntryId)>> = BTreeMap::new();
-        for case in self
-            .cases
-            .values()
-            .filter(|case| case.is_open() && case.is_offer_open())
-        {
+    /// Lets each page list the other workloads that its change has hit, those with an offer first.
+    /// Returns the incidents whose list is new.
+    fn gather_victims_by_change(&mut self) -> Vec<IncidentId> {
+        let mut victims: BTreeMap<String, Vec<(ServiceId, Option<EntryId>)>> = BTreeMap::new();
+        for case in self.cases.values().filter(|case| case.is_open()) {
+            let offer = case.entry.as_ref().filter(|_| case.is_offer_open());
             for change in &case.suspicion.changes {
-                let offer = case
-                    .entry
-                    .clone()
-                    .map(|entry| (case.incident.service.clone(), entry));
-                offers.entry(change.clone()).or_default().extend(offer);
+                let victim = (case.incident.service.clone(), offer.cloned());
+                victims.entry(change.clone()).or_default().push(victim);
             }
         }
         let mut changed = Vec::new();
@@ -167,27 +167,25 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             .iter_mut()
             .filter(|(_, case)| case.open_page().is_some())
         {
-            let all = case
-                .suspicion
-                .changes
-                .iter()
-                .filter_map(|change| offers.get(change))
-                .flatten();
+            let changes = case.suspicion.changes.iter();
+            let all = changes.filter_map(|change| victims.get(change)).flatten();
             let others: BTreeSet<_> = all
-                .filter(|(_, entry)| case.entry.as_ref() != Some(entry))
+                .filter(|(workload, _)| *workload != case.incident.service)
+                .map(|(workload, offer)| (offer.is_none(), workload, offer))
                 .collect();
-            let named = others.iter().take(OTHER_OFFERS_MAX);
+            let named = others.iter().take(ALSO_BROKEN_MAX);
             let mut lines: Vec<_> = named
-                .map(|(workload, entry)| format!("{workload}: picket approve {entry}"))
+                .map(|(_, workload, offer)| match offer {
+                    Some(entry) => format!("{workload}: picket approve {entry}"),
+                    None => format!("{workload} is hit by the same change"),
+                })
                 .collect();
             if others.len() > lines.len() {
-                lines.push(format!(
-                    "{} more offers on the dashboard",
-                    others.len() - lines.len()
-                ));
+                let more = others.len() - lines.len();
+                lines.push(format!("{more} more workloads on the dashboard"));
             }
-            if lines != case.paging.other_offers {
-                case.paging.other_offers = lines;
+            if lines != case.paging.also_broken {
+                case.paging.also_broken = lines;
                 changed.push(id.clone());
             }
         }
@@ -200,8 +198,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         view: &ClusterView,
         interval_ms: i64,
         now: Timestamp,
-    ) -> Situation {
-        let mut situation = case.situation(now, self.settings.page_after_ms, interval_ms);
+    ) -> (Situation, &'static str) {
+        let (mut situation, rule) = case.situation(now, self.settings.page_after_ms, interval_ms);
         if self.settings.replay || self.profile.patient || case.incident.is_episode() {
             situation.stake = Stake::Information;
         } else if has_only_crashes(&case.incident) {
@@ -211,7 +209,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 situation.stake = Stake::NoHarm;
             }
         }
-        situation
+        (situation, rule)
     }
 
     /// Publishes the case if its reason for silence has changed, and its page if that has.
@@ -277,6 +275,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
 
 fn pages(quiet: Option<&Quiet>) -> bool {
     !quiet.is_some_and(Quiet::holds_for_all_receivers)
+}
+
+/// Returns true if the incident would page but for what the agent is doing.
+fn waits_for_agent(situation: &Situation, now: Timestamp) -> bool {
+    let given_up = Situation {
+        effort: Effort::Exhausted,
+        ..situation.clone()
+    };
+    !pages(why_quiet(situation, now).as_ref()) && pages(why_quiet(&given_up, now).as_ref())
 }
 
 fn faults(incident: &Incident) -> impl Iterator<Item = &Anomaly> {

@@ -27,10 +27,12 @@ pub(crate) struct PageState {
     pub action_severity: Option<Severity>,
     /// When the latest entry entered its state.
     pub action_since: Timestamp,
-    /// The open offers of the other incidents that blame the same change.
-    pub other_offers: Vec<String>,
+    /// The workloads of the other incidents that blame the same change, each with its open offer.
+    pub also_broken: Vec<String>,
     /// Why it does not page, as its record on the bus says.
     pub quiet: Option<Quiet>,
+    /// The last rule that made its page wait.
+    pub waited_for: Option<&'static str>,
     /// Set while a repair runs. It is the start of one that followed a page.
     pub repair_since: Option<Timestamp>,
     /// True without a coordinator. A request for approval may then have reached nobody.
@@ -113,7 +115,7 @@ impl IncidentCase {
         {
             lines.status = format!("{} {text}.", lines.status).trim_start().to_owned();
         }
-        lines.also.clone_from(&self.paging.other_offers);
+        lines.also.clone_from(&self.paging.also_broken);
         (lines, next)
     }
 

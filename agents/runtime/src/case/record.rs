@@ -3,6 +3,7 @@
 use super::IncidentCase;
 use picket_core::action::Action;
 use picket_core::case_decision::CaseDecision;
+use picket_core::decided::{Decided, Question};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::incident::Incident;
@@ -33,11 +34,16 @@ impl IncidentCase {
     }
 
     pub(crate) fn record(&self) -> IncidentRecord {
+        let mut incident = Incident {
+            severity: self.severity(),
+            ..self.incident.clone()
+        };
+        if let Some(rule) = self.paging.waited_for {
+            let wait = Decided::new(Question::Wait, rule, &self.incident.service);
+            incident.decided.push(wait);
+        }
         IncidentRecord {
-            incident: Incident {
-                severity: self.severity(),
-                ..self.incident.clone()
-            },
+            incident,
             diagnosis: self.published_diagnosis(),
             decision: None,
             entry: self.entry.clone(),

@@ -1,7 +1,8 @@
 //! Describes a case to the table that decides about pages: what is at stake, and what the agent is
 //! doing about it.
 
-use super::{CaseStage, IncidentCase, Wait};
+use super::waits::{Clock, effort};
+use super::{CaseStage, IncidentCase};
 use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
@@ -13,15 +14,7 @@ use picket_core::pages::{Effort, Situation, Stake};
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 
-/// The agent waits for evidence during at most this many reports, and at most `EVIDENCE_WAIT_MAX_MS`.
-/// That is longer than a release or a load peak is given to settle.
-const EVIDENCE_WAIT_REPORTS: i64 = 60;
-const EVIDENCE_WAIT_MAX_MS: i64 = 10 * 60_000;
-/// The agent waits at most this long for a limit to pass, such as another client's rollout.
-const LIMIT_WAIT_MAX_MS: i64 = 2 * 60_000;
-/// Even an overdue page waits this long for a diagnosis, which may start a repair.
-const DIAGNOSIS_WAIT_MS: i64 = 20_000;
-/// It also waits at most this long for the reports that confirm its harm.
+/// Even an overdue page waits at most this long for the reports that confirm its harm.
 const CONFIRMATION_MS_MAX: i64 = 2 * 60_000;
 /// A fault that came with measured harm has ended if it was not seen for this long, nor in the last
 /// report.
@@ -31,10 +24,20 @@ const OUTAGE_FAILURES_MIN: f64 = 30.0;
 
 impl IncidentCase {
     /// `search_ms` is how long the agent looks for a cause, and `interval_ms` the usual time between
-    /// two reports of a service.
-    pub(crate) fn situation(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Situation {
+    /// two reports of a service. Also returns the name of the rule that chose the effort.
+    pub(crate) fn situation(
+        &self,
+        now: Timestamp,
+        search_ms: i64,
+        interval_ms: i64,
+    ) -> (Situation, &'static str) {
         let (mut stake, mut since) = self.stake(now, interval_ms);
-        let mut effort = self.effort(now, search_ms, interval_ms);
+        let clock = Clock {
+            now,
+            search_ms,
+            interval_ms,
+        };
+        let (mut effort, mut rule) = effort(self, clock);
         // More evidence would not bring a remedy for a cause that has none.
         let has_no_remedy =
             matches!(effort, Effort::Searching { .. }) && self.is_beyond_remedy(now);
@@ -47,6 +50,7 @@ impl IncidentCase {
         {
             let until = until.min(confirmed_at);
             effort = Effort::FirstLook { until };
+            rule = "harm_may_be_a_spike";
         }
         // The playbook's owner must hear of it, whatever has become of the fault.
         if self.playbooks.matches.suspension.is_some() {
@@ -64,13 +68,14 @@ impl IncidentCase {
             }
             since = since.max(self.paging.repair_since.unwrap_or(since));
         }
-        Situation {
+        let situation = Situation {
             stake,
             since,
             predates_installation: false,
             effort,
             same_fault: None,
-        }
+        };
+        (situation, rule)
     }
 
     /// Gives a repair that begins after a page its own time, however long the fault has lasted.
@@ -99,7 +104,7 @@ impl IncidentCase {
     }
 
     /// The wait for a model counts as part of the repair, so that it moves no page's deadline.
-    fn is_repair_running(&self) -> bool {
+    pub(super) fn is_repair_running(&self) -> bool {
         use EntryState as S;
         let is_admitted = matches!(
             self.entry_state,
@@ -165,54 +170,6 @@ impl IncidentCase {
         })
     }
 
-    fn effort(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Effort {
-        match self.stage {
-            _ if self.is_left_to_playbook(now) => Effort::Repairing,
-            _ if self.is_offer_open() || self.has_outgrown_request() => Effort::Asking,
-            _ if self.repetition().is_some() => Effort::Exhausted,
-            _ if self.is_repair_running() => Effort::Repairing,
-            CaseStage::Done | CaseStage::Helped => Effort::Exhausted,
-            CaseStage::Waiting if self.paging.is_ledger_lost => Effort::Exhausted,
-            CaseStage::Waiting if self.entry_state == Some(EntryState::AwaitingApproval) => {
-                Effort::AwaitingApproval
-            }
-            CaseStage::Waiting => Effort::Searching {
-                until: Timestamp(i64::MAX),
-            },
-            CaseStage::Diagnose => self.search(now, search_ms, interval_ms),
-        }
-    }
-
-    fn search(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> Effort {
-        let look_ends_at = self
-            .undiagnosed_since
-            .map(|at| at.plus_ms(DIAGNOSIS_WAIT_MS));
-        let after = |ms: i64| self.since.max(self.waited_at).plus_ms(ms);
-        let end_at = self.recovery_due_at().max(self.resolution_due_at());
-        let until = match (end_at, self.wait) {
-            (Some(at), _) if now < at => at,
-            _ if self.in_cooldown => return Effort::Exhausted,
-            _ if let Some(until) = look_ends_at.filter(|at| now < *at) => {
-                return Effort::FirstLook { until };
-            }
-            // The first diagnosis waits for late metrics.
-            _ if self.diagnosis.is_none() && now < self.next_at => {
-                self.next_at.plus_ms(DIAGNOSIS_WAIT_MS)
-            }
-            (_, Some(Wait::Evidence)) => {
-                let most_ms = (EVIDENCE_WAIT_REPORTS * interval_ms).min(EVIDENCE_WAIT_MAX_MS);
-                self.since.plus_ms(most_ms.max(2 * search_ms))
-            }
-            (_, Some(Wait::Limit)) => after(LIMIT_WAIT_MAX_MS),
-            // Spans show harm at once, but the metrics that explain it need a complete report.
-            (_, None) if self.may_be_explained_by_metrics() => {
-                after(search_ms.max((interval_ms * 5 / 2).min(EVIDENCE_WAIT_MAX_MS)))
-            }
-            (_, None) => after(search_ms),
-        };
-        Effort::Searching { until }
-    }
-
     /// Returns true if the harm behind one of the anomalies was measured.
     pub(crate) fn is_measured(&self) -> bool {
         self.incident.anomalies.iter().any(|a| a.harm.is_some())
@@ -249,17 +206,6 @@ impl IncidentCase {
         };
         all.filter(|a| a.harm.is_none() && a.symptom != SHARED_FAULT && !is_context(a))
             .filter(lasts)
-    }
-
-    fn may_be_explained_by_metrics(&self) -> bool {
-        let is_plain = |a: &Anomaly| {
-            a.alert_level().is_some()
-                || matches!(a.symptom, Symptom::CrashLoop | Symptom::ReplicasUnavailable)
-        };
-        // The page should name a shared cause, and the load of a node takes two reports to show.
-        self.incident.shared_fault().is_some()
-            || ((!self.names_cause() || self.update.is_some())
-                && !self.incident.anomalies.iter().any(is_plain))
     }
 
     /// Returns whether the symptoms are only hints without a known fault, or a delay that users

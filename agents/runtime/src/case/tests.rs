@@ -16,7 +16,7 @@ const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::LoadSurge, "a surge o
 
 impl IncidentCase {
     pub(crate) fn would_page(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> bool {
-        let situation = self.situation(now, search_ms, interval_ms);
+        let (situation, _) = self.situation(now, search_ms, interval_ms);
         picket_core::pages::why_quiet(&situation, now).is_none()
     }
 }

@@ -5,7 +5,7 @@ use picket_core::anomaly::{Anomaly, DetectorKind};
 use picket_core::change::Suspect;
 use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
-use picket_core::incident::IncidentStatus;
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::is_later_fault;
 use picket_core::severity::has_impact;
@@ -81,6 +81,7 @@ impl AgentIncidents {
             .filter(|record| {
                 is_about_failure(record) || has_symptom(record) || is_about_job(record)
             })
+            .filter(|record| !is_only_slowed(&problem.workload, &record.incident))
             .chain(self.open.values().filter(has_same_cause))
             .filter(|record| !(is_cut_off && is_earlier(record)))
             // The incident of one victim does not stand for what many workloads share.
@@ -135,6 +136,14 @@ impl AgentIncidents {
 fn workloads_in(record: &IncidentRecord) -> impl Iterator<Item = &ServiceId> {
     let changed = record.suspects.first().map(|suspect| &suspect.workload);
     record.incident.services.iter().chain(changed)
+}
+
+/// A shared cause that delays a workload does not explain what else is wrong with it.
+fn is_only_slowed(workload: &ServiceId, incident: &Incident) -> bool {
+    let mut own = incident.anomalies.iter().filter(|a| a.service == *workload);
+    incident.shared_fault().is_some()
+        && incident.service != *workload
+        && !own.any(|a| has_impact(a.symptom) && !a.is_harmless() && a.added_delay_ms().is_none())
 }
 
 fn is_about_failure(record: &IncidentRecord) -> bool {

@@ -12,10 +12,10 @@ use picket_core::facts::ServiceFacts;
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{PageContext, ProblemPage, cause_of_harm};
+use picket_core::pages::{PageContext, ProblemPage, cause_of_harm, keys_of_write};
 use picket_core::severity::{Severity, assess_severity};
 use picket_core::time::Timestamp;
-use picket_core::words::quote_in_short;
+use picket_core::words::{PageLines, quote};
 
 /// The criticality tier of a service that has none configured.
 const DEFAULT_TIER: u8 = 2;
@@ -46,11 +46,7 @@ pub(super) fn severity_of(
 fn summary_with_error(problem: &ClusterProblem) -> String {
     let error = problem.facts.as_ref().and_then(|facts| facts.last_words());
     match error.filter(|error| !problem.summary.contains(error.as_str())) {
-        Some(error) => format!(
-            "{}. Its last output: {}",
-            problem.summary,
-            quote_in_short(&error)
-        ),
+        Some(error) => format!("{}. Its last output: {}", problem.summary, quote(&error)),
         None => problem.summary.clone(),
     }
 }
@@ -87,11 +83,15 @@ pub(super) fn page_for_problem(
         is_about_action: false,
         context: PageContext {
             causes: victims
-                .chain(blamed.map(|cause| cause.cause_key()))
+                .chain(blamed.into_iter().flat_map(keys_of_write))
                 .collect(),
             worsened_at: is_graver.then_some(now).or(shown.worsened_at),
             cut_off_at,
             is_masked: true,
+            lines: Some(Box::new(PageLines::of_problem(
+                own,
+                &summary_with_error(problem),
+            ))),
             ..PageContext::default()
         },
     }

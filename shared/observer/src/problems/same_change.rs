@@ -1,8 +1,10 @@
-//! One change can break several workloads, as a quota does. They share one incident.
+//! One change can break several workloads, as a quota or a script of like edits does. They
+//! share one incident.
 
 use super::ProblemIncidents;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::ServiceId;
+use picket_core::pages::keys_of_write;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -23,7 +25,7 @@ impl ProblemIncidents {
                 !has_incident(problem),
             )
         });
-        let (mut first, mut leads) = (BTreeMap::new(), BTreeMap::new());
+        let (mut first, mut leads) = (BTreeMap::<String, &ServiceId>::new(), BTreeMap::new());
         for problem in candidates {
             let workload = &problem.workload;
             if let Some(best) = self.suspects_of(workload).first()
@@ -31,7 +33,13 @@ impl ProblemIncidents {
                 && !self.is_aftermath(problem, now)
                 && !self.first_scan.predates_first_scan(workload)
             {
-                let lead = *first.entry(&best.change.object).or_insert(workload);
+                let mut keys = keys_of_write(best);
+                keys.push(format!("{:?}", best.change.object));
+                let known = keys.iter().find_map(|key| first.get(key).copied());
+                let lead = known.unwrap_or(workload);
+                for key in keys {
+                    first.entry(key).or_insert(lead);
+                }
                 if lead != workload && !has_incident(problem) {
                     leads.insert(workload.clone(), lead.clone());
                 }

@@ -374,6 +374,33 @@ async fn does_not_repeat_agent_page() {
 }
 
 #[tokio::test]
+async fn busy_node_covers_the_lost_pods_of_a_victim_but_no_problem_of_one_that_is_only_slow() {
+    for (symptom, has_own) in [
+        (Symptom::ReplicasUnavailable, false),
+        (Symptom::LatencyHigh, true),
+    ] {
+        let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+        let crash = sample_problem("cart", false);
+        let mut record = incident_for_problem(&crash, false, None, Severity::Two, NOW);
+        let node = &mut record.incident;
+        node.id = "inc-1".into();
+        node.service = ServiceId::of_workload("east", "_", "Node", "one");
+        node.anomalies[0].symptom = symptom;
+        node.anomalies.push(picket_core::anomaly::Anomaly {
+            service: node.service.clone(),
+            symptom: picket_core::anomaly::SHARED_FAULT,
+            ..node.anomalies[0].clone()
+        });
+        bus.put("incident.inc-1", to_json_bytes(&record))
+            .await
+            .unwrap();
+        let problem = pull_problem("cart", false);
+        update_incidents(&mut incidents, &bus, &[problem], true, 200_000).await;
+        assert_eq!(open_incidents(&bus).await.len(), usize::from(has_own));
+    }
+}
+
+#[tokio::test]
 async fn stays_quiet_while_an_agent_has_the_fault_but_not_for_ever() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
     let found = [sample_problem("cart", false)];
