@@ -64,14 +64,17 @@ fn may_be_victim(known: &Readings, is_down: impl Fn(&ServiceId) -> bool) -> bool
         .wiring
         .iter()
         .flat_map(|wiring| &wiring.hinted_callees);
+    let pods = known.api.as_deref().and_then(|api| api.pods.as_ref());
     callees.any(is_down)
-        || known.api.as_deref().is_some_and(|api| {
-            let words = api.last_words().unwrap_or_default().to_lowercase();
-            api.pods
-                .as_ref()
-                .is_some_and(|pods| pods.killed_by.is_some())
-                || NETWORK_WORDS.iter().any(|word| words.contains(word))
-        })
+        || pods.is_some_and(|pods| pods.killed_by.is_some())
+        || cannot_connect(known)
+}
+
+fn cannot_connect(known: &Readings) -> bool {
+    known.api.as_deref().is_some_and(|api| {
+        let words = api.last_words().unwrap_or_default().to_lowercase();
+        NETWORK_WORDS.iter().any(|word| words.contains(word))
+    })
 }
 
 impl ClusterView {
@@ -112,8 +115,21 @@ impl ClusterView {
             self.readings(suspect)
                 .is_some_and(|known| may_be_victim(known, is_down))
         });
+        let known = || (services.iter()).filter_map(|one| Some((one, self.readings(one)?)));
         Surroundings {
             may_be_victims: victims.cloned().collect(),
+            cannot_connect: known()
+                .filter(|(_, known)| cannot_connect(known))
+                .map(|(one, _)| one.clone())
+                .collect(),
+            hinted_callees: known()
+                .filter_map(|(one, known)| {
+                    Some((one.clone(), known.wiring.as_ref()?.hinted_callees.clone()))
+                })
+                .collect(),
+            failed_releases: known()
+                .filter_map(|(one, known)| Some((one.clone(), known.failed_release_at(now)?)))
+                .collect(),
             clues: (services.iter())
                 .map(|one| (one.clone(), self.detector.clues(one, &self.graph, now)))
                 .collect(),
@@ -130,6 +146,9 @@ impl ClusterView {
     pub(super) fn clues(&self, service: &ServiceId, now: Timestamp) -> Clues {
         let mut clues = self.detector.clues(service, &self.graph, now);
         clues.logs = self.facts_cache.logs(service, now).cloned();
+        if let Some(Some((since, None))) = self.pod_losses.0.get(service) {
+            clues.down_since = Some(*since);
+        }
         let correlators = self.correlators.iter();
         let open = correlators.flat_map(|(_, correlator)| correlator.shared_incidents(now));
         for shared in open.filter(|one| one.exposes(service, &clues.nodes) && !one.is_mild()) {

@@ -61,6 +61,8 @@ pub struct Parties {
     pub named: BTreeSet<ServiceId>,
     /// The entries whose diagnoses are part of these sets.
     pub entries: BTreeSet<EntryId>,
+    /// What is wrong with a node or the cluster. It names no workload.
+    pub shared_fault: Option<String>,
     pub has_recovered: bool,
     pub ended_at: Option<Timestamp>,
 }
@@ -73,6 +75,8 @@ impl Surroundings {
         (parties.agent, parties.has_recovered) = (Some(incident.agent), record.has_recovered);
         parties.ended_at =
             (incident.status == IncidentStatus::Resolved).then_some(incident.updated_at);
+        let fault = incident.shared_fault().and_then(|one| one.fault.as_ref());
+        parties.shared_fault = fault.map(|fault| fault.present.clone());
         parties.entries.extend(record.entry.clone());
         if parties.ended_at.is_some() {
             self.investigations.remove(&incident.id);

@@ -1,10 +1,15 @@
 //! Finds the service that a symptom comes from by following calls from caller to callee.
+//!
+//! Each step asks two tables, in which the first rule that holds decides: whether the service has a
+//! fault of its own, and otherwise which callee explains it.
 
 use super::evidence::{failing_share, has_confirmed_errors, may_explain};
+use super::roots::Roots;
 use super::symptoms::{
     AnomalyRole, anomaly_role, cannot_come_from_callee, is_about_peer, is_only_evidence,
 };
 use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::decided::Rule;
 use picket_core::graph::ServiceGraph;
 use picket_core::harm::BUDGET_BURNING;
 use picket_core::ids::ServiceId;
@@ -27,6 +32,21 @@ const TIMEOUT_LATENCY_FACTOR: f64 = 3.0;
 const EXCESS_LATENCY_FACTOR: f64 = 3.0;
 /// Maximum number of hops from caller to callee in the search for a root cause.
 const ROOT_CAUSE_HOPS_MAX: usize = 32;
+
+type OwnTest = fn(&RootCauseFinder<'_>, &ServiceId) -> bool;
+type CalleeTest = fn(&RootCauseFinder<'_>, &ServiceId) -> Option<ServiceId>;
+
+const OWN_FAULT: &[Rule<OwnTest>] = picket_core::rules![
+    no_callee_causes_its_symptom,
+    waits_longer_than_callee_works,
+    fails_more_than_its_callees,
+    is_worse_since_its_release,
+];
+const CALLEE_AT_FAULT: &[Rule<CalleeTest>] = picket_core::rules![
+    calls_a_callee_that_deviates,
+    calls_an_accused_callee,
+    has_a_deviating_callee_nearby,
+];
 
 /// The anomalies of one service. `own` is true if one of them cannot be caused by a callee.
 #[derive(Default)]
@@ -106,68 +126,84 @@ impl<'a> RootCauseFinder<'a> {
 
     /// Maps each service with anomalies to the service that causes them. A service maps to itself
     /// if no callee explains its anomalies.
-    pub fn root_cause_by_service(&self) -> BTreeMap<ServiceId, ServiceId> {
-        let accused = self
-            .by_service
-            .values()
-            .flat_map(|caller| &caller.anomalies);
-        let accused = accused
-            .filter(|a| !a.is_harmless())
-            .filter_map(|a| a.peer.as_ref());
-        let accused = accused.filter(|callee| self.is_blamed_by_callers(callee));
-        self.by_service
-            .keys()
-            .map(|service| ((*service).clone(), self.root_cause_service(service)))
-            .chain(accused.map(|callee| (callee.clone(), callee.clone())))
-            .collect()
+    pub fn roots(&self) -> Roots {
+        let mut roots = Roots::default();
+        for service in self.by_service.keys() {
+            let (root, rule) = self.root_of(service);
+            roots.set(service, &root, rule);
+        }
+        let calls = self.by_service.values().flat_map(|one| &one.anomalies);
+        let accused = calls.filter(|a| !a.is_harmless()).flat_map(|a| &a.peer);
+        for callee in accused.filter(|callee| self.is_blamed_by_callers(callee)) {
+            roots.set(callee, callee, "only_its_callers_show_the_fault");
+        }
+        roots
     }
 
     /// Returns true if a service has anomalies that no callee can have caused.
     pub fn has_own_fault(&self, service: &ServiceId) -> bool {
-        self.by_service.get(service).is_some_and(|s| s.own)
-            || self.is_worse_than_callees_explain(service)
-            || (self.changed.contains(service) && self.blamed_callee(service).is_none())
+        OWN_FAULT.iter().any(|rule| (rule.test)(self, service))
     }
 
-    fn root_cause_service(&self, service: &ServiceId) -> ServiceId {
+    /// Returns the end of the walk, and the rule that decided its first step.
+    fn root_of(&self, service: &ServiceId) -> (ServiceId, &'static str) {
+        let (mut next, rule) = self.step(service);
         let mut at = service.clone();
         let mut seen = BTreeSet::from([at.clone()]);
-        while seen.len() <= ROOT_CAUSE_HOPS_MAX {
-            let Some(next) = self.blamed_callee(&at) else {
-                break;
-            };
-            if !seen.insert(next.clone()) {
-                // The calls form a cycle. Blame the service whose anomalies began first.
-                let first = seen
-                    .iter()
-                    .filter_map(|s| Some((self.by_service.get(s)?.onset?, s)))
-                    .min();
-                return first.map_or(at, |(_, s)| s.clone());
+        while let Some(callee) = next.filter(|_| seen.len() <= ROOT_CAUSE_HOPS_MAX) {
+            if !seen.insert(callee.clone()) {
+                let first = seen.iter().filter_map(|s| Some((self.onset(s)?, s))).min();
+                let root = first.map_or(at, |(_, s)| s.clone());
+                return (root, "first_in_a_cycle_of_calls");
             }
-            at = next;
+            next = self.step(&callee).0;
+            at = callee;
         }
-        at
+        (at, rule)
     }
 
-    /// Returns the callee that causes a service's anomalies, unless the service's own rollout
-    /// explains them better.
-    fn blamed_callee(&self, service: &ServiceId) -> Option<ServiceId> {
-        self.find_callee_explaining_anomalies(service)
-            .filter(|callee| {
-                !(self.changed.contains(service) && self.is_worse_than_callee(service, callee))
-            })
+    /// Returns the callee that causes a service's anomalies, and the rule that says so or denies it.
+    fn step(&self, service: &ServiceId) -> (Option<ServiceId>, &'static str) {
+        if let Some(rule) = OWN_FAULT.iter().find(|rule| (rule.test)(self, service)) {
+            return (None, rule.name);
+        }
+        let (callee, rule) = self.callee_at_fault(service).unzip();
+        (callee, rule.unwrap_or("no_callee_explains_it"))
+    }
+
+    fn callee_at_fault(&self, service: &ServiceId) -> Option<(ServiceId, &'static str)> {
+        let mut rules = CALLEE_AT_FAULT.iter();
+        rules.find_map(|rule| Some(((rule.test)(self, service)?, rule.name)))
+    }
+
+    fn anomalies(&self, service: &ServiceId) -> &[&'a Anomaly] {
+        let entry = self.by_service.get(service);
+        entry.map_or(&[], |entry| &entry.anomalies)
+    }
+
+    /// Returns `None` if a callee is down or restarts, because it does not measure the calls that
+    /// it misses.
+    fn measuring_callees(&self, service: &ServiceId) -> Option<BTreeSet<ServiceId>> {
+        let peers = self
+            .anomalies(service)
+            .iter()
+            .filter_map(|a| a.peer.clone());
+        let callees: BTreeSet<_> = peers.chain(self.graph.callees(service)).collect();
+        let is_blind = |callee: &ServiceId| no_callee_causes_its_symptom(self, callee);
+        (!callees.iter().any(is_blind)).then_some(callees)
+    }
+
+    /// Returns true if the callee deviates enough for the harm of the service.
+    fn may_explain(&self, callee: &ServiceId, service: &ServiceId) -> bool {
+        let theirs = self.by_service.get(callee);
+        theirs.is_some_and(|theirs| theirs.may_explain(self.anomalies(service)))
     }
 
     /// Returns true if the service fails or slows down more than the callee can explain. Errors and
     /// latency that come from a callee are normally weaker in the caller.
     fn is_worse_than_callee(&self, service: &ServiceId, callee: &ServiceId) -> bool {
         let of = |service: &ServiceId, symptom: Symptom| self.anomaly_of(service, symptom);
-        let seen_by_caller = self
-            .by_service
-            .get(service)
-            .into_iter()
-            .flat_map(|s| &s.anomalies);
-        let seen_by_caller = seen_by_caller.filter(|a| {
+        let seen_by_caller = self.anomalies(service).iter().filter(|a| {
             a.symptom == Symptom::DependencyErrorsHigh && a.peer.as_ref() == Some(callee)
         });
         let failing = of(callee, Symptom::ErrorRateHigh)
@@ -182,83 +218,6 @@ impl<'a> RootCauseFinder<'a> {
                 .is_some_and(|a| slowing(a) > of(callee, Symptom::LatencyHigh).map_or(1.0, slowing))
     }
 
-    /// Returns true if the service fails or waits more than its callees' own measurements explain.
-    /// Then the service itself, or the connection to its callees, has a fault in addition to any
-    /// that the callees have.
-    fn is_worse_than_callees_explain(&self, service: &ServiceId) -> bool {
-        let Some(entry) = self.by_service.get(service) else {
-            return false;
-        };
-        let peers = entry.anomalies.iter().filter_map(|a| a.peer.clone());
-        let callees: BTreeSet<ServiceId> = self
-            .graph
-            .callees(service)
-            .into_iter()
-            .chain(peers)
-            .collect();
-        // A callee that is down or restarting does not measure the calls that it misses.
-        if callees
-            .iter()
-            .any(|callee| self.by_service.get(callee).is_some_and(|s| s.own))
-        {
-            return false;
-        }
-        let waits = |a: &Anomaly| {
-            a.symptom == Symptom::DependencyLatencyHigh
-                && a.peer
-                    .as_ref()
-                    .and_then(|p| self.anomaly_of(p, Symptom::LatencyHigh))
-                    .is_some_and(|own| a.value > EXCESS_LATENCY_FACTOR * own.value)
-        };
-        // Calls queue on a busy node, which says nothing about where their errors come from.
-        let inherits_errors = |a: &&Anomaly| has_confirmed_errors(a) && self.callee_confirms(a);
-        if entry.anomalies.iter().copied().any(waits)
-            && !entry.anomalies.iter().any(inherits_errors)
-        {
-            return true;
-        }
-        let slow = |a: &Anomaly| {
-            a.value >= TIMEOUT_LATENCY_FACTOR * a.expected && may_explain(a, &entry.anomalies)
-        };
-        let waited_for = entry
-            .anomalies
-            .iter()
-            .copied()
-            .filter(|a| a.symptom == Symptom::DependencyLatencyHigh);
-        if waited_for
-            .chain(
-                callees
-                    .iter()
-                    .filter_map(|c| self.anomaly_of(c, Symptom::LatencyHigh)),
-            )
-            .any(slow)
-        {
-            return false;
-        }
-        let failed_calls = entry
-            .anomalies
-            .iter()
-            .copied()
-            .filter(|a| a.symptom == Symptom::DependencyErrorsHigh);
-        let by_callees = callees
-            .iter()
-            .filter_map(|c| self.anomaly_of(c, Symptom::ErrorRateHigh));
-        let calls = failed_calls.clone().map(|a| a.value).fold(0.0, f64::max);
-        let served = by_callees.map(|a| a.value).fold(0.0, f64::max);
-        let own = self
-            .anomaly_of(service, Symptom::ErrorRateHigh)
-            .is_some_and(|a| exceeds_errors(calls.max(served), a.value));
-        // Only callees with anomalies of their own can be compared.
-        let between = failed_calls
-            .filter(|a| {
-                a.peer
-                    .as_ref()
-                    .is_some_and(|p| self.by_service.contains_key(p))
-            })
-            .any(|a| exceeds_errors(served, a.value));
-        own || between
-    }
-
     /// Returns true if calls are harmed, and their callee measures the same in its requests. Their
     /// onsets may then be far apart, because harm takes longer to confirm where it is diluted.
     fn callee_confirms(&self, calls: &Anomaly) -> bool {
@@ -268,93 +227,8 @@ impl<'a> RootCauseFinder<'a> {
     }
 
     fn anomaly_of(&self, service: &ServiceId, symptom: Symptom) -> Option<&'a Anomaly> {
-        self.by_service
-            .get(service)?
-            .anomalies
-            .iter()
-            .find(|a| a.symptom == symptom && &a.service == service)
-            .copied()
-    }
-
-    fn find_callee_explaining_anomalies(&self, service: &ServiceId) -> Option<ServiceId> {
-        let entry = self.by_service.get(service)?;
-        if entry.own || self.is_worse_than_callees_explain(service) {
-            return None;
-        }
-        let onset = entry.onset?;
-        let is_enough = |callee: &ServiceId| {
-            (self.by_service.get(callee)).is_some_and(|theirs| theirs.may_explain(&entry.anomalies))
-        };
-        // Failing or slow calls name the callee. Of several callees, the one with the highest
-        // anomaly score is used. The calls to it may have become slow later than the service
-        // itself, which may still suffer from an earlier fault.
-        let pointed = entry
-            .anomalies
-            .iter()
-            .filter(|a| is_about_peer(a.symptom))
-            .filter_map(|a| Some((a.peer.as_ref()?, a)));
-        let pointed = pointed
-            .filter(|(peer, a)| {
-                *peer != service
-                    && is_enough(peer)
-                    && (self.callee_confirms(a)
-                        || self.callee_anomaly_began_in_time(peer, onset)
-                        || self.callee_anomaly_began_in_time(peer, a.onset)
-                        || self.has_crashed_since_before(peer, a.onset))
-            })
-            .max_by(|a, b| {
-                let by_harm = b.1.is_harmless().cmp(&a.1.is_harmless());
-                by_harm
-                    .then(a.1.score.total_cmp(&b.1.score))
-                    .then(b.0.cmp(a.0))
-            });
-        if let Some((peer, _)) = pointed {
-            return Some(peer.clone());
-        }
-        if entry.anomalies.iter().any(|a| {
-            is_about_peer(a.symptom)
-                && a.peer
-                    .as_ref()
-                    .is_some_and(|p| self.is_blamed_by_callers(p))
-        }) {
-            let accused = entry
-                .anomalies
-                .iter()
-                .filter_map(|a| a.peer.as_ref())
-                .find(|p| self.is_blamed_by_callers(p));
-            return accused.cloned();
-        }
-        // Otherwise, blame slowness and failures on the nearest callee with anomalies. A full
-        // connection pool can also result from waiting for a callee.
-        let inheritable = |a: &&Anomaly| {
-            is_about_peer(a.symptom)
-                || matches!(
-                    a.symptom,
-                    Symptom::LatencyHigh
-                        | Symptom::ErrorRateHigh
-                        | Symptom::ConnectionsSaturated
-                        | BUDGET_BURNING
-                )
-                || (a.alert_level().is_some() && !cannot_come_from_callee(a.symptom))
-        };
-        if !entry.anomalies.iter().all(inheritable) {
-            return None;
-        }
-        let near = self
-            .graph
-            .dependencies(service)
-            .into_iter()
-            .filter(|(callee, hops)| {
-                *hops <= self.hops
-                    && is_enough(callee)
-                    && self.callee_anomaly_began_in_time(callee, onset)
-            });
-        near.min_by(|a, b| {
-            a.1.cmp(&b.1)
-                .then_with(|| self.onset(&a.0).cmp(&self.onset(&b.0)))
-                .then_with(|| a.0.cmp(&b.0))
-        })
-        .map(|(callee, _)| callee)
+        let mut all = self.anomalies(service).iter().copied();
+        all.find(|a| a.symptom == symptom)
     }
 
     fn onset(&self, service: &ServiceId) -> Option<Timestamp> {
@@ -400,6 +274,124 @@ impl<'a> RootCauseFinder<'a> {
         accusers.next().is_some()
             || (!self.monitored.contains(callee) && !is_outside_cluster(callee) && is_only_one())
     }
+}
+
+fn no_callee_causes_its_symptom(finder: &RootCauseFinder<'_>, service: &ServiceId) -> bool {
+    finder.by_service.get(service).is_some_and(|one| one.own)
+}
+
+/// The delay arises in the service, or on the way to its callee.
+fn waits_longer_than_callee_works(finder: &RootCauseFinder<'_>, service: &ServiceId) -> bool {
+    let waits = |a: &&Anomaly| {
+        let served = (a.peer.as_ref()).and_then(|p| finder.anomaly_of(p, Symptom::LatencyHigh));
+        a.symptom == Symptom::DependencyLatencyHigh
+            && served.is_some_and(|served| a.value > EXCESS_LATENCY_FACTOR * served.value)
+    };
+    // Calls queue on a busy node, which says nothing about where their errors come from.
+    let inherits_errors = |a: &&Anomaly| has_confirmed_errors(a) && finder.callee_confirms(a);
+    let anomalies = finder.anomalies(service);
+    anomalies.iter().any(waits)
+        && !anomalies.iter().any(inherits_errors)
+        && finder.measuring_callees(service).is_some()
+}
+
+/// The errors arise in the service, or on the way to its callees.
+fn fails_more_than_its_callees(finder: &RootCauseFinder<'_>, service: &ServiceId) -> bool {
+    let Some(callees) = finder.measuring_callees(service) else {
+        return false;
+    };
+    let anomalies = finder.anomalies(service);
+    let own = |symptom: Symptom| (anomalies.iter().copied()).filter(move |a| a.symptom == symptom);
+    let theirs =
+        |symptom: Symptom| (callees.iter()).filter_map(move |c| finder.anomaly_of(c, symptom));
+    let times_out =
+        |a: &Anomaly| a.value >= TIMEOUT_LATENCY_FACTOR * a.expected && may_explain(a, anomalies);
+    let mut delays = own(Symptom::DependencyLatencyHigh).chain(theirs(Symptom::LatencyHigh));
+    if delays.any(times_out) {
+        return false;
+    }
+    let worst = |most: f64, a: &Anomaly| most.max(a.value);
+    let calls = own(Symptom::DependencyErrorsHigh).fold(0.0, worst);
+    let served = theirs(Symptom::ErrorRateHigh).fold(0.0, worst);
+    // Only callees with anomalies of their own can be compared.
+    let deviates = |callee: &ServiceId| finder.by_service.contains_key(callee);
+    let requests = finder.anomaly_of(service, Symptom::ErrorRateHigh);
+    requests.is_some_and(|a| exceeds_errors(calls.max(served), a.value))
+        || own(Symptom::DependencyErrorsHigh)
+            .any(|a| a.peer.as_ref().is_some_and(deviates) && exceeds_errors(served, a.value))
+}
+
+fn is_worse_since_its_release(finder: &RootCauseFinder<'_>, service: &ServiceId) -> bool {
+    finder.changed.contains(service)
+        && (finder.callee_at_fault(service))
+            .is_none_or(|(callee, _)| finder.is_worse_than_callee(service, &callee))
+}
+
+/// Of several callees, the one with the highest score is blamed. The calls to it may have become
+/// slow later than the service itself, which may still suffer from an earlier fault.
+fn calls_a_callee_that_deviates(
+    finder: &RootCauseFinder<'_>,
+    service: &ServiceId,
+) -> Option<ServiceId> {
+    let onset = finder.onset(service)?;
+    let calls = (finder.anomalies(service).iter())
+        .filter(|a| is_about_peer(a.symptom))
+        .filter_map(|a| Some((a.peer.as_ref()?, a)));
+    let explained = calls.filter(|(peer, a)| {
+        *peer != service
+            && finder.may_explain(peer, service)
+            && (finder.callee_confirms(a)
+                || finder.callee_anomaly_began_in_time(peer, onset)
+                || finder.callee_anomaly_began_in_time(peer, a.onset)
+                || finder.has_crashed_since_before(peer, a.onset))
+    });
+    let (callee, _) = explained.max_by(|a, b| {
+        let by_harm = b.1.is_harmless().cmp(&a.1.is_harmless());
+        by_harm
+            .then(a.1.score.total_cmp(&b.1.score))
+            .then(b.0.cmp(a.0))
+    })?;
+    Some(callee.clone())
+}
+
+fn calls_an_accused_callee(finder: &RootCauseFinder<'_>, service: &ServiceId) -> Option<ServiceId> {
+    let calls = (finder.anomalies(service).iter()).filter(|a| is_about_peer(a.symptom));
+    let mut callees = calls.filter_map(|a| a.peer.as_ref());
+    callees
+        .find(|one| finder.is_blamed_by_callers(one))
+        .cloned()
+}
+
+fn has_a_deviating_callee_nearby(
+    finder: &RootCauseFinder<'_>,
+    service: &ServiceId,
+) -> Option<ServiceId> {
+    let onset = finder.onset(service)?;
+    // A full connection pool can also result from waiting for a callee.
+    let is_inheritable = |a: &&Anomaly| {
+        is_about_peer(a.symptom)
+            || a.alert_level().is_some()
+            || matches!(
+                a.symptom,
+                Symptom::LatencyHigh
+                    | Symptom::ErrorRateHigh
+                    | Symptom::ConnectionsSaturated
+                    | BUDGET_BURNING
+            )
+    };
+    if !finder.anomalies(service).iter().all(is_inheritable) {
+        return None;
+    }
+    let dependencies = finder.graph.dependencies(service).into_iter();
+    let near = dependencies.filter(|(callee, hops)| {
+        *hops <= finder.hops
+            && finder.may_explain(callee, service)
+            && finder.callee_anomaly_began_in_time(callee, onset)
+    });
+    let (.., nearest) = near
+        .map(|(callee, hops)| (hops, finder.onset(&callee), callee))
+        .min()?;
+    Some(nearest)
 }
 
 /// Returns true if two callees in the cluster seem to have nothing in common but their caller.

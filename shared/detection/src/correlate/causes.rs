@@ -2,8 +2,9 @@
 
 use super::evidence::failing_share;
 use super::failure::{Failure, OwnFault, Surroundings};
-use super::neighbours::leader;
+use super::followers::Followers;
 use super::nodes::is_node;
+use super::roots::Roots;
 use super::shared::{Search, SharedCause, TOGETHER_MS};
 use super::starvation::Starvation;
 use crate::detector::NodeLoad;
@@ -22,8 +23,6 @@ pub(super) const RECOVERY_MS: i64 = 3 * 60_000;
 /// The observer needs about this long to find the change behind a failure.
 const SETTLE_MS: i64 = 15_000;
 
-pub(super) type Roots = BTreeMap<ServiceId, ServiceId>;
-
 #[derive(Copy, Clone)]
 pub(super) struct Round<'a> {
     pub anomalies: &'a [Anomaly],
@@ -41,8 +40,7 @@ pub(super) struct CommonCauses {
     /// For each failing service: when it was first seen, the best explanation that it has had, and
     /// when that last showed. It may be repaired long before its symptoms end.
     known: BTreeMap<ServiceId, (Timestamp, OwnFault, Timestamp)>,
-    /// The leader of each workload that fails with a neighbour, and when that was last seen.
-    followers: BTreeMap<ServiceId, (ServiceId, Timestamp)>,
+    followers: Followers,
     /// Each with the last time at which the evidence showed it.
     shared: Vec<(SharedCause, Timestamp)>,
     /// Since when each service has had errors that no shared cause explained.
@@ -53,8 +51,7 @@ pub(super) struct CommonCauses {
 impl CommonCauses {
     /// Returns true for a root that was not found by following calls.
     pub fn is_root(&self, root: &ServiceId) -> bool {
-        self.shared.iter().any(|(cause, _)| cause.root == *root)
-            || self.followers.values().any(|(leader, _)| leader == root)
+        self.shared.iter().any(|(cause, _)| cause.root == *root) || self.followers.is_leader(root)
     }
 
     /// Returns true for the root of a [`SHARED_FAULT`].
@@ -70,8 +67,9 @@ impl CommonCauses {
     /// Changes `roots`, and returns an anomaly for each shared cause that has victims now.
     pub fn assign(&mut self, round: Round<'_>, roots: &mut Roots) -> Vec<Anomaly> {
         self.known
-            .retain(|service, _| roots.contains_key(service) || is_root_in(roots, service));
-        self.follow_neighbours(round, roots);
+            .retain(|service, _| roots.get(service).is_some() || roots.is_root(service));
+        let failures = self.failures(round, roots);
+        self.followers.assign(&failures, round, roots);
         let failures = self.failures(round, roots);
         let lag_ms = *round.later_ms.end();
         let mut search = Search {
@@ -87,9 +85,10 @@ impl CommonCauses {
             monitored: round.monitored,
             now: round.seen,
         };
-        self.starvation.mark_victims(&mut search);
         let mut earlier = std::mem::take(&mut self.shared);
         earlier.retain(|(_, at)| round.seen.since_ms(*at) <= RECOVERY_MS);
+        self.starvation
+            .mark_victims(&mut search, &nodes_among(&earlier));
         let found = find_causes(&mut search, &earlier);
         self.apart.clear();
         for one in search.failures.iter().filter(|one| one.stands_out()) {
@@ -107,45 +106,20 @@ impl CommonCauses {
                 former_roots.push(before.root.clone());
                 inherit(&mut cause, before, round);
             }
-            for root in roots.values_mut().filter(|r| continued.contains(*r)) {
-                root.clone_from(&cause.root);
-            }
+            roots.deepen(|root| {
+                continued
+                    .contains(root)
+                    .then_some((&cause.root, cause.rule))
+            });
             continued.extend(former_roots);
-            roots.extend(continued.into_iter().map(|one| (one, cause.root.clone())));
-            roots.insert(cause.root.clone(), cause.root.clone());
+            for one in continued.iter().chain([&cause.root]) {
+                roots.set(one, &cause.root, cause.rule);
+            }
             anomalies.extend(shared_fault(&cause, round.seen));
             self.shared.push((cause, at));
         }
         self.shared.append(&mut earlier);
         anomalies
-    }
-
-    fn follow_neighbours(&mut self, round: Round<'_>, roots: &mut Roots) {
-        let failures = self.failures(round, roots);
-        let mut earlier = std::mem::take(&mut self.followers);
-        for one in &failures {
-            let recovering = earlier.remove(&one.root).filter(|(leader, at)| {
-                round.seen.since_ms(*at) <= RECOVERY_MS
-                    && one.own < OwnFault::Release
-                    && !one.has_own_evidence
-                    && one.onset <= at.plus_ms(*round.later_ms.end())
-                    && failures.iter().all(|other| other.root != *leader)
-            });
-            let current = leader(one, &failures, round.later_ms);
-            let current = current.map(|leader| (leader.clone(), round.seen));
-            let lead = match (recovering, current) {
-                (Some(before), Some(now)) if before.0 == now.0 => Some(now),
-                (before, now) => before.or(now),
-            };
-            self.followers
-                .extend(lead.map(|lead| (one.root.clone(), lead)));
-        }
-        for root in roots.values_mut() {
-            // Each leader ranks before its follower or has recovered, so the chain ends.
-            while let Some((leader, _)) = self.followers.get(root) {
-                root.clone_from(leader);
-            }
-        }
     }
 
     fn failures<'a>(&mut self, round: Round<'a>, roots: &Roots) -> Vec<Failure<'a>> {
@@ -200,6 +174,7 @@ impl CommonCauses {
                 around: round.around,
                 apart_since,
                 is_starved: false,
+                stays_down: false,
                 has_own_evidence: round.around.has_own_evidence(root, &harm, round.graph),
                 harm,
                 onset,
@@ -210,8 +185,9 @@ impl CommonCauses {
     }
 }
 
-fn is_root_in(roots: &Roots, service: &ServiceId) -> bool {
-    roots.values().any(|root| root == service)
+fn nodes_among(causes: &[(SharedCause, Timestamp)]) -> Vec<&SharedCause> {
+    let causes = causes.iter().map(|(cause, _)| cause);
+    causes.filter(|cause| is_node(&cause.root)).collect()
 }
 
 fn has_errors(anomaly: &Anomaly) -> bool {
@@ -243,6 +219,7 @@ fn inherit(cause: &mut SharedCause, before: SharedCause, round: Round<'_>) {
     let has_spread = round.around.nodes.len() > 1 && !is_node(&cause.root);
     if !(cause.is_named || before.root == cause.root || has_spread) {
         (cause.root, cause.what) = (before.root, before.what);
+        cause.rule = before.rule;
     }
 }
 
@@ -264,7 +241,7 @@ fn find_causes(
     let recovering = |search: &mut Search<'_>, (cause, _): &(SharedCause, Timestamp)| {
         let root = (cause.root.clone(), cause.what.clone());
         let soon = cause.onset.plus_ms(2 * search.together_ms);
-        let mut same = search.take(root, cause.is_named, |one| {
+        let mut same = search.take(cause.rule, root, cause.is_named, |one| {
             // The metrics of a victim may show the harm only when it is over.
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
             // Nothing but timing links a workload that is down to its victims.
@@ -308,7 +285,7 @@ fn find_causes(
     for before in earlier.iter().filter(|(cause, _)| cause.is_named) {
         add(recovering(search, before), before.1);
     }
-    let mut kept = search.take_beyond_guessing();
+    let mut kept = search.take_beyond_guessing(&nodes_among(earlier));
     for (name, load) in &around.nodes {
         add(search.busy_node(name, load), now);
     }

@@ -11,6 +11,7 @@ use super::causes::{CommonCauses, Round};
 use super::evidence::is_harm_older;
 use super::failure::Surroundings;
 use super::nodes::assign_node_roots;
+use super::roots::Roots;
 use super::shared::GUESS_MAX_MS;
 use super::symptoms::{
     AnomalyRole, anomaly_role, holds_incident_open, is_about_peer, is_outage, is_undone_work,
@@ -114,6 +115,7 @@ type GroupKey = (ServiceId, StandaloneRiskKey);
 /// What one round knows besides its anomalies.
 #[derive(Copy, Clone)]
 struct IncidentRound<'a> {
+    roots: &'a Roots,
     graph: &'a ServiceGraph,
     facts: Option<&'a ClusterFacts>,
     seen: Timestamp,
@@ -261,7 +263,7 @@ impl Correlator {
             self.settings.group_hops,
             later_ms.clone(),
         );
-        let mut roots = blame.root_cause_by_service();
+        let mut roots = blame.roots();
         self.blame_released_callers(&mut roots, &anomalies, &changed, graph);
         assign_node_roots(&anomalies, &mut roots);
         let round = Round {
@@ -325,7 +327,7 @@ impl Correlator {
                         .peer
                         .as_ref()
                         .and_then(|p| roots.get(p))
-                        .filter(|r| !is_cut_off && roots.values().any(|v| v == *r));
+                        .filter(|r| !is_cut_off && roots.is_root(r));
                     (
                         through_peer.or(own).unwrap_or(&anomaly.service).clone(),
                         None,
@@ -341,6 +343,7 @@ impl Correlator {
         self.attach_context_anomalies(&anomalies, graph, &mut groups);
         (self.waiting).retain(|root, _| groups.contains_key(&(root.clone(), None)));
         let round = IncidentRound {
+            roots: &roots,
             graph,
             facts,
             seen,
@@ -354,6 +357,13 @@ impl Correlator {
         {
             self.update_roots(&mut roots, &anomalies, now, &mut events);
         }
+        let round = IncidentRound {
+            roots: &roots,
+            graph,
+            facts,
+            seen,
+            now,
+        };
         for (root, group) in self.place_undone_work(undone, graph, seen, now, &mut events) {
             self.open_or_update_incident((root, None), group, round, &mut events);
         }
@@ -419,6 +429,7 @@ impl Correlator {
         (root, subject): GroupKey,
         group: Vec<Anomaly>,
         IncidentRound {
+            roots,
             graph,
             facts,
             seen,
@@ -435,6 +446,7 @@ impl Correlator {
             open.drop_resolved_alerts(&group);
             let has_new = open.add_anomalies(group);
             let changed = open.rebuild_incident(graph, facts) || has_new;
+            open.note_rules(roots);
             if changed || now.since_ms(open.reported) >= self.settings.refresh_ms {
                 open.incident.updated_at = now;
                 open.reported = now;
@@ -464,6 +476,7 @@ impl Correlator {
         (open.last_active, open.root_seen, open.reported) = (now, seen, now);
         open.add_anomalies(group);
         open.rebuild_incident(graph, facts);
+        open.note_rules(roots);
         open.incident.updated_at = now;
         if !self.make_room_for(&open, now, events) {
             return self.add_to_incident_of_service(open);

@@ -34,6 +34,12 @@ pub struct Surroundings {
     /// The workloads that may crash or hang because of something else: a probe kills them, their
     /// last words are about the network, or they name a workload that is down.
     pub may_be_victims: BTreeSet<ServiceId>,
+    /// The workloads whose last words are about the network.
+    pub cannot_connect: BTreeSet<ServiceId>,
+    /// The workloads that the settings of each failing one name.
+    pub hinted_callees: BTreeMap<ServiceId, BTreeSet<ServiceId>>,
+    /// The time of each release whose pods were never ready.
+    pub failed_releases: BTreeMap<ServiceId, Timestamp>,
     pub releases: Vec<(ServiceId, Timestamp)>,
     /// The workloads whose failure the change of an object explains.
     pub broken_by_change: BTreeSet<ServiceId>,
@@ -135,6 +141,8 @@ pub(super) struct Failure<'a> {
     pub apart_since: Option<Timestamp>,
     /// Whether its node is so slow that this explains its delays and timeouts.
     pub is_starved: bool,
+    /// Whether it has been without pods for longer than a busy node explains.
+    pub stays_down: bool,
     pub around: &'a Surroundings,
 }
 
@@ -164,6 +172,16 @@ impl Failure<'_> {
 
     pub fn added_delay_ms(&self) -> Option<f64> {
         (self.harm.iter().copied().filter_map(delay_ms)).reduce(f64::max)
+    }
+
+    /// Returns how many times as long as usual its most delayed requests take.
+    pub fn slowdown(&self) -> Option<f64> {
+        let delays = self
+            .harm
+            .iter()
+            .filter_map(|a| Some((delay_ms(a)?, a.expected)));
+        let (added_ms, usual_ms) = delays.max_by(|a, b| a.0.total_cmp(&b.0))?;
+        (usual_ms > 0.0).then(|| 1.0 + added_ms / usual_ms)
     }
 
     pub fn is_only_slow(&self) -> bool {
@@ -253,8 +271,8 @@ impl Failure<'_> {
             || errors.any(|e| e.first_at > time)
     }
 
-    /// Returns true for what a slow node does not explain: evidence of its own, or errors that come
-    /// quickly, hit most requests, or did either before the node slowed them down.
+    /// Returns true for what a slow node does not explain: evidence of its own, a lasting loss of its
+    /// pods, or errors that come quickly, hit most requests, or did either before the node slowed them down.
     pub fn stands_out(&self) -> bool {
         let is_out = |a: &&Anomaly| {
             a.peer.is_none() && failing_share(a).map(Degree::of) == Some(Degree::Outage)
@@ -263,6 +281,7 @@ impl Failure<'_> {
         let has_pods = !self.around.lost_pods.contains_key(&self.root);
         !self.is_starved
             && (self.has_own_evidence
+                || self.stays_down
                 || self.apart_since.is_some()
                 || self.fails_by_itself()
                 || (has_pods && self.harm.iter().any(is_out)))

@@ -10,10 +10,13 @@
 mod blame;
 mod causes;
 mod correlator;
+mod crowd;
 mod evidence;
 mod failure;
+mod followers;
 mod neighbours;
 mod nodes;
+mod roots;
 mod shared;
 mod starvation;
 mod symptoms;

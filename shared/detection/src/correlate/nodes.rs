@@ -1,9 +1,9 @@
 //! Makes a failed node the root cause of its workloads' incidents, even if those workloads call
 //! each other.
 
+use super::roots::Roots;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::ServiceId;
-use std::collections::BTreeMap;
 
 pub(super) fn is_node(id: &ServiceId) -> bool {
     id.kind() == Some("Node")
@@ -11,7 +11,7 @@ pub(super) fn is_node(id: &ServiceId) -> bool {
 
 /// Makes each failed node the root cause of the workloads whose alerts name it. If a node is known
 /// both by IP address and by name, the name is used.
-pub(super) fn assign_node_roots(anomalies: &[Anomaly], roots: &mut BTreeMap<ServiceId, ServiceId>) {
+pub(super) fn assign_node_roots(anomalies: &[Anomaly], roots: &mut Roots) {
     let taken_down = || {
         anomalies
             .iter()
@@ -21,7 +21,7 @@ pub(super) fn assign_node_roots(anomalies: &[Anomaly], roots: &mut BTreeMap<Serv
         taken_down().partition(|(service, _)| is_node(service));
     for (service, node) in nodes.into_iter().chain(workloads) {
         if let Some(root) = roots.get(node).cloned() {
-            roots.insert(service.clone(), root);
+            roots.set(service, &root, "alert_names_its_failed_node");
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Asks what unrelated workloads that fail together have in common.
 
+use super::crowd::{Crowd, median};
 use super::failure::{Failure, OwnFault, Surroundings};
 use super::symptoms::holds_incident_open;
 use crate::detector::NodeLoad;
 use crate::service::PodUsage;
-use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, STARVED_DELAY_MS, SharedFault};
+use picket_core::anomaly::{Anomaly, SharedFault};
 use picket_core::clues::{ErrorKind, SeenError};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -19,8 +20,6 @@ const SPREAD_MS: i64 = 5 * 60_000;
 /// than its request.
 const NODE_LOAD_MIN: f64 = 0.85;
 const HOG_SHARE: f64 = 0.4;
-/// A workload that slows this many times as much as the others has a reason of its own.
-const OUTLIER_FACTOR: f64 = 5.0;
 /// Failures that spans show began at once if they are this close. Metrics need two reports.
 pub(super) const TOGETHER_MS: i64 = 30_000;
 /// A cause without a name holds back an offer for this long. That leaves time to make the offer
@@ -30,12 +29,12 @@ pub(super) const GUESS_MAX_MS: i64 = 270_000;
 const COINCIDENCE_MAX: usize = 10;
 /// Quick errors suggest a shared cause only if they hit more than one service in this many.
 const QUICK_ERRORS_ONE_IN: usize = 10;
-/// On a starved node, delays add up along calls to this many times that of most victims.
-const STARVED_OUTLIER_FACTOR: f64 = 15.0;
 
 /// One thing from which several workloads suffer.
 #[derive(Clone, Debug)]
 pub(super) struct SharedCause {
+    /// The name of the rule that found it.
+    pub rule: &'static str,
     pub root: ServiceId,
     /// What is wrong with the root. `None` if it is a workload whose own state says that.
     pub what: Option<Description>,
@@ -96,17 +95,6 @@ pub(super) struct Search<'a> {
     pub now: Timestamp,
 }
 
-fn median<T: PartialOrd>(values: impl Iterator<Item = T>) -> Option<T> {
-    let mut values: Vec<_> = values.collect();
-    values.sort_by(|a, b| a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal));
-    let middle = values.len().saturating_sub(1) / 2;
-    values.into_iter().nth(middle)
-}
-
-fn median_delay_ms(failures: &[&Failure<'_>]) -> Option<f64> {
-    median(failures.iter().filter_map(|one| one.added_delay_ms()))
-}
-
 impl<'a> Search<'a> {
     pub fn select(&self, fits: impl Fn(&Failure<'a>) -> bool) -> Vec<&Failure<'a>> {
         self.failures.iter().filter(|one| fits(one)).collect()
@@ -144,16 +132,18 @@ impl<'a> Search<'a> {
     }
 
     /// Takes out the failures that a cause without a name must not explain: those with evidence
-    /// of their own, and those that have waited long enough for a remedy.
-    pub fn take_beyond_guessing(&mut self) -> Vec<Failure<'a>> {
+    /// of their own, and those that have waited long enough for a remedy. No remedy helps a
+    /// workload that is only slow with one of the `busy_nodes`.
+    pub fn take_beyond_guessing(&mut self, busy_nodes: &[&SharedCause]) -> Vec<Failure<'a>> {
         let is_grave = |one: &Failure<'_>| !one.is_only_slow() || one.waits();
         let are_few = self.select(is_grave).len() <= COINCIDENCE_MAX;
         let beyond = self.select(|one| {
             let is_overdue = self.now.since_ms(one.onset) >= GUESS_MAX_MS
                 && one.harm.iter().any(|a| holds_incident_open(a));
-            let may_have_remedy = one.own > OwnFault::None
-                || self.around.stalled.contains_key(&one.root)
-                || (are_few && is_grave(one));
+            let slows_with_node =
+                one.is_only_slow() && busy_nodes.iter().any(|node| node.has_victim(one));
+            let may_have_remedy = self.around.stalled.contains_key(&one.root)
+                || (!slows_with_node && (one.own > OwnFault::None || (are_few && is_grave(one))));
             let apart_ms = one.apart_since.map(|since| self.now.since_ms(since));
             one.has_own_evidence
                 || (is_overdue && may_have_remedy)
@@ -170,6 +160,7 @@ impl<'a> Search<'a> {
     /// Takes the failures that fit out of the search. Returns `None` if there are none.
     pub fn take(
         &mut self,
+        rule: &'static str,
         (root, what): (ServiceId, Option<Description>),
         is_named: bool,
         fits: impl Fn(&Failure<'a>) -> bool,
@@ -184,6 +175,7 @@ impl<'a> Search<'a> {
             },
             onset: taken.iter().map(|one| one.onset).min()?,
             victims: (taken.iter().flat_map(Failure::services).cloned()).collect(),
+            rule,
             root,
             what,
             is_named,
@@ -241,7 +233,7 @@ impl<'a> Search<'a> {
                 && one.services().iter().any(|one| callees.contains(*one))
                 && (one.onset >= began || !one.harm.iter().any(|a| a.is_noticeable()))
         };
-        let cause = self.take((root, Some(what)), true, |one| {
+        let cause = self.take("dns_does_not_answer", (root, Some(what)), true, |one| {
             (is_hit(one) || is_slowed(one)) && !one.has_news_after(until, lag_ms)
         })?;
         Some(SharedCause { until, ..cause })
@@ -257,7 +249,14 @@ impl<'a> Search<'a> {
                 "did badly, while their siblings elsewhere were well",
             );
             let is_shared = self.are_unrelated(&self.select(is_here), 2);
-            return is_shared.then(|| self.take((self.node(name), Some(what)), true, is_here))?;
+            return is_shared.then(|| {
+                self.take(
+                    "only_pods_on_the_node_do_badly",
+                    (self.node(name), Some(what)),
+                    true,
+                    is_here,
+                )
+            })?;
         };
         let is_exposed = |one: &Failure<'_>| {
             one.runs_on(name)
@@ -278,29 +277,25 @@ impl<'a> Search<'a> {
             Crowd::Fails if is_alone && !is_lost => return None,
             _ if load.state.trouble.is_some() => Crowd::Any,
             slow @ Crowd::Slows { .. } => slow,
-            _ => Crowd::Slows {
-                by_ms: median_delay_ms(&exposed)
-                    .unwrap_or(0.0)
-                    .max(STARVED_DELAY_MS),
-            },
+            _ => Crowd::starved(&exposed),
         };
         if !is_lost && !self.are_unrelated(&exposed, victims_min) {
             return None;
         }
         let began = median(exposed.iter().map(|one| one.onset))?.plus_ms(-SPREAD_MS);
         // A release is innocent if it does no worse than its neighbours.
-        let usual_ms = median_delay_ms(&exposed)
-            .unwrap_or(0.0)
-            .max(NOTICEABLE_DELAY_MS);
-        let is_like_others = |one: &Failure<'_>| {
-            one.is_only_slow() && one.added_delay_ms() <= Some(OUTLIER_FACTOR * usual_ms)
-        };
-        let cause = self.take((self.node(name), Some(what)), true, |one| {
-            is_exposed(one)
-                && one.onset >= began
-                && crowd.admits(one)
-                && (one.own < OwnFault::Release || is_like_others(one))
-        })?;
+        let neighbours = Crowd::slowed(&exposed);
+        let cause = self.take(
+            "node_lacks_something",
+            (self.node(name), Some(what)),
+            true,
+            |one| {
+                is_exposed(one)
+                    && one.onset >= began
+                    && crowd.admits(one)
+                    && (one.own < OwnFault::Release || neighbours.is_alike(one))
+            },
+        )?;
         Some(SharedCause { crowd, ..cause })
     }
 
@@ -317,9 +312,12 @@ impl<'a> Search<'a> {
             causes.retain(|one, _| is_known(one));
         }
         let (root, victims) = causes.pop_first()?;
-        self.take((root.clone(), None), true, |one| {
-            one.root == *root || victims.contains(&one.root)
-        })
+        self.take(
+            "only_one_workload_went_down",
+            (root.clone(), None),
+            true,
+            |one| one.root == *root || victims.contains(&one.root),
+        )
     }
 
     /// Returns the roots of the failures that the outage of `down` explains, if they are enough.
@@ -390,9 +388,12 @@ impl<'a> Search<'a> {
             ", and ",
             &format!("Picket cannot see what the node lacks{hint}"),
         );
-        self.take((self.node(name), Some(what)), false, |one| {
-            one.runs_on(name) && fits(one)
-        })
+        self.take(
+            "half_of_the_node_degrades",
+            (self.node(name), Some(what)),
+            false,
+            |one| one.runs_on(name) && fits(one),
+        )
     }
 
     /// Joins failures that are too many, or too close in time, to be a coincidence.
@@ -424,7 +425,12 @@ impl<'a> Search<'a> {
                  their nodes",
             )
         };
-        self.take((self.whole_cluster(), Some(what)), false, fits)
+        self.take(
+            "too_many_for_a_coincidence",
+            (self.whole_cluster(), Some(what)),
+            false,
+            fits,
+        )
     }
 
     /// If these failures cover half of `population` services, returns the test for their victims.
@@ -478,55 +484,6 @@ impl<'a> Search<'a> {
                     && crowd.admits(one)
             })
         })
-    }
-}
-
-/// How most victims suffer. A busy node, or a cause without a name, explains only harm of that kind,
-/// so that it does not hide a real fault.
-#[derive(Copy, Clone, Debug)]
-pub(super) enum Crowd {
-    Any,
-    Fails,
-    Slows { by_ms: f64 },
-}
-
-impl Crowd {
-    fn of(victims: &[&Failure<'_>]) -> Self {
-        let mut slow = victims.to_vec();
-        slow.retain(|one| one.is_only_slow() || one.is_starved);
-        let delay = median_delay_ms(&slow).filter(|_| 2 * slow.len() >= victims.len());
-        delay.map_or(Self::Fails, |by_ms| Self::Slows { by_ms })
-    }
-
-    pub fn is_mild(self) -> bool {
-        matches!(self, Self::Slows { by_ms } if by_ms < STARVED_DELAY_MS)
-    }
-
-    /// Returns true for a release that is no slower than its noticeably slow neighbours explain.
-    pub fn clears_release(self, one: &Failure<'_>) -> bool {
-        let Self::Slows { by_ms } = self else {
-            return false;
-        };
-        one.own == OwnFault::Release
-            && by_ms >= NOTICEABLE_DELAY_MS
-            && one.is_only_slow()
-            && one.added_delay_ms() <= Some(OUTLIER_FACTOR * by_ms)
-    }
-
-    pub fn admits(self, one: &Failure<'_>) -> bool {
-        let (delay, is_slow) = (one.added_delay_ms(), one.is_only_slow());
-        match self {
-            Self::Any => true,
-            Self::Fails => !is_slow || delay >= Some(NOTICEABLE_DELAY_MS),
-            Self::Slows { .. } if one.is_starved => true,
-            Self::Slows { .. } if one.stands_out() => false,
-            Self::Slows { by_ms } if self.is_mild() => {
-                let may_time_out = by_ms >= NOTICEABLE_DELAY_MS && delay >= Some(by_ms);
-                (is_slow || may_time_out)
-                    && delay <= Some((OUTLIER_FACTOR * by_ms).max(2.0 * NOTICEABLE_DELAY_MS))
-            }
-            Self::Slows { by_ms } => delay <= Some(STARVED_OUTLIER_FACTOR * by_ms),
-        }
     }
 }
 

@@ -4,7 +4,7 @@
 use super::causes::RECOVERY_MS;
 use super::evidence::failing_share;
 use super::failure::{Failure, OwnFault};
-use super::shared::{Search, UNNAMED_VICTIMS_MIN};
+use super::shared::{Search, SharedCause, UNNAMED_VICTIMS_MIN};
 use picket_core::anomaly::STARVED_DELAY_MS;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
@@ -20,14 +20,23 @@ pub(super) struct Starvation {
     /// When each victim last failed only some requests. At the peak of its queue, it fails them all
     /// for a moment.
     struggling: BTreeMap<ServiceId, Timestamp>,
+    /// When each victim was last no slower than the others. A percentile of few requests jumps.
+    alike: BTreeMap<ServiceId, Timestamp>,
 }
 
 impl Starvation {
-    /// Sets [`Failure::is_starved`], also while the victims recover.
-    pub fn mark_victims(&mut self, search: &mut Search<'_>) {
+    /// Sets [`Failure::is_starved`], also while the victims recover, and [`Failure::stays_down`].
+    pub fn mark_victims(&mut self, search: &mut Search<'_>, busy_nodes: &[&SharedCause]) {
         let (now, together_ms) = (search.now, search.together_ms);
         self.nodes.retain(|_, at| now.since_ms(*at) <= RECOVERY_MS);
         (self.struggling).retain(|_, at| now.since_ms(*at) <= 2 * together_ms);
+        (self.alike).retain(|_, at| now.since_ms(*at) <= 2 * together_ms);
+        // Probes that time out take pods away for a moment, or from several workloads at once.
+        let is_down = |one: &Failure<'_>| {
+            let lost_at = one.around.lost_pods.get(&one.root);
+            lost_at.is_some_and(|at| now.since_ms(*at) > 2 * together_ms)
+        };
+        let are_many_down = search.are_unrelated(&search.select(is_down), UNNAMED_VICTIMS_MIN);
         for (node, load) in &search.around.nodes {
             if starves(node, load.monitored, search) {
                 self.nodes.insert(node.clone(), now);
@@ -36,7 +45,14 @@ impl Starvation {
         for one in &mut search.failures {
             let is_exposed = (self.nodes.iter())
                 .any(|(node, at)| one.runs_on(node) && one.onset.since_ms(*at) <= together_ms);
-            one.is_starved = is_exposed && !self.has_own_fault(one);
+            one.stays_down = is_down(one) && !are_many_down;
+            let node = busy_nodes.iter().find(|node| node.has_victim(one));
+            let is_alike = node.is_some_and(|node| node.crowd.is_alike(one));
+            if is_alike {
+                self.alike.insert(one.root.clone(), now);
+            }
+            let has_peak = !is_alike && one.is_only_slow() && self.alike.contains_key(&one.root);
+            one.is_starved = (is_exposed || has_peak) && !self.has_own_fault(one);
             for (service, share) in failing_shares(one) {
                 if one.is_starved && share < BROKEN_SHARE {
                     self.struggling.insert(service.clone(), now);
@@ -50,6 +66,7 @@ impl Starvation {
             |(service, share)| share >= BROKEN_SHARE && !self.struggling.contains_key(service);
         one.own >= OwnFault::Release
             || one.has_own_evidence
+            || one.stays_down
             || one.apart_since.is_some()
             || one.fails_by_itself()
             || failing_shares(one).any(is_broken)

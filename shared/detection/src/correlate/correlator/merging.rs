@@ -5,10 +5,12 @@ use super::{Correlator, GroupKey, IncidentEvent};
 use crate::correlate::blame::exceeds_errors;
 use crate::correlate::evidence::{failing_share, has_confirmed_errors};
 use crate::correlate::nodes::is_node;
+use crate::correlate::roots::Roots;
 use crate::correlate::symptoms::{
     AnomalyRole, anomaly_role, holds_incident_open, may_open_incident,
 };
 use picket_core::anomaly::{Anomaly, SHARED_FAULT};
+use picket_core::decided::{Decided, Question};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::incident::IncidentStatus;
@@ -20,7 +22,7 @@ impl Correlator {
     /// service the incident's root, or merges the incident into that service's incident.
     pub(super) fn update_roots(
         &mut self,
-        roots: &mut BTreeMap<ServiceId, ServiceId>,
+        roots: &mut Roots,
         anomalies: &[Anomaly],
         now: Timestamp,
         events: &mut Vec<IncidentEvent>,
@@ -67,18 +69,13 @@ impl Correlator {
             if !young {
                 // An incident older than the deduplication window keeps its root cause service and
                 // its anomalies.
-                for root in roots
-                    .iter_mut()
-                    .filter(|(from, _)| **from == service)
-                    .map(|(_, root)| root)
-                {
-                    root.clone_from(&service);
-                }
+                roots.set(&service, &service, "incident_is_older_than_the_cause");
                 i += 1;
                 continue;
             }
             if let Some(target) = self.position_of(&deeper) {
-                events.push(self.merge(i, target, now));
+                let rule = roots.rule(&service, &deeper).unwrap_or_default();
+                events.push(self.merge(i, target, rule, now));
             } else {
                 // A shared cause opens an incident of its own, because that of a victim may count
                 // as repaired. `open_or_update_incident` reports the update.
@@ -97,13 +94,21 @@ impl Correlator {
     }
 
     /// Takes two different positions of open incidents.
-    pub(super) fn merge(&mut self, from: usize, into: usize, now: Timestamp) -> IncidentEvent {
+    pub(super) fn merge(
+        &mut self,
+        from: usize,
+        into: usize,
+        rule: &str,
+        now: Timestamp,
+    ) -> IncidentEvent {
         let merged = self.open.remove(from);
         let into = &mut self.open[into - usize::from(into > from)];
         let mut merged = into.absorb(merged);
         merged.status = IncidentStatus::Resolved;
         merged.merged_into = Some(into.incident.id.clone());
         merged.updated_at = now;
+        let belongs = Decided::new(Question::Belongs, rule, &merged.service);
+        merged.decided.push(belongs);
         IncidentEvent::Resolved(merged)
     }
 
@@ -117,7 +122,7 @@ impl Correlator {
     /// calls. Otherwise, bad requests would open an incident at each end.
     pub(super) fn blame_released_callers(
         &self,
-        roots: &mut BTreeMap<ServiceId, ServiceId>,
+        roots: &mut Roots,
         anomalies: &[Anomaly],
         changed: &BTreeSet<ServiceId>,
         graph: &ServiceGraph,
@@ -135,7 +140,7 @@ impl Correlator {
                 && graph.callers(callee).len() == 1
                 && !anomalies.iter().any(has_other_fault)
             {
-                roots.insert(callee.clone(), calls.service.clone());
+                roots.set(callee, &calls.service, "only_caller_had_a_release");
             }
         }
     }
@@ -184,7 +189,7 @@ impl Correlator {
     /// the name that the cause had before.
     pub(super) fn release_former_victims(
         &mut self,
-        roots: &BTreeMap<ServiceId, ServiceId>,
+        roots: &Roots,
         were_shared: &BTreeSet<ServiceId>,
         anomalies: &[Anomaly],
     ) {

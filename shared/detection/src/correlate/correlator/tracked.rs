@@ -1,11 +1,13 @@
 //! One incident with the anomalies that belong to it.
 
 use super::StandaloneRiskKey;
+use crate::correlate::roots::Roots;
 use crate::correlate::symptoms::{
     holds_incident_open, importance, is_informational, is_only_evidence, is_undone_work,
     responsible_agent, specificity_rank,
 };
 use picket_core::anomaly::{Anomaly, SHARED_FAULT, Symptom};
+use picket_core::decided::{Decided, Question};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
 use picket_core::harm::Harm;
@@ -17,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of graph edges stored with an incident.
 const SUBGRAPH_EDGES_MAX: usize = 400;
+/// An incident names the rules for this many of its services. A storm has hundreds with one rule.
+const DECIDED_MAX: usize = 20;
 /// Service, symptom, peer, object and alert.
 type AnomalyKey = (
     ServiceId,
@@ -123,6 +127,10 @@ impl TrackedIncident {
             let known = known.filter(|known| known.is_harmless() == anomaly.is_harmless());
             if let Some(harm) = anomaly.confirmed_harm() {
                 anomaly.harm = Some(self.whole_harm(&key, anomaly.onset, harm, known.as_ref()));
+            }
+            // Its value counts the victims, of which some may have an incident of their own by now.
+            if let Some(known) = known.as_ref().filter(|_| anomaly.symptom == SHARED_FAULT) {
+                anomaly.value = anomaly.value.max(known.value);
             }
             anomaly.onset = known.map_or(anomaly.onset, |known| known.onset.min(anomaly.onset));
             self.members.insert(key, anomaly);
@@ -299,6 +307,24 @@ impl TrackedIncident {
         let may_page = !incident.anomalies.iter().all(is_informational);
         self.gravity = (may_page, severity.more_severe(least));
         std::mem::take(&mut self.has_news) || changed
+    }
+
+    /// Records the rule that holds each service in the incident. One that has recovered keeps its last.
+    pub(super) fn note_rules(&mut self, roots: &Roots) {
+        let earlier = std::mem::take(&mut self.incident.decided);
+        let root = &self.incident.service;
+        let decided = self.incident.services.iter().filter_map(|service| {
+            let question = if service == root {
+                Question::Blame
+            } else {
+                Question::Belongs
+            };
+            let is_same = |one: &&Decided| one.workload == *service && one.question == question;
+            let rule = roots.rule(service, root).filter(|_| self.subject.is_none());
+            let current = rule.map(|rule| Decided::new(question, rule, service));
+            current.or_else(|| earlier.iter().find(is_same).cloned())
+        });
+        self.incident.decided = decided.take(DECIDED_MAX).collect();
     }
 
     /// Returns true if a group of anomalies is a recurrence of this resolved incident.

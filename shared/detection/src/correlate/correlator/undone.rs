@@ -32,7 +32,9 @@ impl Correlator {
                     .position(|o| o.is_only_undone_work() && o.incident.service == anomaly.service);
                 self.open[cause].last_active = now;
                 self.open[cause].add_anomalies(vec![anomaly]);
-                events.extend(own.map(|own| self.merge(own, cause, now)));
+                events.extend(
+                    own.map(|own| self.merge(own, cause, "fault_keeps_its_work_away", now)),
+                );
                 continue;
             }
             let belongs = |other: &Anomaly| {

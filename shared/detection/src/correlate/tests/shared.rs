@@ -1,6 +1,8 @@
 //! Twelve namespaces on one node, in each of which `front` calls `api`.
 
 mod alike;
+mod busy;
+mod dependencies;
 mod untraced;
 
 use super::*;
@@ -343,6 +345,7 @@ fn victims_of_a_starved_node_stay_when_their_requests_and_probes_time_out() {
         cluster.around.lost_pods = [(id(10, "api"), at_second(25))].into();
         assert_eq!(cluster.run(0..60), ["east/_/Node/one"]);
         // Most recover, but not yet those that were hit hardest.
+        cluster.around.lost_pods.clear();
         let recovering = (cluster.anomalies.iter_mut()).filter(|a| a.value == 900.0);
         recovering.for_each(|a| a.value = 60.0);
         assert_eq!(cluster.run(60..150), ["east/_/Node/one"]);

@@ -5,7 +5,7 @@ use crate::correlate::tests::harm::confirmed;
 use picket_core::harm::Harm;
 
 /// Nine teams are slow on a node of two cores, of which one pod takes `cores`.
-fn slow_node(is_traced: bool, cores: f64, ms: f64, onset_s: i64) -> Cluster {
+pub(super) fn slow_node(is_traced: bool, cores: f64, ms: f64, onset_s: i64) -> Cluster {
     let mut cluster = Cluster::new(is_traced);
     let pod = PodUsage {
         cores,
@@ -103,12 +103,7 @@ fn service_with_errors_keeps_its_incident_when_its_node_gets_busy() {
 fn release_that_is_as_slow_as_its_neighbours_opens_no_incident() {
     let mut cluster = slow_node(true, 0.1, 900.0, 0);
     cluster.around.releases = vec![(id(8, "api"), at_second(0))];
-    assert_eq!(cluster.run(0..200), ["east/_/Node/one"]);
-    assert_eq!(
-        cluster.run(200..300),
-        ["east/_/Node/one", "east/team8/api"],
-        "until the guess has held back its rollback for too long"
-    );
+    assert_eq!(cluster.run(0..600), ["east/_/Node/one"]);
     let correlator = &cluster.fixture.correlator;
     let holding_back = |s| correlator.shared_incidents(at_second(s)).count();
     assert_eq!([200, 300].map(holding_back), [1, 0]);

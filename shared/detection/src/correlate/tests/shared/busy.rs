@@ -1,0 +1,69 @@
+//! Tests that a busy node is one incident, from which only clearly worse workloads stand apart.
+
+use super::alike::slow_node;
+use super::*;
+
+const NODE: &str = "east/_/Node/one";
+/// The cores of the busiest pod. Only the second shows what the node lacks.
+const LOADS: [f64; 2] = [0.1, 1.8];
+
+fn set_latency(cluster: &mut Cluster, team: usize, usual_ms: f64, ms: f64) {
+    let namespace = id(team, "").namespace;
+    for anomaly in &mut cluster.anomalies {
+        if anomaly.service.namespace == namespace {
+            (anomaly.expected, anomaly.value) = (usual_ms, ms);
+        }
+    }
+}
+
+#[test]
+fn victims_stay_with_their_node_however_long_it_is_busy() {
+    for cores in LOADS {
+        let mut cluster = slow_node(false, cores, 300.0, 0);
+        set_latency(&mut cluster, 8, 0.0, 1_200.0);
+        cluster.add(id(7, "api"), Symptom::CpuHigh, 0.5, 0);
+        assert_eq!(cluster.run(0..900), [NODE]);
+    }
+}
+
+#[test]
+fn heavy_program_that_slows_in_proportion_is_a_victim() {
+    for (usual_ms, roots) in [(400.0, &[NODE][..]), (20.0, &[NODE, "east/team8/api"])] {
+        for cores in LOADS {
+            let mut cluster = slow_node(true, cores, 0.0, 0);
+            (0..8).for_each(|team| set_latency(&mut cluster, team, 20.0, 100.0));
+            set_latency(&mut cluster, 8, usual_ms, 2_000.0);
+            assert_eq!(cluster.run(0..120), roots);
+        }
+    }
+}
+
+#[test]
+fn victim_leaves_only_if_it_stays_far_slower_and_still_counts_as_affected() {
+    for cores in LOADS {
+        let mut cluster = slow_node(true, cores, 100.0, 0);
+        cluster.run(0..60);
+        set_latency(&mut cluster, 8, 0.0, 4_000.0);
+        assert_eq!(cluster.run(60..110), [NODE]);
+        assert_eq!(cluster.run(110..130), [NODE, "east/team8/api"]);
+        let node = cluster.fixture.open_incidents()[0];
+        assert!(!node.services.contains(&id(8, "api")));
+        assert_eq!(node.shared_fault().unwrap().value, 18.0);
+    }
+}
+
+#[test]
+fn victim_that_stays_down_gets_its_own_incident_unless_several_do() {
+    for (down, roots) in [(8..9, &[NODE, "east/team8/api"][..]), (6..9, &[NODE])] {
+        for cores in LOADS {
+            let mut cluster = slow_node(true, cores, 900.0, 0);
+            cluster.run(0..60);
+            for api in down.clone().map(|team| id(team, "api")) {
+                cluster.add(api.clone(), Symptom::ReplicasUnavailable, 0.0, 60);
+                cluster.around.lost_pods.insert(api, at_second(60));
+            }
+            assert_eq!(cluster.run(60..120), [NODE]);
+            assert_eq!(cluster.run(120..200), roots);
+        }
+    }
+}
