@@ -1,6 +1,7 @@
 //! Detects anomalies in telemetry signals.
 
 mod attribution;
+mod backends;
 mod clues;
 mod flows;
 mod history;
@@ -70,6 +71,8 @@ pub struct Detector {
     connections: ConnectionWatch,
     /// The ingress proxies that count their answers without a route.
     proxies: BTreeMap<ServiceId, routes::Proxy>,
+    /// The ingress proxies whose backends' requests count for the workloads behind them.
+    forwarders: BTreeSet<ServiceId>,
     /// The ports of workloads to which a scraper has connected.
     scraped_ports: BTreeSet<(ServiceId, u16)>,
     closed: Option<Timestamp>,
@@ -103,6 +106,7 @@ impl Detector {
             secrets: BTreeMap::new(),
             connections: ConnectionWatch::default(),
             proxies: BTreeMap::new(),
+            forwarders: BTreeSet::new(),
             scraped_ports: BTreeSet::new(),
             closed: None,
             active: Vec::new(),
@@ -216,6 +220,9 @@ impl Detector {
         let Some(position) = self.attribute(signal, &resource) else {
             return;
         };
+        if self.is_counted_for_backends(position, signal) {
+            return;
+        }
         let state = self.services.state_at(position);
         match signal {
             Signal::Metric(point) => {
@@ -223,6 +230,7 @@ impl Detector {
                 let forwarded = std::mem::take(&mut state.forwarded);
                 if forwarded > 0.0 {
                     self.observe_forwarded(position, point, forwarded);
+                    self.note_failures_of_siblings(position);
                 }
             }
             Signal::Log(log) => {

@@ -1,16 +1,21 @@
-//! The addresses of Services and nodes, by which the probe's flows are resolved.
+//! The addresses and routes of Services and nodes, by which the probe's flows and the backends of
+//! proxies are resolved.
 
-use crate::ProblemSubject;
 use crate::fields::{array_at, str_at, u32_at};
 use crate::inventory::Inventory;
+use crate::{Kind, ProblemSubject};
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::workload_names::{NetworkNames, NodeState, ServiceAddresses, WorkloadNames};
+use picket_core::workload_names::{
+    NetworkNames, NodeState, RouteRule, ServiceAddresses, WorkloadNames,
+};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 /// Maximum number of shared addresses of one Service, so that its names fit into a message.
 const SOCKETS_MAX: usize = 1_000;
+/// The same for the rules that lead to it.
+const RULES_MAX: usize = 1_000;
 
 /// Parses the IP address at `field` of each item of a list. Other values, such as `None` and host
 /// names, are skipped.
@@ -49,7 +54,7 @@ pub(crate) fn of_service(service: &Value) -> ServiceAddresses {
         cluster_ips,
         sockets: sockets(&shared, &tcp_ports_at(service, "/spec/ports", "/port")),
         node_ports: tcp_ports_at(service, "/spec/ports", "/nodePort"),
-        workloads: BTreeSet::new(),
+        ..ServiceAddresses::default()
     }
 }
 
@@ -75,6 +80,28 @@ pub(crate) fn of_node(node: &Value) -> NetworkNames {
     }
 }
 
+/// Returns the namespace and name of each Service that gets requests from an HTTPRoute, with the
+/// index of the rule.
+fn services_of_rules<'a>(
+    namespace: &'a str,
+    route: &'a Value,
+) -> impl Iterator<Item = (u32, (&'a str, &'a str))> {
+    let rules = (0..).zip(array_at(route, "/spec/rules"));
+    rules.flat_map(move |(index, rule)| {
+        array_at(rule, "/backendRefs")
+            .iter()
+            .filter_map(move |backend| {
+                let is_service = str_at(backend, "/kind").is_none_or(|kind| kind == "Service");
+                let name =
+                    str_at(backend, "/name").filter(|_| is_service && backend["weight"] != 0)?;
+                Some((
+                    index,
+                    (str_at(backend, "/namespace").unwrap_or(namespace), name),
+                ))
+            })
+    })
+}
+
 impl Inventory {
     /// Returns the addresses of all Services and nodes.
     #[must_use]
@@ -95,6 +122,19 @@ impl Inventory {
                 .collect();
             let names = workloads.iter().map(|one| one.to_service_id(cluster).name);
             service.workloads.extend(names);
+        }
+        for route in self.history.objects().of_kind(Kind::HttpRoute) {
+            for (index, key) in services_of_rules(&route.namespace, &route.fields) {
+                if let Some(service) = services.get_mut(&key)
+                    && service.rules.len() < RULES_MAX
+                {
+                    service.rules.insert(RouteRule {
+                        namespace: route.namespace.clone(),
+                        route: route.name.clone(),
+                        index,
+                    });
+                }
+            }
         }
         let entry = |namespace: &str, kind: &str, name: &str, network| WorkloadNames {
             workload: ServiceId::of_workload(cluster.clone(), namespace, kind, name),
@@ -122,7 +162,6 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Kind;
     use serde_json::json;
 
     #[test]
@@ -145,6 +184,10 @@ mod tests {
         let node = json!({"metadata": {"name": "a"}, "spec": {"podCIDRs": ["10.1.0.0/24"]},
             "status": {"addresses": [{"address": "192.168.0.1"}, {"address": "a"}]}});
         inventory.put(Kind::Node, &node);
+        let backend = |weight: u32| json!({"namespace": "shop", "name": "sql", "weight": weight});
+        let route = json!({"metadata": {"namespace": "edge", "name": "web"}, "spec": {"rules": [
+            {"backendRefs": [{"name": "sql"}, backend(0)]}, {"backendRefs": [backend(1)]}]}});
+        inventory.put(Kind::HttpRoute, &route);
         let names = inventory.network_names(&"east".into()).into_iter();
         let found: Vec<_> = names
             .map(|one| json!([one.workload.to_string(), one.network]))
@@ -154,7 +197,8 @@ mod tests {
             [
                 json!(["east/shop/Service/sql", {"service": {"cluster_ips": ["10.96.0.1", "fd00::1"],
                     "sockets": ["10.7.0.9:6432", "203.0.113.1:5432"], "node_ports": [30001],
-                    "workloads": ["StatefulSet/db"]}}]),
+                    "workloads": ["StatefulSet/db"],
+                    "rules": [{"namespace": "edge", "route": "web", "index": 1}]}}]),
                 json!(["east/_/Node/a", {"node": {"ips": ["192.168.0.1"], "pod_ranges": [["10.1.0.0", 24]]}}]),
             ]
         );

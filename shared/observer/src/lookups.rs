@@ -86,8 +86,9 @@ impl<B: Bus, C, R> Observer<B, C, R> {
             if now.since_ms(lookup.asked_at) <= AGE_MS_MAX {
                 let known = self.published.readings(&lookup.service);
                 let wiring = known.and_then(|known| known.wiring.as_ref());
-                let hosts = wiring.map(|wiring| wiring.hosts.clone());
-                let arrived = (now, lookup, hosts.unwrap_or_default());
+                let mut hosts = self.detector.backend_names(&lookup.service);
+                hosts.extend(wiring.into_iter().flat_map(|wiring| wiring.hosts.clone()));
+                let arrived = (now, lookup, hosts);
                 lookups.waiting.push_back(arrived);
             }
         }

@@ -6,7 +6,7 @@ use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 use picket_core::topic::Topic;
 use picket_core::topics;
-use picket_detection::{UnattributedReason, UnattributedSignals};
+use picket_detection::UnattributedSignals;
 use picket_nats::JetStreamBus;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -85,12 +85,10 @@ fn senders_by_cluster<'a>(
             ("reason", reason.as_str().to_owned()),
         ];
         metrics::counter!("picket_unattributed_signals_total", &labels).absolute(signals);
-        // Metrics of nodes belong to no workload by design, so they need no fix.
-        if reason != UnattributedReason::Node && now.since_ms(last) < SENDER_EXPIRY_MS {
-            let (reason, fix) = (
-                reason.as_str().to_owned(),
-                reason.suggested_fix().to_owned(),
-            );
+        if let Some(fix) = reason.suggested_fix()
+            && now.since_ms(last) < SENDER_EXPIRY_MS
+        {
+            let (reason, fix) = (reason.as_str().to_owned(), fix.to_owned());
             clusters
                 .entry(cluster.clone())
                 .or_default()
@@ -120,6 +118,7 @@ pub async fn read_published_senders(bus: &JetStreamBus) -> PortResult<Vec<Unattr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_detection::UnattributedReason;
 
     fn listed_senders(all: Vec<UnattributedSignals>, now: Timestamp) -> Vec<UnattributedSender> {
         let east = ClusterName::from("east");

@@ -42,6 +42,8 @@ const INTERVALS_PER_QUERY_MAX: i64 = 20;
 const HISTORY_PUBLISH_PAUSE: Duration = Duration::from_millis(20);
 /// The poller reports that it is behind if it lacks this much beyond the newest interval.
 const BEHIND_AFTER_MS: i64 = 90_000;
+/// After this many intervals without a sample, the server counts as empty.
+const EMPTY_INTERVALS: i64 = 3;
 /// The poller asks this often for an interval whose answer is partial.
 const PARTIAL_READS_MAX: u32 = 3;
 /// It then accepts partial answers for this long, because a store that stays down must not stop
@@ -71,6 +73,8 @@ pub struct PrometheusPoller<T, B> {
     waiting: Option<(Timestamp, Vec<SignalBatch>)>,
     partial_reads: u32,
     accepts_partial_until: Timestamp,
+    /// The end of the last poll that had a sample.
+    sampled_until: Timestamp,
     was_empty: bool,
     /// Why the last step failed.
     failure: Option<BlindSpot>,
@@ -97,6 +101,7 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             waiting: None,
             partial_reads: 0,
             accepts_partial_until: Timestamp(0),
+            sampled_until: Timestamp(0),
             was_empty: false,
             failure: None,
         }
@@ -379,7 +384,6 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             readings.push((reading, times));
         }
         self.stalls.observe(&newest_scrapes, oldest);
-        self.was_empty = true;
         let mut accepted = Vec::new();
         for (reader, (mut reading, times)) in self.readers.iter_mut().zip(readings) {
             reader.cursors = reading.cursors;
@@ -387,7 +391,9 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
                 self.stalls
                     .remove_repeats(&mut reading.series, reader.interval_ms);
             }
-            self.was_empty &= reading.series.iter().all(|series| series.points.is_empty());
+            if reading.series.iter().any(|one| !one.points.is_empty()) {
+                self.sampled_until = until;
+            }
             if let Some(senders) = reader.request_senders().filter(|_| !times.is_empty()) {
                 reader
                     .scrapes
@@ -395,6 +401,8 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             }
             accepted.push(reading.series);
         }
+        // One poll may come between two scrapes, or find only repeated samples.
+        self.was_empty = until.since_ms(self.sampled_until) >= EMPTY_INTERVALS * self.interval_ms();
         Ok(accepted)
     }
 

@@ -290,7 +290,7 @@ impl<T: Transport> Lookups<T> {
                     (&track.template.resource.service, &track.template.attributes);
                 let is_own = served.namespace == workload.namespace
                     && (!metric.measures_others()
-                        || served.name == workload.workload_name()
+                        || (served.name == workload.workload_name() && !metric.is_ingress())
                         || hosts.contains(&served.name));
                 let route = labels.value("http.route").unwrap_or("(any route)");
                 if !is_own || is_probe_route(route) {

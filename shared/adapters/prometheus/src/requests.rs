@@ -10,7 +10,9 @@ use super::routes::Routes;
 use picket_core::action::Digest;
 use picket_core::config::{OwnRequestMetric, RequestMetricUnit};
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::request_metrics::{RequestMetric, SOURCE_ATTRIBUTE, SeriesPart, request_metrics};
+use picket_core::request_metrics::{
+    RequestMetric, SOURCE_ATTRIBUTE, SeriesPart, request_metrics, traefik_metric,
+};
 use picket_core::signal::{MetricValue, Resource, SharedAttributes};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -30,10 +32,9 @@ pub(super) fn request_queries(own: &[OwnRequestMetric]) -> Vec<MetricQuery> {
             metric,
         )
     });
-    let (query, traefik) = traefik_query();
-    let all = known
-        .chain([(query, None, traefik)])
-        .map(|(query, shard_labels, metric)| MetricQuery {
+    let traefik = traefik_metric();
+    let all = known.chain([(traefik_query(&traefik), None, traefik)]).map(
+        |(query, shard_labels, metric)| MetricQuery {
             shard_labels,
             source: match metric.unit {
                 RequestMetricUnit::Requests => metric.name.clone(),
@@ -41,7 +42,8 @@ pub(super) fn request_queries(own: &[OwnRequestMetric]) -> Vec<MetricQuery> {
             },
             kind: MetricQueryKind::Requests(metric),
             query,
-        });
+        },
+    );
     all.collect()
 }
 
@@ -96,12 +98,18 @@ pub(super) fn sum_of_series(
 /// An `IngressRoute` uses the same form only for routes with several Services. Other routes end
 /// with a hash. An `HTTPRoute` has it until Traefik 3.6, and ends with `-svc-NAMESPACE-SERVICE-INDEX`
 /// from 3.7. The provider for those who leave ingress-nginx puts the Ingress before the Service.
-fn traefik_query() -> (String, RequestMetric) {
-    let family =
-        r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
+fn traefik_query(metric: &RequestMetric) -> String {
+    // The duration of a stream is no latency.
+    let part = |suffix: &str| {
+        format!(
+            r#"sum by (namespace, pod, code, method, protocol, service, exported_service, le) (max without (prometheus_replica) ({}{suffix}{{protocol!~"websocket|sse", pod!=""}}))"#,
+            metric.name
+        )
+    };
     let calls = format!(
-        "sum by (namespace, pod, code, method, service, exported_service, le) (max without \
-         (prometheus_replica) ({family}))"
+        r#"{} or label_replace({}, "le", "sum", "", "")"#,
+        part("_bucket"),
+        part("_sum")
     );
     let names = [
         ("peer", "service"),
@@ -123,17 +131,12 @@ fn traefik_query() -> (String, RequestMetric) {
         });
         format!("{routed} * on (route) group_left (peer, peer_namespace) {services}")
     };
-    let query = format!(
-        "sum by (namespace, pod, peer, peer_namespace, code, method, le) ({} or on (namespace, pod, \
-         code, method, service, exported_service, le) {})",
+    format!(
+        "sum by (namespace, pod, peer, peer_namespace, code, method, protocol, le) ({} or on \
+         (namespace, pod, code, method, protocol, service, exported_service, le) {})",
         routed("[^-]+"),
         routed("[^-]+-[^-]+")
-    );
-    let metric = RequestMetric::new(
-        "traefik_service_request_duration_seconds",
-        RequestMetricUnit::Seconds,
-    );
-    (query, metric.of_ingress(&[["peer_namespace", "peer"]]))
+    )
 }
 
 /// Converts the result of the query for `metric`.

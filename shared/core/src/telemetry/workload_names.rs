@@ -68,6 +68,18 @@ pub struct ServiceAddresses {
     pub node_ports: BTreeSet<u16>,
     /// The workloads of its endpoints: the `name` of their ids, in the Service's namespace.
     pub workloads: BTreeSet<String>,
+    /// The rules that send requests to it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub rules: BTreeSet<RouteRule>,
+}
+
+/// A rule of an HTTPRoute, by which some proxies name their backends.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RouteRule {
+    pub namespace: String,
+    pub route: String,
+    /// Its place in `spec.rules`.
+    pub index: u32,
 }
 
 /// Identifiers of a pod other than its name.

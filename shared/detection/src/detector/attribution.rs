@@ -131,6 +131,9 @@ impl Detector {
             position,
             is_lasting: self.directory.resolves_without_name(resource),
         };
+        let before = self.attributions.by_resource.get(&key);
+        let has_moved = before.is_some_and(|before| before.position != position);
+        self.note_backend(resource, position, has_moved);
         let remembered = &mut self.attributions.by_resource;
         if remembered.len() >= RESOURCES_MAX {
             remembered.clear();
@@ -149,6 +152,7 @@ impl Detector {
         for id in services {
             self.attributions.by_resource.clear();
             self.stored.remove(&id);
+            self.forwarders.remove(&id);
             self.scraped_ports.retain(|(service, _)| *service != id);
             if let Entry::Occupied(mut known) = self.namespaces.entry((id.cluster, id.name)) {
                 known.get_mut().remove(&id.namespace);

@@ -87,6 +87,7 @@ impl Detector {
         }
         clues.callees_unknown &= !graph.has_probe() && graph.callees(service).is_empty();
         clues.nodes = self.nodes_of(service);
+        clues.siblings = self.siblings(service);
         if let Some(names) = self.directory.names(service) {
             // Of a client and a server that both read it, the one that is refused needs the new value.
             let is_server = clues.failing_callee().is_none();

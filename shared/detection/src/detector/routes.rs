@@ -2,11 +2,11 @@
 //! backend's requests just end. They also end when users leave or a route moves, so both must show.
 
 use super::Detector;
+use crate::attribution::directory::proxy_of;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cluster_problem::UNREACHED_PODS_SERIES;
 use picket_core::ids::ServiceId;
-use picket_core::request_metrics::PROXY_ATTRIBUTES;
-use picket_core::signal::{MetricPoint, MetricValue, Resource};
+use picket_core::signal::{MetricPoint, MetricValue};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -149,14 +149,9 @@ impl Detector {
 
     /// `point` has counted `count` requests that a proxy has sent to the service at `position`.
     pub(super) fn observe_forwarded(&mut self, position: usize, point: &MetricPoint, count: f64) {
-        let [namespace, pod] = PROXY_ATTRIBUTES.map(|key| point.resource.attributes.value(key));
         let id = self.services.id_at(position);
-        let sender = Resource {
-            service: ServiceId::new(id.cluster.clone(), namespace.unwrap_or_default(), ""),
-            pod: pod.map(str::to_owned),
-            ..Resource::default()
-        };
-        if let Ok(proxy) = self.directory.resolve(&sender)
+        if let Some(sender) = proxy_of(&point.resource)
+            && let Ok(proxy) = self.directory.resolve(&sender)
             && let Some(proxy) = self.proxies.get_mut(&proxy)
         {
             let backend = proxy.backends.entry(id.clone()).or_default();

@@ -26,6 +26,7 @@ mod security;
 mod span_series;
 mod store;
 mod tallies;
+mod unanswered;
 mod undone;
 mod window;
 mod workload;
@@ -114,8 +115,7 @@ pub(crate) struct ServiceState {
     served: CallAggregator,
     /// The requests that an ingress has reported since the detector last took this count.
     pub forwarded: f64,
-    /// When its own metrics or spans last showed a failed request.
-    own_failure_at: Option<Timestamp>,
+    pub failures: unanswered::FailureReports,
     /// Outgoing calls, by the name of the callee.
     sent: BTreeMap<String, CallAggregator>,
     traced: TracedCalls,
@@ -182,7 +182,7 @@ impl ServiceState {
             main: String::new(),
             served: CallAggregator::default(),
             forwarded: 0.0,
-            own_failure_at: None,
+            failures: unanswered::FailureReports::default(),
             sent: BTreeMap::new(),
             traced: TracedCalls::default(),
             tallies: tallies::Tallies::default(),

@@ -32,10 +32,6 @@ const CALLEE_EXPIRY_MS: i64 = 3_600_000;
 /// The status of a connection that became a WebSocket. It is counted when it closes, so its duration
 /// is no latency.
 const UPGRADED: [&str; 1] = ["101"];
-/// A proxy gives these answers itself if it cannot reach a backend.
-const GATEWAY_ERRORS: [&str; 3] = ["502", "503", "504"];
-/// For this long after a backend has reported failures, those at its ingress may be the same ones.
-const SAME_FAILURES_MS: i64 = 120_000;
 
 /// An outage brings new series, so those of failures have as much room again.
 pub(super) const fn room_for(is_failure: bool, limit: usize) -> usize {
@@ -153,7 +149,10 @@ impl ServiceState {
         if !counted {
             counter.rate = None;
             self.forwarded += forwarded;
-            return self.count_unanswered(point, step, calls.to_ms);
+            if let Some(step) = &step {
+                self.count_unanswered(point, calls, step);
+            }
+            return;
         }
         let step = step.map(|step| {
             if !measure::has_status(&point.attributes, &UPGRADED) {
@@ -214,7 +213,7 @@ impl ServiceState {
             return;
         }
         if is_served && calls.failed && step.count > 0.0 && !is_ingress {
-            self.own_failure_at = Some(at);
+            self.failures.own_at = Some(at);
         }
         let callee = calls.peer.and_then(measure::Peer::callee_name);
         let to = match callee {
@@ -252,22 +251,9 @@ impl ServiceState {
         );
     }
 
-    /// A backend that measures its own requests does not see those that never reach it.
-    fn count_unanswered(
-        &mut self,
-        point: &MetricPoint,
-        step: Option<CounterIncrement>,
-        to_ms: f64,
-    ) {
-        if let Some(step) = step.filter(|step| step.count > 0.0)
-            && measure::has_status(&point.attributes, &GATEWAY_ERRORS)
-            && self
-                .own_failure_at
-                .is_none_or(|at| point.at.since_ms(at) > SAME_FAILURES_MS)
-        {
-            self.served
-                .add_increment(point.at, "", &step, to_ms, Answer::Failed);
-        }
+    /// Forgets a sender's counters, so that its next report begins them anew.
+    pub fn forget_sender(&mut self, resource: &Resource) {
+        self.pods.remove(sender_key(resource));
     }
 
     /// Counts calls for comparisons. `error` describes their failure.
@@ -339,7 +325,7 @@ impl ServiceState {
             return;
         }
         if failed && side == CallSide::Served {
-            self.own_failure_at = Some(span.end);
+            self.failures.own_at = Some(span.end);
         }
         if failed && side == CallSide::Served && has_successful_http_status(span) {
             self.served.add_failure_hidden_from_http();

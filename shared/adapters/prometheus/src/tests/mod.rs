@@ -3,6 +3,7 @@
 mod answers;
 mod follower;
 mod http;
+mod ingress;
 mod large;
 mod libraries;
 mod library_defaults;

@@ -574,7 +574,7 @@ async fn lookups_show_only_the_workloads_own_series_and_requests() {
     let forged = ServiceId::new("east", "shop", "x\", namespace=~\".+");
     assert!(source.series(&forged, "", steps).await.is_err());
 
-    let hosts = ["web-front".to_owned()].into();
+    let hosts = ["web-front", "cart"].map(str::to_owned).into();
     let requests = text(source.requests(&cart, hosts, steps).await.unwrap());
     for line in [
         "http_request_duration_seconds: (any route) 503 = 4.0",

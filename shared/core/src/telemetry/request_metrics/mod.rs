@@ -1,11 +1,13 @@
 //! The Prometheus metrics that count requests, and the meaning of their labels. The query API,
 //! remote write and OTLP all use this table.
 
+mod ingress;
 mod sources;
 mod status;
 mod table;
 mod totals;
 
+pub use ingress::traefik_metric;
 pub use sources::RequestSources;
 pub use table::request_metrics;
 pub use totals::{RequestTotals, SeriesPart};
@@ -14,6 +16,7 @@ use crate::config::RequestMetricUnit;
 use crate::ids::ServiceId;
 use crate::signal::{MetricPoint, MetricValue, Resource, SharedAttributes};
 use crate::time::Timestamp;
+use ingress::{Ingress, Subject};
 use std::borrow::Cow;
 
 /// The attribute that names the Prometheus metric of a point. It keeps the points of different
@@ -24,8 +27,14 @@ pub const WAYPOINT_SOURCE: &str = "istio_request_duration_milliseconds (waypoint
 
 /// Its value for the requests that an ingress proxy has measured for a backend.
 pub const INGRESS_SOURCE: &str = "ingress";
+/// The same if another metric counts those requests.
+pub const INGRESS_LATENCY_SOURCE: &str = "ingress (latency)";
 /// The attributes of such a point's resource that name the namespace and the pod of the proxy.
 pub const PROXY_ATTRIBUTES: [&str; 2] = ["ingress.namespace", "ingress.pod"];
+/// The attribute with the index of a rule, if the resource is an HTTPRoute and no Service.
+pub const RULE_ATTRIBUTE: &str = "ingress.rule";
+/// Begins the names of Envoy's metrics of its listeners.
+pub const LISTENER_SOURCE_PREFIX: &str = "envoy_http_downstream_";
 /// A counter of all answers of an ingress proxy with the status 404, with or without a route.
 pub const NOT_FOUND_METRIC: &str = "ingress.not_found";
 /// Marks the resource of a raw sample that was queried, and did not come by remote write.
@@ -74,8 +83,8 @@ pub struct RequestMetric {
     pub counts: CountedRequests,
     /// A proxy sees all requests of its pod, also gRPC calls. Its histograms always have buckets.
     pub is_proxy: bool,
-    /// An ingress proxy measures its backends.
-    pub is_ingress: bool,
+    /// Set if an ingress proxy measures its backends.
+    ingress: Option<&'static Ingress>,
     /// Of two equally complete metrics of a pod, the one with the lower rank is used.
     pub rank: usize,
     /// A label and the value that it must have.
@@ -86,11 +95,11 @@ pub struct RequestMetric {
     except: Option<(&'static str, &'static [&'static str])>,
     /// Labels with the namespace and the pod that measured the requests.
     pub sender: (&'static str, &'static str),
-    /// If the sender measures other workloads: pairs of labels with their namespace and name, of
+    /// If a waypoint measures other workloads: pairs of labels with their namespace and name, of
     /// which the first known one counts.
     subjects: &'static [[&'static str; 2]],
     /// A label that is read before the usual ones, or nothing.
-    status_label: String,
+    status_label: Box<str>,
 }
 
 /// What the labels of a series say about its requests.
@@ -99,8 +108,8 @@ pub struct StatusAndCallee {
     pub status: Option<u16>,
     pub route: Option<Box<str>>,
     callee: Option<String>,
-    /// The namespace and the name of the workload, unless it is the sender's.
-    subject: Option<Box<[String; 2]>>,
+    /// Who has served or sent them, unless it is the sender.
+    subject: Option<Box<Subject>>,
 }
 
 impl RequestMetric {
@@ -112,14 +121,14 @@ impl RequestMetric {
             unit,
             counts: CountedRequests::Served,
             is_proxy: false,
-            is_ingress: false,
+            ingress: None,
             rank: usize::MAX,
             only: None,
             probes: &[],
             except: None,
             sender: ("namespace", "pod"),
             subjects: &[],
-            status_label: String::new(),
+            status_label: Box::default(),
         }
     }
 
@@ -133,21 +142,16 @@ impl RequestMetric {
         }
     }
 
-    /// Makes this a metric of an ingress proxy. `backend` has pairs of labels with the namespace and
-    /// the name of the Service.
+    /// Returns true if an ingress proxy measures its backends with it.
     #[must_use]
-    pub fn of_ingress(self, backend: &'static [[&'static str; 2]]) -> Self {
-        Self {
-            is_ingress: true,
-            subjects: backend,
-            ..self.of_proxy(CountedRequests::Served)
-        }
+    pub const fn is_ingress(&self) -> bool {
+        self.ingress.is_some()
     }
 
     /// Returns true if its series may be about workloads in other namespaces than the sender's.
     #[must_use]
     pub const fn measures_others(&self) -> bool {
-        !self.subjects.is_empty()
+        self.is_ingress() || !self.subjects.is_empty()
     }
 
     /// Returns the namespace and the pod to which a series belongs.
@@ -173,6 +177,8 @@ impl RequestMetric {
     pub const fn suffixes(&self) -> &'static [(&'static str, Option<SeriesPart>)] {
         match (self.unit, self.is_proxy) {
             (RequestMetricUnit::Requests, _) => &[("", Some(SeriesPart::Count))],
+            // The buckets of an ingress can be so wide that only the sum shows a slowdown.
+            (_, true) if self.is_ingress() => &[("_bucket", None), ("_sum", Some(SeriesPart::Sum))],
             (_, true) => &[("_bucket", None)],
             (_, false) => &[
                 ("_bucket", None),
@@ -185,7 +191,7 @@ impl RequestMetric {
     /// Returns every label that is read, apart from `le` and [`ROUTE_LABELS`].
     #[must_use]
     pub fn labels(&self) -> Vec<String> {
-        let own = [self.sender.0, self.sender.1, &self.status_label].into_iter();
+        let own = [self.sender.0, self.sender.1, &*self.status_label].into_iter();
         let all = own
             .chain(status::HTTP_LABELS)
             .chain(status::GRPC_LABELS)
@@ -196,13 +202,14 @@ impl RequestMetric {
                     .flatten()
                     .filter(|_| !self.is_proxy),
             )
-            .chain(self.is_ingress.then_some("method"))
             .chain(self.only.map(|(label, _)| label))
             .chain(self.except.map(|(label, _)| label));
         let mut labels: Vec<_> = all
             .filter(|label| !label.is_empty())
             .map(str::to_owned)
             .collect();
+        let of_ingress = self.ingress.into_iter().flat_map(Ingress::labels);
+        labels.extend(of_ingress.map(str::to_owned));
         if let CountedRequests::Sent(namespace, name) = self.counts {
             for label in [namespace, name] {
                 labels.extend([label.to_owned(), format!("exported_{label}")]);
@@ -216,7 +223,7 @@ impl RequestMetric {
     pub fn raw_route<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> Option<Cow<'a, str>> {
         if self.is_proxy {
             return label("method")
-                .filter(|_| self.is_ingress)
+                .filter(|_| self.is_ingress())
                 .map(Cow::Borrowed);
         }
         let (name, text) = ROUTE_LABELS.into_iter().find_map(|name| {
@@ -250,14 +257,15 @@ impl RequestMetric {
         {
             return None;
         }
-        let known = |name| label(name).filter(|text| *text != "unknown");
-        let mut subjects = self.subjects.iter();
-        let subject =
-            subjects.find_map(|[namespace, name]| Some([known(namespace)?, known(name)?]));
-        if subject.is_none() && !self.subjects.is_empty() {
+        let subject = match self.ingress {
+            Some(proxy) => proxy.backend(label),
+            None => Subject::in_pairs(self.subjects, label),
+        };
+        if subject.is_none() && self.measures_others() {
             return None;
         }
-        let own_namespace = subject.map(|[of, _]| of).or_else(|| label(self.sender.0));
+        let own_namespace = subject.as_ref().map(|subject| subject.namespace.as_str());
+        let own_namespace = own_namespace.or_else(|| label(self.sender.0));
         let callee = if let CountedRequests::Sent(namespace, name) = self.counts {
             // Prometheus adds this prefix if the scraped target has a label of the same name.
             let exported = |name| label(&format!("exported_{name}")).or_else(|| label(name));
@@ -270,15 +278,18 @@ impl RequestMetric {
         } else {
             None
         };
-        let status = status::http_status(label, &self.status_label);
-        let subject = subject.map(|names| Box::new(names.map(str::to_owned)));
+        let status = if self.ingress.is_some_and(|proxy| proxy.has_grpc_code(label)) {
+            label(&self.status_label).and_then(status::of_proxied_grpc)
+        } else {
+            status::http_status(label, &self.status_label)
+        };
         Some(StatusAndCallee {
             status,
             route: self
                 .raw_route(label)
                 .map(|raw| crate::route::fold(&raw).into()),
             callee,
-            subject,
+            subject: subject.map(Box::new),
         })
     }
 
@@ -301,20 +312,30 @@ impl RequestMetric {
             RequestMetricUnit::Seconds | RequestMetricUnit::Requests => "s",
         };
         let mut source = self.name.as_str();
-        if let Some([namespace, name]) = requests.subject.as_deref() {
+        if let Some(Subject {
+            namespace,
+            name,
+            rule,
+        }) = requests.subject.as_deref()
+        {
             // Each pod of a proxy has its own counters for each name of a workload.
             let pod =
                 (resource.pod.as_deref()).or(resource.attributes.value("service.instance.id"));
             let pod = pod.unwrap_or_default();
-            let mut attributes = vec![("service.instance.id", format!("{pod}/{name}"))];
+            let (name, instance) = match rule {
+                Some(rule) => (format!("HTTPRoute/{name}"), format!("{pod}/{name}/{rule}")),
+                None => (name.clone(), format!("{pod}/{name}")),
+            };
+            let mut attributes = vec![("service.instance.id", instance)];
+            attributes.extend(rule.map(|rule| (RULE_ATTRIBUTE, rule.to_string())));
             source = WAYPOINT_SOURCE;
-            if self.is_ingress {
+            if self.is_ingress() {
                 let proxy = [resource.service.namespace.clone(), pod.to_owned()];
                 attributes.extend(PROXY_ATTRIBUTES.into_iter().zip(proxy));
                 source = INGRESS_SOURCE;
             }
             resource = Resource {
-                service: ServiceId::new(resource.service.cluster, namespace, name),
+                service: ServiceId::new(resource.service.cluster, namespace, &name),
                 attributes: attributes
                     .into_iter()
                     .map(|(key, text)| (key.to_owned(), text))

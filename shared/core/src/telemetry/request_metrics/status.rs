@@ -33,6 +33,12 @@ pub(super) fn http_status<'a>(label: impl Fn(&str) -> Option<&'a str>, own: &str
     http.max(GRPC_LABELS.into_iter().find_map(label).map(parse_grpc))
 }
 
+/// Traefik reads the code from the headers, and writes 2 if they have none. A call that succeeds has
+/// its code in the trailers, so a 2 says nothing.
+pub(super) fn of_proxied_grpc(code: &str) -> Option<u16> {
+    (code != "2").then(|| parse_grpc(code))
+}
+
 /// A class, written as `5xx` or `5`, becomes its first status.
 fn parse_http(text: &str) -> Option<u16> {
     match text.trim_end_matches(['x', 'X']).parse().ok()? {

@@ -2,6 +2,7 @@
 
 use super::CountedRequests::{Sent, Served, ServedGrpc};
 use super::RequestMetric;
+use super::ingress::ingress_metrics;
 use crate::config::OwnRequestMetric;
 use crate::config::RequestMetricUnit::{self, Milliseconds, Requests, Seconds};
 
@@ -63,13 +64,14 @@ const OTHER_ENVOY_LISTENERS: (&str, &[&str]) = (
 #[must_use]
 pub fn request_metrics(own: &[OwnRequestMetric]) -> Vec<RequestMetric> {
     let named = own.iter().map(|metric| RequestMetric {
-        status_label: metric.status_label.clone(),
+        status_label: metric.status_label.as_str().into(),
         ..RequestMetric::new(&metric.name, metric.unit)
     });
     let known = (OF_PROGRAMS.into_iter())
         .map(|(name, unit)| RequestMetric::new(name, unit))
         .chain(of_grpc())
         .chain(of_proxies())
+        .chain(ingress_metrics())
         .filter(|known| own.iter().all(|metric| metric.name != known.name));
     let all = named.chain(known).enumerate();
     all.map(|(rank, metric)| RequestMetric { rank, ..metric })
@@ -92,7 +94,7 @@ fn of_grpc() -> [RequestMetric; 2] {
     ]
 }
 
-fn of_proxies() -> [RequestMetric; 9] {
+fn of_proxies() -> [RequestMetric; 8] {
     let istio = |reporter, counts| RequestMetric {
         only: Some(("reporter", reporter)),
         ..RequestMetric::new("istio_request_duration_milliseconds", Milliseconds).of_proxy(counts)
@@ -120,16 +122,6 @@ fn of_proxies() -> [RequestMetric; 9] {
             Sent("destination_service_namespace", "destination_service_name"),
         ),
         linkerd("outbound", Sent("dst_namespace", "dst_service")),
-        RequestMetric {
-            sender: ("controller_namespace", "controller_pod"),
-            ..RequestMetric::new("nginx_ingress_controller_request_duration_seconds", Seconds)
-                .of_ingress(&[
-                    // Prometheus adds this prefix if the scraped target has a label of the same name.
-                    ["exported_namespace", "exported_service"],
-                    ["exported_namespace", "service"],
-                    ["namespace", "service"],
-                ])
-        },
         // In ambient mode, one waypoint reports for both ends. It names only the Service if no pod
         // could take the request.
         RequestMetric {

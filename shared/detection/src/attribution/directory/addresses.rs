@@ -172,6 +172,10 @@ impl AddressBook {
         }
     }
 
+    pub(super) fn network_names(&self, id: &ServiceId) -> Option<&NetworkNames> {
+        self.network.get(id)
+    }
+
     /// Replaces or removes the addresses of a Service or a node.
     pub(super) fn update_network(&mut self, id: &ServiceId, mut names: Option<NetworkNames>) {
         match self.network.remove(id) {

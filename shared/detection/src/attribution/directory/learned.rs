@@ -24,14 +24,16 @@ impl WorkloadDirectory {
     /// Learns the service name that a pod of `owner` reports.
     pub(crate) fn learn_name(&mut self, resource: &Resource, owner: &ServiceId, at: Timestamp) {
         let name = &resource.service.name;
-        if !name.is_empty() && name_without_kind(owner) != name {
+        if !name.is_empty() && name_without_kind(owner) != name && !self.is_backend(resource) {
             self.learned.record(name, owner, at);
         }
     }
 
     /// Returns true if no learned name can change the workload of the resource.
     pub(crate) fn resolves_without_name(&self, resource: &Resource) -> bool {
-        resource.service.name.is_empty() || self.owning_workload(resource).is_some()
+        resource.service.name.is_empty()
+            || self.is_backend(resource)
+            || self.owning_workload(resource).is_some()
     }
 }
 

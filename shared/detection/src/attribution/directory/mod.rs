@@ -2,6 +2,7 @@
 //! directory resolves all of them.
 
 mod addresses;
+mod backends;
 mod index;
 mod learned;
 mod owners;
@@ -12,12 +13,14 @@ mod unattributed;
 
 pub(crate) use addresses::FORMER_HOLDER_AGE_MS_MAX;
 pub use addresses::{EndKind, FlowEnd};
+pub(crate) use backends::proxy_of;
 pub(crate) use owners::{pod_template_hash, replica_set_template_hash};
 pub(crate) use subject::{OTHER_OBJECT_KIND_ATTRIBUTE, described_resource, is_non_workload_object};
 pub(crate) use unattributed::{UnattributedCounter, sender_name};
 pub use unattributed::{UnattributedReason, UnattributedSignals};
 
 use addresses::AddressBook;
+use backends::Backends;
 use index::{NameLookup, WorkloadNameIndex};
 use learned::LearnedNames;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -43,6 +46,7 @@ pub struct WorkloadDirectory {
     aliases: WorkloadNameIndex,
     learned: LearnedNames,
     book: AddressBook,
+    backends: Backends,
     nodes: BTreeMap<String, NodeState>,
 }
 
@@ -50,6 +54,9 @@ impl WorkloadDirectory {
     /// Replaces the names of a workload. A workload without pods and aliases is removed.
     pub fn update(&mut self, mut names: WorkloadNames) {
         let workload = names.workload.clone();
+        let before = self.book.network_names(&workload);
+        self.backends
+            .update(&workload, before, names.network.as_ref());
         self.book.update_network(&workload, names.network.take());
         if workload.kind() == Some("Node") {
             let name = workload.workload_name();
@@ -153,6 +160,9 @@ impl WorkloadDirectory {
     /// # Errors
     /// Returns the reason if no workload can be identified.
     pub fn resolve(&self, resource: &Resource) -> Result<ServiceId, UnattributedReason> {
+        if let Some(found) = self.resolve_backend(resource) {
+            return found;
+        }
         self.owning_workload(resource)
             .map_or_else(|| self.resolve_by_name(resource), Ok)
     }
@@ -164,6 +174,9 @@ impl WorkloadDirectory {
         resource: &Resource,
         at: Timestamp,
     ) -> Result<ServiceId, UnattributedReason> {
+        if let Some(found) = self.hold_backend(resource) {
+            return found;
+        }
         let Some(owner) = self.owning_workload(resource) else {
             return self.resolve_by_name(resource);
         };

@@ -20,6 +20,8 @@ pub enum UnattributedReason {
     Node,
     /// The signal names neither a service nor a pod.
     Nameless,
+    /// A proxy names a Service or a route that the observer does not know.
+    UnknownBackend,
 }
 
 impl UnattributedReason {
@@ -31,21 +33,23 @@ impl UnattributedReason {
             Self::UnknownPod => "unknown_pod",
             Self::Node => "node",
             Self::Nameless => "nameless",
+            Self::UnknownBackend => "unknown_backend",
         }
     }
 
-    /// Returns advice on how the user can get such signals attributed to a workload.
+    /// Returns advice on how the user can get such signals attributed to a workload. Nodes, and a
+    /// proxy's own backends, belong to none by design.
     #[must_use]
-    pub const fn suggested_fix(self) -> &'static str {
-        match self {
+    pub const fn suggested_fix(self) -> Option<&'static str> {
+        Some(match self {
             Self::SharedName => {
                 "give each workload a service.name of its own, or add the Collector's \
                  k8sattributes processor"
             }
             Self::UnknownPod => "let the observer see the pod's namespace",
-            Self::Node => "no action needed: node metrics belong to no workload",
+            Self::Node | Self::UnknownBackend => return None,
             Self::Nameless => "set service.name, or add the Collector's k8sattributes processor",
-        }
+        })
     }
 }
 

@@ -75,6 +75,7 @@ impl Cluster {
             sockets: [format!("203.0.113.1:800{n}").parse().unwrap()].into(),
             node_ports: [format!("3000{n}").parse().unwrap()].into(),
             workloads: workloads.iter().map(|name| (*name).to_owned()).collect(),
+            ..ServiceAddresses::default()
         };
         self.detector.register_workload(WorkloadNames {
             workload,

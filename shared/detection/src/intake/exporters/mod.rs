@@ -10,6 +10,8 @@ mod count_tests;
 mod expiring_map;
 mod histograms;
 #[cfg(test)]
+mod ingress_tests;
+#[cfg(test)]
 mod library_tests;
 mod objects;
 #[cfg(test)]
@@ -225,14 +227,17 @@ impl PrometheusSampleConverter {
     /// Converts a metric of served requests that a Collector has scraped and sent over OTLP.
     /// Returns false for any other point.
     fn convert_collected(&mut self, point: &MetricPoint, each: &mut dyn FnMut(&Signal)) -> bool {
+        let label = |name: &str| point.attributes.value(name);
         let named = self.requests.iter().filter(|metric| {
-            metric.name == point.name && !matches!(metric.counts, CountedRequests::Sent(..))
+            metric.name == point.name
+                && !matches!(metric.counts, CountedRequests::Sent(..))
+                // Envoy's other upstreams are its own calls.
+                && (!metric.is_ingress() || metric.read_labels(label).is_some())
         });
         // Gauges are the quantiles of a summary.
         if matches!(point.value, MetricValue::Gauge { .. }) || named.clone().next().is_none() {
             return false;
         }
-        let label = |name: &str| point.attributes.value(name);
         for (metric, requests) in named.filter_map(|one| Some((one, one.read_labels(label)?))) {
             let (resource, value) = (point.resource.clone(), point.value.clone());
             let mut converted = metric.point(resource, &requests, point.at, value);

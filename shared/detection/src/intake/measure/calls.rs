@@ -1,7 +1,9 @@
 //! Recognises duration metrics of requests and messages in all supported conventions.
 
 use super::{Peer, first_attribute, values_of};
-use picket_core::request_metrics::{INGRESS_SOURCE, SOURCE_ATTRIBUTE, WAYPOINT_SOURCE};
+use picket_core::request_metrics::{
+    INGRESS_LATENCY_SOURCE, INGRESS_SOURCE, SOURCE_ATTRIBUTE, WAYPOINT_SOURCE,
+};
 use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
 /// Which side of a call is measured.
@@ -268,7 +270,7 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
         .find(|(name, ..)| *name == point.name)?;
     let source = match (source, point.attributes.value(SOURCE_ATTRIBUTE)) {
         (_, Some(WAYPOINT_SOURCE)) => CallMetricSource::Waypoint,
-        (_, Some(INGRESS_SOURCE)) => CallMetricSource::Ingress,
+        (_, Some(INGRESS_SOURCE | INGRESS_LATENCY_SOURCE)) => CallMetricSource::Ingress,
         (CallMetricSource::Http, Some(_)) => CallMetricSource::ScrapedHttp,
         (CallMetricSource::Rpc, Some(_)) => CallMetricSource::ScrapedRpc,
         _ => source,
