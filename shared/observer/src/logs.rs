@@ -70,6 +70,19 @@ impl<B: Bus, C, R> Observer<B, C, R> {
             onset: one.onset,
             leaves_work_undone: WORK_UNDONE.contains(&one.symptom),
         }));
+        // A proxy cannot tell which of the workloads behind a Service has failed, but their logs can.
+        let siblings = sufferers
+            .iter()
+            .map(|one| (self.detector.siblings(one.service), one.onset));
+        let siblings: Vec<_> = siblings.collect();
+        for (workloads, onset) in &siblings {
+            sufferers.extend(workloads.iter().map(|service| Sufferer {
+                service,
+                peer: None,
+                onset: *onset,
+                leaves_work_undone: false,
+            }));
+        }
         let problems = self.listed_problems.iter().flatten();
         let problems =
             problems.filter(|one| !one.has_ended && now.since_ms(one.since) < CHRONIC_MS);

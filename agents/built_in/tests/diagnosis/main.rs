@@ -15,6 +15,7 @@ mod outside_offers;
 mod real_pods;
 mod reranking;
 mod sizes;
+mod stand_ins;
 mod structure;
 mod team;
 mod team_runbooks;

@@ -7,6 +7,7 @@ use picket_core::advice::WorkloadAdvice;
 use picket_core::agent_notes::{AgentNotes, as_facts};
 use picket_core::calibration::Reliability;
 use picket_core::evidence::Evidence;
+use picket_core::harm::BACKLOG_GROWING;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::mitigation::MitigationScope;
@@ -60,7 +61,24 @@ impl ClusterView {
             .collect()
     }
 
-    /// Returns what the incident's workloads call, and who calls any of these, the nearest first.
+    /// Returns the workloads without a Service that were released lately beside a backlog. Nothing
+    /// may show that they consume it.
+    fn released_workers(&self, incident: &Incident) -> Vec<ServiceId> {
+        let backlogs = incident.anomalies.iter();
+        let backlogs = backlogs.filter(|anomaly| anomaly.symptom == BACKLOG_GROWING);
+        let namespaces: BTreeSet<_> = backlogs.map(|one| &one.service.namespace).collect();
+        let since = incident.onset.plus_ms(-CHANGE_LOOKBACK_MS);
+        let workers = self.facts_cache.readings.iter().filter(|(id, known)| {
+            let release = || known.circumstances.history.latest_release();
+            namespaces.contains(&id.namespace)
+                && known.wiring.as_ref().is_some_and(|w| w.hosts.is_empty())
+                && release().is_some_and(|release| release.created >= Some(since))
+        });
+        workers.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// Returns who shares the work of the incident's workloads, what these call, and who calls any of
+    /// them, the nearest first.
     fn neighbours(&self, incident: &Incident) -> Vec<ServiceId> {
         let mut found = Vec::from_iter(incident.services.iter().take(NEIGHBOURS_MAX / 2).cloned());
         let add = |found: &mut Vec<ServiceId>, more: Vec<ServiceId>| {
@@ -70,6 +88,10 @@ impl ClusterView {
                 }
             }
         };
+        let siblings = found.iter().flat_map(|one| self.detector.siblings(one));
+        let siblings = siblings.collect();
+        add(&mut found, siblings);
+        add(&mut found, self.released_workers(incident));
         // A proxy in between may have no symptom, so this takes two steps.
         for _ in 0..2 {
             let callees = found
