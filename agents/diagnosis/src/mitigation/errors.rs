@@ -47,7 +47,7 @@ picket_core::regexes! {
     BEFORE_CALLEE = r"(?i)(?:\b(?:get|head|post|put|patch|delete|lookup|resolve|reach|call(?:ing)?|fetch(?:ing)?"
         r"|dial tcp|enotfound|eai_again|for url|(?:resolve|unknown|to) host|(?:response|answer|reply) from"
         r"|(?:connect\w*|requests?|calls?) (?:to|for)|server (?:at|on)|(?:failed|getaddrinfo) for"
-        r"|upstream|endpoint|url=|pool\(host=)|\) for|unknownhostexception)"
+        r"|upstream|endpoint|url=|\w*pool\(host=)|\) for|unknownhostexception)"
         r#"[\s:=("'`]*$"#;
     AFTER_CALLEE = r#"(?i)^["')]*:? (?:time(?:d )?out|returned|responded|answered|refused|failed|is un(?:reach|avail)able)"#;
 }
