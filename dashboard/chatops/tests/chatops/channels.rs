@@ -351,7 +351,7 @@ async fn an_alert_is_raised_and_resolved_under_one_key() {
     );
     let payload = &raised["payload"];
     let summary = payload["summary"].as_str().unwrap();
-    assert!(summary.contains("restart east/shop/cart") && summary.len() <= 1024);
+    assert_eq!(summary, "Sev-2 east/shop/cart: Approve? Restart the pods");
     assert_eq!(
         (
             &payload["severity"],

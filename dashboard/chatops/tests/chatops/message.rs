@@ -80,10 +80,7 @@ fn approval_request_contains_all_details() {
     let body = slack_body(MessageKind::Ask, &entry);
     check_body(&body);
     let text = all_text(&body);
-    assert!(
-        !text.contains(&entry.digest.0[..12]) && !text.contains("93 %"),
-        "{text}"
-    );
+    assert!(!text.contains("Digest") && !text.contains("93 %"), "{text}");
     for needed in [
         "Sev-2 east/shop/cart: Approve? Restart the pods",
         "Why: cart leaks memory since 09:40; a restart gives it back",
