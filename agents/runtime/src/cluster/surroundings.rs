@@ -127,6 +127,12 @@ impl ClusterView {
                     Some((one.clone(), known.wiring.as_ref()?.hinted_callees.clone()))
                 })
                 .collect(),
+            suspected_writes: known()
+                .filter_map(|(one, known)| {
+                    let best = known.failure.as_ref()?.suspects.first()?;
+                    (!is_release(best) && !best.is_hinted).then(|| (one.clone(), best.cause_key()))
+                })
+                .collect(),
             failed_releases: known()
                 .filter_map(|(one, known)| Some((one.clone(), known.failed_release_at(now)?)))
                 .collect(),

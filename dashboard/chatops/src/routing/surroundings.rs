@@ -85,7 +85,8 @@ impl Surroundings {
 
         let mut retold = vec![&incident.service];
         retold.extend(record.diagnosis.as_ref().and_then(|one| one.place()));
-        let harmed = (incident.anomalies.iter()).filter(|one| one.confirmed_harm().is_some());
+        let harmed = (incident.anomalies.iter())
+            .filter(|one| one.confirmed_harm().is_some() || one.is_down());
         // The observer lists only workloads that are broken.
         let broken = incident.services.iter().filter(|_| record.is_from_api());
         let harmed = harmed.map(|anomaly| &anomaly.service).chain(broken);

@@ -73,6 +73,7 @@ impl Crowd {
         let is_in_proportion = one.slowdown().is_some_and(|own| own <= 2.0 * times);
         one.is_only_slow()
             && (one.added_delay_ms() <= Some((OUTLIER_FACTOR * by_ms).max(WAITING_MS))
+                || one.is_a_little_slow_on_average()
                 || is_in_proportion)
     }
 

@@ -41,6 +41,8 @@ pub struct Surroundings {
     /// The time of each release whose pods were never ready.
     pub failed_releases: BTreeMap<ServiceId, Timestamp>,
     pub releases: Vec<(ServiceId, Timestamp)>,
+    /// For each workload whose first suspect is no release: the key of that write.
+    pub suspected_writes: BTreeMap<ServiceId, String>,
     /// The workloads whose failure the change of an object explains.
     pub broken_by_change: BTreeSet<ServiceId>,
 }
@@ -184,6 +186,19 @@ impl Failure<'_> {
         (usual_ms > 0.0).then(|| 1.0 + added_ms / usual_ms)
     }
 
+    /// Returns true if its requests take less than a second longer on average, and no single route
+    /// suffers. Between two wide buckets, a percentile can be several times too high.
+    pub fn is_a_little_slow_on_average(&self) -> bool {
+        self.harm.iter().all(|a| {
+            let is_a_little_slow = |clues: &Clues| {
+                let (recent, usual_ms) = (clues.recent(), clues.usual_ms.unwrap_or(0.0));
+                recent.all >= 1.0 && recent.mean_ms() - usual_ms <= WAITING_MS
+            };
+            a.harm.as_ref().is_none_or(|harm| harm.route.is_none())
+                && self.around.has(&a.service, is_a_little_slow)
+        })
+    }
+
     pub fn is_only_slow(&self) -> bool {
         self.harm.iter().all(|a| a.added_delay_ms().is_some())
     }
@@ -298,6 +313,10 @@ impl Failure<'_> {
     pub fn fails_by_itself(&self) -> bool {
         let has_pods = !self.around.lost_pods.contains_key(&self.root);
         let fails = |a: &&Anomaly| a.symptom == Symptom::ErrorRateHigh;
-        has_pods && self.harm.iter().any(fails) && !self.waits()
+        // If most requests ran into a timeout, that would show in the mean.
+        let fails_most = |a: &&Anomaly| failing_share(a).map(Degree::of) == Some(Degree::Outage);
+        let is_quick = !self.waits()
+            || (self.harm.iter().any(fails_most) && self.is_a_little_slow_on_average());
+        has_pods && self.harm.iter().any(fails) && is_quick
     }
 }

@@ -1,10 +1,11 @@
 //! Joins a failure to that of another workload, where measured calls do not show the link: the
-//! caller crashes, had a release, or has no traces.
+//! caller crashes, had a release, or has no traces, or one write broke both.
 
 use super::causes::{RECOVERY_MS, Round};
 use super::failure::{Failure, OwnFault};
 use super::neighbours::leader;
 use super::roots::Roots;
+use super::symptoms::holds_incident_open;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::change::SAME_RELEASE_MS;
 use picket_core::ids::ServiceId;
@@ -23,6 +24,7 @@ enum Link {
     Dependency {
         since: Timestamp,
     },
+    SameWrite,
     Neighbour,
 }
 
@@ -30,6 +32,7 @@ impl Link {
     const fn rule(self) -> &'static str {
         match self {
             Self::Dependency { .. } => "dependency_went_down_first",
+            Self::SameWrite => "same_write_broke_its_pods",
             Self::Neighbour => "fails_with_a_neighbour",
         }
     }
@@ -68,6 +71,7 @@ impl Followers {
             let before = earlier.get(&one.root);
             let before = before.filter(|lead| lead.link != Link::Neighbour);
             let current = self.lost_dependency(one, before, round, roots);
+            let current = current.or_else(|| self.first_broken_alike(one, failures, round));
             self.follow(
                 one,
                 current.or_else(|| misses_it_still(one, before?, round)),
@@ -104,7 +108,28 @@ impl Followers {
         }
     }
 
-    /// Returns a dependency that has no ready pod, and lost the last before this failure began.
+    /// Returns the first workload whose pods the same write broke. Taking it back mends them all.
+    fn first_broken_alike(
+        &self,
+        one: &Failure<'_>,
+        failures: &[Failure<'_>],
+        round: Round<'_>,
+    ) -> Option<Lead> {
+        let writes = &round.around.suspected_writes;
+        let write = writes.get(&one.root).filter(|_| has_failing_pods(one))?;
+        let alike = failures.iter().map(|other| &other.root);
+        let (_, first) = alike
+            .filter(|other| writes.get(*other) == Some(write))
+            .filter_map(|other| Some((self.pods_failing_since.get(other)?, other)))
+            .min()?;
+        Some(Lead {
+            leader: first.clone(),
+            link: Link::SameWrite,
+            at: round.seen,
+        })
+    }
+
+    /// Returns a dependency that has no ready pod, and failed before this failure began.
     fn lost_dependency(
         &self,
         one: &Failure<'_>,
@@ -142,15 +167,20 @@ impl Followers {
                 Some((since, other))
             });
         let explains = |(since, other): &(Timestamp, &ServiceId)| {
-            let later_ms = began.since_ms(*since);
             // Pods are dated exactly, and requests only to a report.
             let early_ms = if has_failing_pods(one) {
                 SAME_RELEASE_MS
             } else {
                 *round.later_ms.end()
             };
-            let is_in_time = later_ms >= -early_ms
-                && (later_ms <= MISSED_WITHIN_MS || (cannot_connect && roots.get(other).is_some()));
+            let may_be_late = cannot_connect && roots.get(other).is_some();
+            // It may have failed before it went down, as a database with a full volume does.
+            let faults = round.anomalies.iter().filter(|a| a.service == **other);
+            let signs = faults.filter(|a| holds_incident_open(a)).map(|a| a.onset);
+            let is_in_time = signs.chain([*since]).any(|at| {
+                let later_ms = began.since_ms(at);
+                later_ms >= -early_ms && (later_ms <= MISSED_WITHIN_MS || may_be_late)
+            });
             (is_in_time || before.is_some_and(|lead| lead.leader == **other))
                 && !has_fault_of_its_own(one, *since)
         };
@@ -203,7 +233,7 @@ fn has_fault_of_its_own(one: &Failure<'_>, since: Timestamp) -> bool {
         || (has_failing_pods(one) && around.releases.iter().any(is_with_it))
 }
 
-/// Once the dependency is back, requests recover within two reports, and crashed pods after the
+/// Once the cause is gone, requests recover within two reports, and crashed pods after the
 /// kubelet's back-off.
 fn misses_it_still(one: &Failure<'_>, before: &Lead, round: Round<'_>) -> Option<Lead> {
     let works_again = !one.around.lost_pods.contains_key(&one.root)
@@ -215,11 +245,9 @@ fn misses_it_still(one: &Failure<'_>, before: &Lead, round: Round<'_>) -> Option
     } else {
         2 * round.later_ms.end()
     };
-    let Link::Dependency { since } = before.link else {
-        return None;
-    };
-    (round.seen.since_ms(before.at) <= recovery_ms && !has_fault_of_its_own(one, since))
-        .then(|| before.clone())
+    let has_own_fault =
+        matches!(before.link, Link::Dependency { since } if has_fault_of_its_own(one, since));
+    (round.seen.since_ms(before.at) <= recovery_ms && !has_own_fault).then(|| before.clone())
 }
 
 fn neighbour(

@@ -16,6 +16,17 @@ fn set_latency(cluster: &mut Cluster, team: usize, usual_ms: f64, ms: f64) {
     }
 }
 
+fn set_mean(cluster: &mut Cluster, team: usize, ms: f64) {
+    for name in ["front", "api"] {
+        let clues = cluster.around.clues.get_mut(&id(team, name)).unwrap();
+        clues.pods[0].recent = RequestCounts {
+            all: 40.0,
+            failed: 0.0,
+            total_ms: 40.0 * ms,
+        };
+    }
+}
+
 #[test]
 fn victims_stay_with_their_node_however_long_it_is_busy() {
     for cores in LOADS {
@@ -35,6 +46,28 @@ fn heavy_program_that_slows_in_proportion_is_a_victim() {
             set_latency(&mut cluster, 8, usual_ms, 2_000.0);
             assert_eq!(cluster.run(0..120), roots);
         }
+    }
+}
+
+#[test]
+fn high_percentile_does_not_set_a_victim_apart_while_its_mean_is_low() {
+    for (mean_ms, roots) in [(600.0, &[NODE][..]), (3_000.0, &[NODE, "east/team8/api"])] {
+        for cores in LOADS {
+            let mut cluster = slow_node(false, cores, 200.0, 0);
+            set_latency(&mut cluster, 8, 0.0, 4_000.0);
+            set_mean(&mut cluster, 8, mean_ms);
+            assert_eq!(cluster.run(0..120), roots);
+        }
+    }
+}
+
+#[test]
+fn most_requests_fail_by_themselves_if_their_mean_is_too_low_for_timeouts() {
+    for (mean_ms, roots) in [(600.0, &[NODE, "east/team8/api"][..]), (3_000.0, &[NODE])] {
+        let mut cluster = slow_node(true, 1.8, 2_000.0, 0);
+        cluster.add(id(8, "api"), Symptom::ErrorRateHigh, 0.7, 60);
+        set_mean(&mut cluster, 8, mean_ms);
+        assert_eq!(cluster.run(0..90), roots);
     }
 }
 

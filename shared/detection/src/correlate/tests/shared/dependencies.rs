@@ -74,6 +74,18 @@ fn release_that_never_starts_is_a_victim_only_if_the_dependency_was_down_already
 }
 
 #[test]
+fn caller_that_failed_before_its_dependency_went_down_joins_only_if_that_had_a_fault_by_then() {
+    for (is_full, roots) in [(true, &[DB, DB][..]), (false, &[API, DB])] {
+        let mut cluster = without_database(true);
+        cluster.add(id(0, "api"), Symptom::ErrorRateHigh, 0.6, 40);
+        if is_full {
+            cluster.add(id(1, "db"), Symptom::DiskFilling, 1.0, 30);
+        }
+        assert_eq!(cluster.run(100..200), roots);
+    }
+}
+
+#[test]
 fn caller_that_crashed_first_keeps_its_incident() {
     let mut cluster = without_database(true);
     let lost_pods = std::mem::take(&mut cluster.around.lost_pods);
@@ -102,4 +114,16 @@ fn workloads_that_name_each_other_have_one_root() {
     (cluster.around.lost_pods).insert(id(0, "api"), at_second(100));
     cluster.add(id(0, "api"), Symptom::ReplicasUnavailable, 0.0, 100);
     assert_eq!(cluster.run(100..200).len(), 1);
+}
+
+#[test]
+fn workloads_whose_pods_one_write_broke_have_the_incident_of_the_first() {
+    let mut cluster = Cluster::new(false);
+    for (team, write, at_s) in [(0, "settings", 10), (1, "settings", 0), (2, "quota", 0)] {
+        let api = id(team, "api");
+        cluster.add(api.clone(), Symptom::CrashLoop, 2.0, at_s);
+        cluster.around.broken_by_change.insert(api.clone());
+        cluster.around.suspected_writes.insert(api, write.into());
+    }
+    assert_eq!(cluster.run(0..60), ["east/team1/api", "east/team2/api"]);
 }
