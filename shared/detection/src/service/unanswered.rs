@@ -23,9 +23,29 @@ pub(crate) struct FailureReports {
     pub own_at: Option<Timestamp>,
     /// By a proxy: the newest report, and the one before.
     proxied_at: [Option<Timestamp>; 2],
+    /// The newest report of a proxy.
+    newest: ProxyReport,
+}
+
+/// The requests of one report so far. Its points come in the order of their status.
+#[derive(Copy, Clone, Debug, Default)]
+struct ProxyReport {
+    at: Timestamp,
+    answered: f64,
+    abandoned: f64,
 }
 
 impl FailureReports {
+    fn report_at(&mut self, at: Timestamp) -> &mut ProxyReport {
+        if self.newest.at != at {
+            self.newest = ProxyReport {
+                at,
+                ..ProxyReport::default()
+            };
+        }
+        &mut self.newest
+    }
+
     /// Notes a proxy's report of failures. Returns true if an earlier one had some too, so that the
     /// backend has had the time to report them.
     fn repeat_at_proxy(&mut self, at: Timestamp) -> bool {
@@ -52,11 +72,13 @@ impl ServiceState {
         if step.count <= 0.0 {
             return;
         }
+        let report = self.failures.report_at(at);
         let is_unanswered = if has_status(&point.attributes, &ABANDONED) {
             // Clients leave long polls all the time, but most other requests get their answer then.
-            let served = self.tallies.pods(at).map(|pod| pod.recent.all);
-            step.count >= ABANDONED_MIN && step.count > served.sum()
+            report.abandoned += step.count;
+            report.abandoned >= ABANDONED_MIN && report.abandoned > report.answered
         } else {
+            report.answered += step.count;
             calls.failed
                 && (self.failures.repeat_at_proxy(at)
                     || has_status(&point.attributes, &GATEWAY_ERRORS))

@@ -260,7 +260,8 @@ fn a_proxy_adds_only_the_failures_that_no_workload_reports() {
         own("web-0", 500, 100.0),
     ]);
     assert_eq!(of_canary, [("web".to_owned(), ErrorRateHigh)]);
-    assert_eq!(harm(&[at_nginx(499, 300.0)]), of_primary(ErrorRateHigh));
+    let abandoned = harm(&[served(100.0), at_nginx(499, 150.0)]);
+    assert_eq!(abandoned, of_primary(ErrorRateHigh));
     assert_eq!(
         harm(&[served(200.0), at_nginx(499, 100.0)]),
         [],
