@@ -148,8 +148,8 @@ impl ManagingTool {
             (_, R::RolloutRestart) | (Self::Operator { .. }, _) => return None,
             // The actuator knows whether the change goes through git, and its preview says so.
             (Self::ArgoCd { .. } | Self::Flux { .. }, _) => return None,
-            (Self::Helm { .. }, _) => ("Helm upgrade", "the chart"),
-            (Self::Kubectl, _) => ("`kubectl apply`", "the manifest"),
+            (Self::Helm { release, .. }, _) => ("Helm upgrade", format!("the release {release}")),
+            (Self::Kubectl, _) => ("`kubectl apply`", "the manifest".to_owned()),
         };
         Some(match action {
             R::Rollback | R::RevertChange if changes.is_some_and(restores_no_field) => {
