@@ -86,7 +86,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let mut problems = self.listed_problems.iter().flatten();
         let is_cut_off = before.target.active.contains(&Symptom::ReplicasUnavailable)
             || problems.any(|problem| {
-                problem.workload == *target && problem.impact == Impact::Down && !problem.has_ended
+                // One that has just ended counts too, because the write precedes the watch.
+                problem.impact == Impact::Down
+                    && (problem.workload == *target || problem.affected.contains(target))
             });
         let have_pods_recovered = before.has_sound_pods()
             && !is_cut_off

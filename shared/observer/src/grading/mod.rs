@@ -111,6 +111,7 @@ impl WatchedAction {
         let measured = match self.grade_by_health(now, window_ms) {
             good @ Some(Outcome::Recovered { .. }) => self
                 .doubt_recovery()
+                .or_else(|| self.doubt_end_of_outage())
                 .or_else(|| self.doubt_end_of_delay())
                 .or(good),
             useless @ Some(Outcome::NoEffect { .. }) => self.grade_lost_pods().or(useless),

@@ -57,6 +57,34 @@ impl HealthSample {
 }
 
 impl WatchedAction {
+    /// Returns the grade that replaces "recovered" if nothing got better until a dependency, which
+    /// was down before the action, came back.
+    pub(super) fn doubt_end_of_outage(&self) -> Option<Outcome> {
+        let dependency = self.before.outages.dependency.as_ref()?;
+        let is_down =
+            |sample: &&HealthSample| sample.outages.dependency.as_ref() == Some(dependency);
+        let is_better = |sample: &HealthSample| {
+            !sample.is_broken() && (self.before.is_broken() || self.have_all_recovered(sample))
+        };
+        let mut during = self.after.iter().filter(is_down);
+        let lasted_ms = during
+            .clone()
+            .next_back()?
+            .target
+            .at
+            .since_ms(self.applied_at);
+        if !self.is_repair() || is_down(&self.after.last()?) || during.any(is_better) {
+            return None;
+        }
+        // Pods that crashed may have had a fault of their own as well.
+        let has_crashed = |(_, pods): (_, WorkloadPods)| pods.current.crashed_at.is_some();
+        let why = format!("the symptoms went on until its dependency {dependency} was back");
+        if lasted_ms >= RECOVERY_MS_MAX && !self.before.pods.is_some_and(has_crashed) {
+            return Some(Outcome::NoEffect { why });
+        }
+        Some(Outcome::Inconclusive { why })
+    }
+
     /// The outer option is `None` if the requests decide as usual, and the inner one while it is too
     /// early.
     pub(super) fn grade_amid_outage(

@@ -63,7 +63,8 @@ pub struct HealthSample {
     pub outages: Outages,
 }
 
-/// Latency counts as harm if it exceeds this multiple of its value before the action.
+/// Latency counts as harm if it exceeds this multiple of its value before the action, and of its
+/// usual one.
 const HARMFUL_LATENCY_FACTOR: f64 = 1.5;
 /// The error ratio counts as harm if it has risen by more than this amount since the action.
 pub(super) const HARMFUL_ERROR_RATIO_INCREASE: f64 = 0.05;
@@ -195,9 +196,11 @@ impl ServiceHealth {
         // A request that fails often ends sooner than one that is served.
         let failed_more = (self.error_ratio.zip(before.error_ratio))
             .is_some_and(|(now, before)| before > now + HARMFUL_ERROR_RATIO_INCREASE);
+        // During a fault, only the quickest requests may have ended at all.
+        let usual_s = before.p95_usual_s.unwrap_or(0.0);
         if let (Some(now), Some(before)) = (self.p95_s, before.p95_s)
             && !failed_more
-            && now > before * HARMFUL_LATENCY_FACTOR + NEGLIGIBLE_LATENCY_CHANGE_S
+            && now > before.max(usual_s) * HARMFUL_LATENCY_FACTOR + NEGLIGIBLE_LATENCY_CHANGE_S
         {
             return Some(format!(
                 "p95 is {:.0} ms, it was {:.0} ms before the action",

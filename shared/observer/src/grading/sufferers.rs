@@ -68,7 +68,7 @@ impl WatchedAction {
         })
     }
 
-    fn have_all_recovered(&self, now: &HealthSample) -> bool {
+    pub(super) fn have_all_recovered(&self, now: &HealthSample) -> bool {
         let mut clients = self.sufferers.iter().flat_map(|all| &all.down_clients);
         let is_down =
             |health: &ServiceHealth| health.active.contains(&Symptom::ReplicasUnavailable);

@@ -134,16 +134,17 @@ fn time_of_a_shared_fault_counts_against_no_action() {
 
 #[test]
 fn served_requests_may_take_longer_than_failed_ones() {
-    let grade = |errors_before| {
-        let served = [15, 20, 25].map(|at| sample_of_target(health(at, 0.09, 0.0, &[])));
+    let grade = |errors_before, p95_s| {
+        let served = [15, 20, 25].map(|at| sample_of_target(health(at, p95_s, 0.0, &[])));
         let watch = WatchedAction {
             before: sample_of_target(health(0, 0.008, errors_before, &[])),
             ..watched_rollback(served.into())
         };
         grade_of(&watch, 25)
     };
-    assert_eq!(grade(0.34), Some("recovered"));
-    assert_eq!(grade(0.0), Some("regressed"));
+    assert_eq!(grade(0.34, 0.25), Some("recovered"));
+    assert_eq!(grade(0.0, 0.25), Some("regressed"));
+    assert_eq!(grade(0.0, 0.09), Some("recovered"), "as fast as usual");
 }
 
 #[test]

@@ -223,3 +223,30 @@ fn action_that_turns_a_partial_outage_into_a_total_one_has_regressed() {
         assert_eq!(grade.as_str(), expected, "{grade:?}");
     }
 }
+
+#[test]
+fn return_of_a_dependency_is_not_the_actions_success() {
+    let down = Outages {
+        dependency: Some(service("db")),
+        nearby: None,
+    };
+    for (pods_before, down_s, expected) in [
+        (pods(0), 240, "no_effect"),
+        (pods(0), 30, "inconclusive"),
+        (crashing(0, -20), 240, "inconclusive"),
+    ] {
+        let amid_outage = |at_s, pods| HealthSample {
+            outages: down.clone(),
+            ..sample(report(at_s, at_s, 1.0), pods)
+        };
+        let watch = rollback(Symptom::ErrorRateHigh, amid_outage(0, pods_before));
+        let grade = first_grade(watch, |at_s| {
+            if at_s < down_s {
+                amid_outage(at_s, pods(0))
+            } else {
+                sample(report(at_s, at_s, 0.0), pods(1))
+            }
+        });
+        assert_eq!(grade.as_str(), expected, "{grade:?}");
+    }
+}
