@@ -2,11 +2,10 @@
 
 use crate::reason::ScoredCause;
 use crate::size::{RemedyTarget, default_remedy_for, remedy_for};
-use picket_core::action::Action;
+use picket_core::action::{Action, RemediationKind};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
 use picket_core::ports::DiagnosisContext;
-use picket_core::revisions::RollbackRisk;
 
 /// Returns the action for a cause, whether the built-in reasoner or a language model named the
 /// cause.
@@ -93,10 +92,10 @@ fn repeats_rollback(chosen: &ScoredCause, context: &DiagnosisContext) -> bool {
     let (cause, service) = (chosen.profile, &chosen.service);
     let by_picket = |c: &ChangeEvent| c.kind == ChangeKind::PicketRollback && &c.service == service;
     // The API server may have rejected Picket's rollback, so the revision history must confirm it.
-    let shows_rollback = |action| {
-        RollbackRisk::find_for_action(&action, context.readings.get(service))
-            .contains(&RollbackRisk::AlreadyRolledBack)
-    };
+    let readings = context.readings.get(service);
+    let is_rollback = |action: Action| action.kind() == RemediationKind::Rollback;
     context.changes.iter().any(by_picket)
-        && default_remedy_for(cause, service, context).is_some_and(shows_rollback)
+        && readings.is_some_and(|known| known.circumstances.history.is_rolled_back())
+        && cause.remedies.contains(&RemediationKind::Rollback)
+        && default_remedy_for(cause, service, context).is_none_or(is_rollback)
 }

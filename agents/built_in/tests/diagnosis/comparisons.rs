@@ -243,13 +243,19 @@ fn rollback_by_a_person_is_not_taken_back_for_the_harm_before_it() {
         };
         let scene = failing(780, &[pod("a", 590, FAILING, FAILING)]).with_rollout("pricing", 580);
         let scene = scene.edit_readings("pricing", |r| {
-            r.circumstances.history.revisions =
-                [(4, "a", -9_000), (3, "b", 580)].map(revision).into()
+            r.circumstances.history.revisions = [(4, "a", -9_000), (3, "b", 580), (1, "c", -20_000)]
+                .map(revision)
+                .into()
         });
-        scene.remedy()
+        let verdict = scene.diagnose().verdict;
+        verdict
+            .remedy()
+            .map(|(_, action)| action.remediation.clone())
     };
     assert_eq!((remedy(None), remedy(Some(770))), (None, None));
-    assert!(remedy(Some(590)).is_some(), "the rollback did the harm");
+    // The rollback did the harm. The actuator would refuse the revision that it replaced.
+    let older = picket_core::action::Remediation::Rollback { to_revision: 1 };
+    assert_eq!(remedy(Some(590)), Some(older));
 }
 
 #[test]
