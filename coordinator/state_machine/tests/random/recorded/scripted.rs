@@ -5,10 +5,12 @@ use crate::playbook_samples::{NAME, worker};
 use crate::world::*;
 use picket_core::access::AccessChange;
 use picket_core::action::{Action, Remediation};
+use picket_core::approval::ApprovalReason;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::manifest::PriorityClass;
 use picket_core::mitigation::MITIGATION;
+use picket_core::outcome::Outcome;
 use picket_core::phase::Phase;
 use picket_core::playbook::PlaybookStep;
 use picket_core::preview::Preview;
@@ -17,7 +19,7 @@ use picket_core::steering::SteeringStep;
 use picket_state_machine::Reply;
 use serde_json::{from_value, json};
 
-pub fn play_all() -> [World; 7] {
+pub fn play_all() -> [World; 8] {
     [
         play_rare_commands(),
         play_team(),
@@ -26,6 +28,7 @@ pub fn play_all() -> [World; 7] {
         play_playbook(),
         play_late_approvals(),
         play_suggestions(),
+        play_checked_offers(),
     ]
 }
 
@@ -239,5 +242,29 @@ fn play_suggestions() -> World {
         },
     );
     w.approve_as(&human(), &in_git);
+    w
+}
+
+/// Closes an inconclusive action, and lets one offer pass its check, one fail it and one go without.
+fn play_checked_offers() -> World {
+    let mut w = World::new();
+    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 0)));
+    let why = String::new;
+    w.grade(&id, Outcome::Inconclusive { why: why() });
+    assert_eq!(w.grade(&id, Outcome::NoEffect { why: why() }), Reply::Done);
+    let all = w.facts.services.values_mut();
+    all.for_each(|known| known.checks_offers = true);
+    w.advance_and_post_facts();
+    let passed = json!({ "update": "ready", "preview": Preview::default() });
+    let failed = json!({ "update": "impossible", "why": "over its quota" });
+    for (n, answer) in [(1, Some(passed)), (2, Some(failed)), (3, None)] {
+        let mut offer = memory_limit_proposal(service("shop", n));
+        offer.approval_reasons = vec![ApprovalReason::SlowStart];
+        let (entry, _) = w.propose(offer);
+        if let Some(update) = answer.map(|answer| from_value(answer).unwrap()) {
+            carry_out(&mut w, &actuator(), Command::Preview { entry, update });
+        }
+    }
+    w.advance_ms(15_000);
     w
 }
