@@ -157,7 +157,7 @@ gateway:
   service: { type: ClusterIP }
 observer:
   # Each replica's volume for the history of changes; empty for none. The chart claims it only where a volume is sure to
-  # come (docs/reference/helm.md#volumes).
+  # come (docs/guides/helm.md#volumes).
   storage: 4Gi
   # A PersistentVolumeClaim to use instead, with one replica.
   existingClaim: ""

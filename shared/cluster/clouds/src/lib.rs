@@ -4,7 +4,7 @@
 //! `plan` decides the effect of an action, based on a [`Snapshot`](snapshot::Snapshot) of the
 //! resource. The clouds differ in how it is written and what can be proven: Azure accepts a write
 //! only for the version that was read (`azure`), while AWS accepts every write that is signed and
-//! not too old (`aws`). docs/reference/clouds.md describes the consequences and the
+//! not too old (`aws`). docs/guides/clouds.md describes the consequences and the
 //! permissions that each cloud needs.
 //!
 //! Architecture invariant: no write is repeated, and a write is sent only if `prove` can check its

@@ -96,7 +96,7 @@ fn plan_restart(target: &CloudTarget) -> Result<ResourceChange, String> {
             supported_actions(target)
         )),
         // A restart request has no version condition and does not expire, so nothing could stop a
-        // delayed copy of it (docs/reference/clouds.md).
+        // delayed copy of it (docs/guides/clouds.md).
         CloudTarget::Vmss { .. } => Err(format!(
             "restarting a scale set stops all instances at once, and a delayed restart request \
              cannot be fenced; {}",

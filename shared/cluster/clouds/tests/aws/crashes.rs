@@ -129,7 +129,7 @@ async fn reports_correct_outcome_after_crash_at_any_call() {
             assert_eq!(crashes, calls, "{kind:?}");
         }
     }
-    // Each kind of action must have produced the outcomes that docs/reference/clouds.md lists for it.
+    // Each kind of action must have produced the outcomes that docs/guides/clouds.md lists for it.
     for kind in ACTION_KINDS {
         assert!(
             outcomes.contains_key(&format!("{kind:?} Effect"))
