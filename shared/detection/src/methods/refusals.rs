@@ -10,12 +10,16 @@ const WINDOWS_TO_LEARN: u32 = 3;
 const EXCESS_SHARE_MIN: f64 = 0.2;
 /// At least this share of the additional refusals must be missing among the successes.
 const REPLACED_SHARE_MIN: f64 = 0.7;
+/// Once they are failures, they stay so down to this share, unless more clients have come.
+const LASTING_SHARE_MIN: f64 = 0.05;
+const USUAL_LOAD_FACTOR_MAX: f64 = 1.5;
 
 #[derive(Copy, Clone, Debug, Default)]
 pub(crate) struct RefusalWatch {
     windows: u32,
     usual_share: f64,
     usual_successes_per_ms: f64,
+    is_failing: bool,
 }
 
 impl RefusalWatch {
@@ -25,11 +29,15 @@ impl RefusalWatch {
         let (excess, expected) = (refused - share * calls, self.usual_successes_per_ms * ms);
         let noise = 3.0 * (calls * share * (1.0 - share)).sqrt();
         // After a long silence, nothing says that the earlier clients are still there.
-        if self.is_warm()
-            && ms <= 3.0 * LEARNING_MS
-            && excess >= noise.max(EXCESS_SHARE_MIN * calls).max(1.5)
-            && expected - successes >= (REPLACED_SHARE_MIN * excess.min(expected)).max(1.5)
-        {
+        let is_unusual = self.is_warm() && ms <= 3.0 * LEARNING_MS && excess >= noise.max(1.5);
+        let begins = excess >= EXCESS_SHARE_MIN * calls
+            && expected - successes >= (REPLACED_SHARE_MIN * excess.min(expected)).max(1.5);
+        // A share near the threshold must not end by chance, and then be learned as usual.
+        let goes_on = self.is_failing
+            && excess >= LASTING_SHARE_MIN * calls
+            && successes + excess <= USUAL_LOAD_FACTOR_MAX * expected;
+        self.is_failing = is_unusual && (begins || goes_on);
+        if self.is_failing {
             return excess;
         }
         self.windows = self.windows.saturating_add(1);
@@ -49,6 +57,15 @@ impl RefusalWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refusals_that_have_begun_last_below_the_threshold() {
+        let mut watch = RefusalWatch::default();
+        let mut window = |calls, refused| watch.failures(calls, refused, 30_000.0);
+        let windows = [0.0, 0.0, 0.0, 15.0, 7.0, 0.0, 7.0];
+        let failures = windows.map(|refused| window(60.0, refused));
+        assert_eq!(failures, [0.0, 0.0, 0.0, 15.0, 7.0, 0.0, 0.0]);
+    }
 
     #[test]
     fn refusals_fail_only_in_place_of_successes() {
