@@ -221,7 +221,9 @@ impl Reading<'_> {
         let step = check.or_else(|| match self.cause {
             Some(Cause::DiskFilling) => Some("Delete old data, or move it to a larger volume"),
             None => self.work_advice(),
-            Some(Cause::BadDeployment | Cause::CrashLoop) if !self.has_repair() => {
+            Some(Cause::BadDeployment | Cause::CrashLoop)
+                if self.details.obstacle == Some(Obstacle::MissingReadings) =>
+            {
                 Some("Correct the release, or roll it back by hand. To see how it fails")
             }
             Some(_) => None,

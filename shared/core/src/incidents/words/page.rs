@@ -13,6 +13,7 @@ use crate::cluster_problem::is_about_unreached_pods;
 use crate::diagnosis::Verdict;
 use crate::incident_record::IncidentRecord;
 use crate::ledger::EntryState;
+use crate::redact::Redacted;
 use crate::revert::BAD_CHANGE;
 use crate::severity::Severity;
 use serde::{Deserialize, Serialize};
@@ -71,7 +72,9 @@ impl PageLines {
         let is_new = |quoted: &String| {
             !said.contains(quoted.trim_matches(['“', '”']).to_lowercase().as_str())
         };
-        why.extend(error.map(|error| quote(&error)).filter(is_new));
+        let errors = reading.error_behind_guess(error.as_deref());
+        let errors = errors.into_iter().chain(error);
+        why.extend(errors.map(|error| quote(&error)).filter(is_new));
 
         let repair = reading.verdict.and_then(Verdict::remedy);
         let repair = repair.map(|(_, action)| {
@@ -268,6 +271,14 @@ impl Reading<'_> {
             fields.len() == 1 && self.images().is_some() && self.version().is_some();
         let summary = FieldChange::summary(fields);
         (!is_only_version && !summary.is_empty()).then_some(summary)
+    }
+
+    /// Returns the error on which the best guess rests, unless it is `quoted` already. A program's
+    /// last words may tell only what has followed from it.
+    fn error_behind_guess(&self, quoted: Option<&str>) -> Option<String> {
+        let found = self.assessed.filter(|found| found.meaning.is_some())?;
+        let ((_, error), quoted) = (found.error.as_ref()?, quoted?);
+        (*error != quoted && *error != Redacted::pattern(quoted)).then(|| error.to_string())
     }
 
     /// Returns the error that explains the most, as the program or the kubelet wrote it.

@@ -48,6 +48,8 @@ impl Reading<'_> {
             self.harm_counts(),
             self.pods().map(str::to_owned),
             self.victim(),
+            self.restarts()
+                .map(|number| format!("It has restarted {}", count(number, "time"))),
         ];
         facts.into_iter().flatten().find(|fact| fact != title)
     }
@@ -99,6 +101,8 @@ impl Reading<'_> {
             detail,
         } = parts.unwrap_or_else(|| legacy::shared_fault(&fault.series));
         let others = self.incident.services.len().saturating_sub(1) as i64;
+        // Victims that have recovered, or have a fault of their own, leave the incident.
+        let others = others.max(fault.value as i64);
         let what = if self.is_over { past } else { present };
         let title = format!("{what}; {} affected", count(others, "workload"));
         let own = self.cause.map(|cause| self.tell_cause(cause).0);
