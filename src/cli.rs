@@ -390,7 +390,9 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Route(options) => route::run(&wiring()?, &options).await?,
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
-        Command::Incident(command) => incident::run(&wiring()?, &command).await?,
+        Command::Incident(command) => {
+            incident::run(&wiring()?, &command, options.is_verbose()).await?
+        }
         Command::Ask(options) => ask::run(&wiring()?, &options).await?,
         Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command @ act::ActCommand::Stop { .. }) => {

@@ -50,7 +50,7 @@ pub enum IncidentCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Show an incident with its diagnosis and evidence.
+    /// Show an incident with its diagnosis and evidence. With -v, also the rules that decided.
     Show {
         /// Id of the incident.
         id: String,
@@ -208,7 +208,11 @@ const fn state_label(record: &IncidentRecord) -> &'static str {
 ///
 /// # Errors
 /// Returns an error if the bus does not answer or the incident is unknown.
-pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<()> {
+pub async fn run(
+    wiring: &Wiring,
+    command: &IncidentCommand,
+    is_verbose: bool,
+) -> anyhow::Result<()> {
     match command {
         IncidentCommand::Ls {
             since,
@@ -272,7 +276,7 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             if *json {
                 return super::print_json(&shown);
             }
-            print_incident(&shown);
+            print_incident(&shown, is_verbose);
             Ok(())
         }
         IncidentCommand::Steer(command) => steering::run(wiring, command).await,
@@ -445,7 +449,7 @@ async fn publish_adjudication(wiring: &Wiring, mut grade: Adjudication) -> anyho
     Ok(topics::GRADE.at(&grade.incident).put(&bus, &grade).await?)
 }
 
-fn print_incident(shown: &steering::Responses) {
+fn print_incident(shown: &steering::Responses, is_verbose: bool) {
     let record = &shown.record;
     let incident = &record.incident;
     println!(
@@ -461,36 +465,9 @@ fn print_incident(shown: &steering::Responses) {
     if let Some(investigation) = &investigation {
         print!("\n{}", super::ask::format_investigation(investigation));
     }
-    if let Some(diagnosis) = &record.diagnosis {
-        println!("\ndetails:");
-        let details = record.details();
-        let rows: Vec<_> = diagnosis
-            .evidence
-            .iter()
-            .filter(|evidence| !picket_store::cites_withdrawn_document(evidence))
-            .map(|e| {
-                [
-                    e.id.clone(),
-                    format!("{:+.2}", e.weight),
-                    format!("{:?}", e.source).to_lowercase(),
-                    describe_evidence(e, &details),
-                ]
-            })
-            .collect();
-        table::print(["ID", "WEIGHT", "SOURCE", "EVIDENCE"], &rows, "no evidence");
-        println!();
-        let rows: Vec<_> = diagnosis
-            .ranking
-            .iter()
-            .map(|c| {
-                [
-                    format!("{:.3}", c.probability),
-                    c.cause.to_string(),
-                    c.service.to_string(),
-                ]
-            })
-            .collect();
-        table::print(["PROBABILITY", "CAUSE", "SERVICE"], &rows, "no candidate");
+    print_evidence(record);
+    if is_verbose {
+        print_rules(record);
     }
     for suspect in &record.suspects {
         println!(
@@ -509,6 +486,43 @@ fn print_incident(shown: &steering::Responses) {
     if let Some(investigation) = &investigation {
         print!("{}", super::ask::format_steps(&investigation.steps));
     }
+}
+
+fn print_evidence(record: &IncidentRecord) {
+    let details = record.details();
+    let evidence = record
+        .diagnosis
+        .iter()
+        .flat_map(|diagnosis| &diagnosis.evidence);
+    let rows: Vec<_> = evidence
+        .filter(|piece| piece.weight >= 0.0 && !picket_store::cites_withdrawn_document(piece))
+        .map(|piece| {
+            let source = format!("{:?}", piece.source).to_lowercase();
+            [piece.id.clone(), source, describe_evidence(piece, &details)]
+        })
+        .collect();
+    println!();
+    table::print(["ID", "SOURCE", "EVIDENCE"], &rows, "no evidence");
+}
+
+fn print_rules(record: &IncidentRecord) {
+    let rows: Vec<_> = record
+        .decided()
+        .map(|decided| {
+            [
+                decided.question.as_str().to_owned(),
+                decided.rule.clone(),
+                decided.workload.to_string(),
+                decided.step.map_or("-", |step| step.as_str()).to_owned(),
+            ]
+        })
+        .collect();
+    println!();
+    table::print(
+        ["QUESTION", "RULE", "WORKLOAD", "STEP"],
+        &rows,
+        "this record names no rules",
+    );
 }
 
 fn print_words(record: &IncidentRecord) {

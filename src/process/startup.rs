@@ -39,6 +39,11 @@ pub struct GlobalOptions {
 }
 
 impl GlobalOptions {
+    #[must_use]
+    pub const fn is_verbose(&self) -> bool {
+        self.verbose > 0
+    }
+
     /// Returns the path of the configuration file.
     #[must_use]
     pub fn config_file(&self) -> PathBuf {

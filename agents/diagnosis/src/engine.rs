@@ -15,7 +15,6 @@ use crate::calibration::Calibrator;
 use crate::catalogue::{Catalogue, CauseProfile};
 use crate::intervals::window_for_reports_ms;
 use crate::mitigation::{Facts, objections_to_request};
-use crate::rank::rank_services;
 use crate::reason::{ScoredCause, score_all_causes};
 use crate::retrieve::Retriever;
 use picket_core::action::{Action, Reversibility};
@@ -125,6 +124,7 @@ impl EvidenceEngine {
             shared_fault::spare_victims(&mut choice, &fresh, &inquiry);
         }
 
+        tracing::debug!(incident = %incident.id, decided = ?choice.decided, "Chose a step");
         let reasons = inquiry.approval_reasons(&choice, incident);
 
         let mut diagnosis = inquiry.report(&choice, reasons, &fresh)?;
@@ -150,8 +150,7 @@ impl EvidenceEngine {
             .iter()
             .any(Anomaly::is_observed_long_enough)
         {
-            let ranked = rank_services(incident, context);
-            inquiry.weighed = score_all_causes(&self.catalogue, incident, context, &ranked);
+            inquiry.weighed = score_all_causes(&self.catalogue, incident, context);
             inquiry.facts = inquiry.facts_from(&incident.service, Some(&self.retriever))?;
         }
         Ok(inquiry)

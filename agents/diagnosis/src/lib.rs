@@ -9,7 +9,7 @@
 //!
 //! One line of decision leads to every remedy, and [`engine`] lists its stages:
 //!
-//! 1. **Facts.** [`rank`] orders the services, [`reason`] weighs each cause of the catalogue, and
+//! 1. **Facts.** [`reason`] weighs each cause of the catalogue, and
 //!    [`mitigation`] finds the harm, its place, and the new errors in the logs.
 //! 2. **Candidates.** They are the best cause that passes [`validate`], with the remedy that [`size`]
 //!    computes; a team's playbook; and the mitigations.
@@ -33,7 +33,6 @@ mod literal;
 pub mod mitigation;
 mod passages;
 pub mod playbook;
-pub mod rank;
 mod reach;
 pub mod reason;
 mod remedy;
@@ -54,7 +53,6 @@ pub use document::{KnowledgeError, parse_document};
 pub use engine::{EngineSettings, EvidenceEngine};
 pub use passages::{DocumentChunk, split_into_passages};
 pub use picket_knowledge::{embed_hash, redact, terms};
-pub use rank::{RankedService, rank_services};
 pub use remedy::reason_to_leave_mild_harm;
 pub use retrieve::Retriever;
 pub use size::default_remedy_for;

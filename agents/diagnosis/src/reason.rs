@@ -2,7 +2,6 @@
 //! catalogue against an unknown cause.
 
 use crate::catalogue::{Catalogue, CauseProfile};
-use crate::rank::RankedService;
 use crate::signs::{
     DiagnosticSign, DiagnosticSignEvaluator, Observation, callees_of, callers_of,
     is_independent_of_request_metrics, symptom_description,
@@ -17,7 +16,7 @@ use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of services to examine, best ranked first. In a large outage, more
+/// Maximum number of services to examine, the root first. In a large outage, more
 /// would only take more time.
 const EXAMINED_SERVICES_MAX: usize = 24;
 /// Observations with a smaller log-odds weight are not listed as evidence.
@@ -89,14 +88,13 @@ impl ScoredCause {
     }
 }
 
-/// Weighs every cause on every ranked service and returns them, most probable first. Causes that
+/// Weighs every cause on every service of the incident and returns them, most probable first. Causes that
 /// are far less probable than an unknown one are left out.
 #[must_use]
 pub fn score_all_causes(
     catalogue: &Catalogue,
     incident: &Incident,
     context: &DiagnosisContext,
-    ranked: &[RankedService],
 ) -> Vec<ScoredCause> {
     let shown: BTreeSet<(&ServiceId, Symptom)> = incident
         .anomalies
@@ -105,8 +103,16 @@ pub fn score_all_causes(
         .collect();
     let mut weighed = Vec::new();
     let mut reach = BTreeMap::new();
-    for place in ranked.iter().take(EXAMINED_SERVICES_MAX) {
-        let service = &place.service;
+    let accused = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
+    let services = [&incident.service]
+        .into_iter()
+        .chain(accused)
+        .chain(&incident.services);
+    let mut seen = BTreeSet::new();
+    for service in services
+        .filter(|service| seen.insert(*service))
+        .take(EXAMINED_SERVICES_MAX)
+    {
         let observer = DiagnosticSignEvaluator::new(service, incident, context);
         let mut answers: BTreeMap<DiagnosticSign, Observation> = BTreeMap::new();
         let near = ServiceNeighbourhood {
@@ -115,15 +121,9 @@ pub fn score_all_causes(
             failed_node: failed_node(service, incident),
         };
         for profile in catalogue.profiles() {
-            if let Some(one) = score_cause_on_service(
-                profile,
-                place,
-                &observer,
-                &mut answers,
-                &shown,
-                &near,
-                context,
-            ) {
+            if let Some(one) =
+                score_cause_on_service(profile, &observer, &mut answers, &shown, &near, context)
+            {
                 weighed.push(one);
             }
         }
@@ -170,20 +170,15 @@ fn failed_node(service: &ServiceId, incident: &Incident) -> Option<String> {
     named.find(|node| fails(node)).map(|node| node.name.clone())
 }
 
-#[allow(
-    clippy::too_many_arguments,
-    reason = "a private helper with a single caller"
-)]
-fn score_cause_on_service<'a>(
+fn score_cause_on_service(
     profile: &'static CauseProfile,
-    place: &'a RankedService,
-    observer: &DiagnosticSignEvaluator<'a>,
+    observer: &DiagnosticSignEvaluator<'_>,
     answers: &mut BTreeMap<DiagnosticSign, Observation>,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
     near: &ServiceNeighbourhood,
     context: &DiagnosisContext,
 ) -> Option<ScoredCause> {
-    let service = &place.service;
+    let service = observer.service;
     let mut answer = |sign: DiagnosticSign| {
         answers
             .entry(sign)
@@ -244,19 +239,17 @@ fn score_cause_on_service<'a>(
                 context.now,
             );
         }
-        let why = place.reasons.join("; ");
-        let text = format!(
-            "{} scores {:.0} % as the root cause in the service graph{}{why}",
-            service.name,
-            place.score * 100.0,
-            if why.is_empty() { "" } else { ": " }
-        );
-        add(
-            weights::TOP_RANK_WEIGHT * place.score,
-            text,
-            EvidenceSource::Graph,
-            context.now,
-        );
+        let root = &observer.incident.service;
+        let mut of_root = observer.anomalies_of(root);
+        if service == root || of_root.any(|a| a.peer.as_ref() == Some(service)) {
+            let text = format!("the measurements lead to {}", service.name);
+            add(
+                weights::ROOT_WEIGHT,
+                text,
+                EvidenceSource::Graph,
+                context.now,
+            );
+        }
         for (weight, text) in unexplained_symptoms(profile, service, shown, near) {
             add(weight, text, EvidenceSource::Graph, context.now);
         }

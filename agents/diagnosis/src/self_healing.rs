@@ -7,8 +7,9 @@ use crate::signs::{
     HIGH_TRAFFIC_RATIO, SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS,
     is_independent_of_request_metrics, latest_change_before,
 };
-use picket_core::anomaly::Symptom;
+use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::clues::RequestCounts;
+use picket_core::decided::Rule;
 use picket_core::harm::{Degree, Harm, WORK_UNDONE};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
@@ -67,22 +68,32 @@ pub struct WaitInputs<'a> {
     pub has_cause: bool,
 }
 
-/// The reasons to wait that apply while no cause leads.
-const WAITS_WITHOUT_CAUSE: &[fn(WaitInputs<'_>) -> Option<String>] = &[
-    reason_to_wait_for_load_to_fall,
-    reason_to_wait_for_recent_rollout,
-    reason_to_wait_for_recovery,
+type Waits = &'static [Rule<fn(WaitInputs<'_>) -> Option<String>>];
+
+/// While no cause leads. A cause lists those that apply to it.
+const WITHOUT_CAUSE: Waits = &[
+    Rule {
+        name: "load_may_fall",
+        test: reason_to_wait_for_load_to_fall,
+    },
+    Rule {
+        name: "rollout_is_young",
+        test: reason_to_wait_for_recent_rollout,
+    },
+    Rule {
+        name: "impact_recedes",
+        test: reason_to_wait_for_recovery,
+    },
 ];
 
-/// Returns why the incident is expected to resolve by itself, or `None` if it is not. `leading` is
-/// the best candidate if its confidence is high enough.
-#[must_use]
-pub fn self_healing_reason(
+/// Returns the rule by which the incident may resolve by itself, and its reason. `leading` is the
+/// best candidate if its confidence is high enough. Its own waits go by its name.
+pub(crate) fn self_healing_reason(
     incident: &Incident,
     context: &DiagnosisContext,
-    leading: Option<&CauseProfile>,
+    leading: Option<&'static CauseProfile>,
     settings: &EngineSettings,
-) -> Option<String> {
+) -> Option<(&'static str, String)> {
     if leading.is_some_and(|cause| cause.standalone && !cause.excludes_others) {
         return None;
     }
@@ -90,15 +101,24 @@ pub fn self_healing_reason(
     if leading.is_none() && anomalies.any(|a| WORK_UNDONE.contains(&a.symptom)) {
         return None;
     }
+    if let Some(why) = symptoms_ended_reason(incident, context, settings) {
+        return Some(("symptoms_ended", why));
+    }
     let inputs = WaitInputs {
         incident,
         context,
         settings,
         has_cause: leading.is_some(),
     };
-    let waits = leading.map_or(WAITS_WITHOUT_CAUSE, |cause| cause.waits);
-    symptoms_ended_reason(incident, context, settings)
-        .or_else(|| waits.iter().find_map(|wait| wait(inputs)))
+    match leading {
+        Some(cause) => cause
+            .waits
+            .iter()
+            .find_map(|wait| Some((cause.cause.as_str(), wait(inputs)?))),
+        None => WITHOUT_CAUSE
+            .iter()
+            .find_map(|rule| Some((rule.name, (rule.test)(inputs)?))),
+    }
 }
 
 /// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
@@ -116,10 +136,20 @@ pub(crate) fn symptoms_ended_reason(
                 Symptom::OomKilled | Symptom::CrashLoop | Symptom::Restarts
             )
     };
+    let lacks_pods = |a: &Anomaly| {
+        let pods = context
+            .readings
+            .get(&a.service)
+            .and_then(|known| known.pods);
+        matches!(
+            a.symptom,
+            Symptom::FailedScheduling | Symptom::ReplicasUnavailable
+        ) && pods.is_some_and(|pods| pods.lacking() > 0)
+    };
     if incident
         .anomalies
         .iter()
-        .any(|a| lasting(a.symptom) || a.alert_level().is_some())
+        .any(|a| lasting(a.symptom) || lacks_pods(a) || a.alert_level().is_some())
     {
         return None;
     }

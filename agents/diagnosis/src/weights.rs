@@ -26,9 +26,9 @@ pub const PRIOR_LOG_ODDS: f64 = -3.0;
 pub const CONFUSABLE_PRIOR_LOG_ODDS: f64 = -3.5;
 /// The log-odds that a cause must exceed to be more probable than an unknown one.
 pub const UNKNOWN_CAUSE_SCORE: f64 = 0.0;
-/// Log-odds added to causes on the top-ranked service. Other services get a part of it, in
-/// proportion to their ranking score.
-pub const TOP_RANK_WEIGHT: f64 = 1.0;
+/// Log-odds added to causes on the service to which correlation has traced the incident, and
+/// on those to which its calls fail.
+pub const ROOT_WEIGHT: f64 = 1.0;
 /// Added for each symptom on the service that the cause does not explain.
 pub const UNEXPLAINED_SYMPTOM_PENALTY: f64 = -1.0;
 /// Added for each other service with symptoms that the cause does not explain.

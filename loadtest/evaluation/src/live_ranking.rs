@@ -1,14 +1,14 @@
-//! Runs the ranking that agents use for live incidents on the data of a benchmark.
+//! Runs the correlation that agents use for live incidents on the data of a benchmark.
 
 use crate::series_ranking::{CallGraph, Deviation, MetricKind, WindowEvidence};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::graph::ServiceGraph;
-use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::ids::ServiceId;
+use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
-use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::{RankedService, rank_services};
+use picket_detection::{CorrelationSettings, Correlator};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -34,45 +34,31 @@ pub(crate) fn graph_only_context(graph: &Arc<ServiceGraph>) -> DiagnosisContext 
     }
 }
 
-/// Builds an incident from the anomalies and ranks its services. The top-ranked service becomes the
-/// incident's root service. Returns `None` if there are no anomalies.
-pub(crate) fn build_and_rank_incident(
-    name: &str,
-    mut anomalies: Vec<Anomaly>,
-    context: &DiagnosisContext,
-) -> Option<(Incident, Vec<RankedService>)> {
-    anomalies.truncate(Incident::ANOMALIES_MAX);
-    let touched: BTreeSet<ServiceId> = anomalies.iter().map(|a| a.service.clone()).collect();
-    let services: Vec<_> = touched.into_iter().collect();
-    let mut incident = Incident {
-        id: name.into(),
-        agent: AgentKind::Sre,
-        fingerprint: String::new(),
-        service: services.first()?.clone(),
-        merged_into: None,
-        has_given_way: false,
-        decided: Vec::new(),
-        subgraph: context.graph.calls_around(&services),
-        services,
-        severity: Severity::Three,
-        opened_at: NOW,
-        onset: NOW,
-        updated_at: NOW,
-        status: IncidentStatus::Open,
-        anomalies,
+/// Correlates the anomalies. Returns the largest incident, and the services in the order in which
+/// a person meets them: the roots of the incidents, and then their other members.
+pub(crate) fn correlate(
+    anomalies: &[Anomaly],
+    graph: &ServiceGraph,
+) -> Option<(Incident, Vec<ServiceId>)> {
+    let settings = CorrelationSettings {
+        settle_ms: 0,
+        ..CorrelationSettings::default()
     };
-    let ranked = rank_services(&incident, context);
-    incident.service = ranked.first()?.service.clone();
-    incident
-        .services
-        .sort_by_key(|service| *service != incident.service);
-    Some((incident, ranked))
+    let mut correlator = Correlator::new(settings, anomalies.first()?.service.cluster.clone());
+    correlator.ingest(anomalies, graph, None, NOW, NOW);
+    let mut incidents = Vec::from_iter(correlator.open_incidents());
+    incidents.sort_by_key(|incident| (incident.severity, Reverse(incident.anomalies.len())));
+    let roots = incidents.iter().map(|incident| &incident.service);
+    let members = incidents.iter().flat_map(|incident| &incident.services);
+    let mut seen = BTreeSet::new();
+    let ranked = roots.chain(members).filter(|service| seen.insert(*service));
+    Some(((*incidents.first()?).clone(), ranked.cloned().collect()))
 }
 
 /// Returns the rank of `truth`, from 1, among the nodes for which `may_be` returns true. `None` if
 /// it shows no anomaly.
 ///
-/// Every significant deviation in `evidence` becomes an anomaly, so the result measures the ranking
+/// Every significant deviation in `evidence` becomes an anomaly, so the result measures correlation
 /// and not the agents' detection. All anomalies begin at once, because a step of the data sets is
 /// too long to order them.
 pub(crate) fn rank_of_true_cause(
@@ -97,14 +83,11 @@ pub(crate) fn rank_of_true_cause(
             deviations.filter_map(|(kind, found)| anomaly_from_deviation(node, *kind, found)),
         );
     }
-    // An incident holds a limited number of anomalies; keep the strongest.
-    anomalies.sort_by(|a, b| b.score.total_cmp(&a.score));
-    let (_, ranked) =
-        build_and_rank_incident("case", anomalies, &graph_only_context(&Arc::new(graph)))?;
+    let (_, ranked) = correlate(&anomalies, &graph)?;
     ranked
         .iter()
-        .filter(|place| may_be(&place.service.name))
-        .position(|place| place.service.name == truth)
+        .filter(|service| may_be(&service.name))
+        .position(|service| service.name == truth)
         .map(|index| index + 1)
 }
 

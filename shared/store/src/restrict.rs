@@ -39,6 +39,7 @@ pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
         if let Verdict::Cause { service, .. } = &diagnosis.verdict {
             services.push(service);
         }
+        services.extend(diagnosis.details.decided.iter().map(|one| &one.workload));
         services.extend(diagnosis.details.new_error.iter().map(|(one, _)| one));
         if let Some(assessment) = &diagnosis.details.assessment {
             services.push(&assessment.place);
@@ -209,6 +210,7 @@ fn restrict_details(
             details.first_failure,
         ) = (None, None, None);
     }
+    details.decided.retain(|one| mask.shows(&one.workload));
     details.measurements.retain(|_, one| {
         mask.shows(&one.anomaly.service)
             && one.anomaly.peer.iter().all(|peer| mask.shows(peer))

@@ -3,6 +3,7 @@
 use super::comparisons::{FAILING, TIMING_OUT, WELL, failing, offer, pod};
 use super::*;
 use picket_core::action::RemediationKind::{Rollback, RolloutRestart, Scale};
+use picket_core::clues::RequestCounts;
 use picket_core::decided::Question;
 use picket_core::harm::{Harm, Urgency, WORK_STOPPED};
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
@@ -55,7 +56,11 @@ impl IncidentScene {
 }
 
 fn broken() -> IncidentScene {
-    failing(800, &[pod("a", 0, WELL, FAILING)])
+    answering(FAILING)
+}
+
+fn answering(requests: RequestCounts) -> IncidentScene {
+    failing(800, &[pod("a", 0, WELL, requests)])
         .wired("pricing", |w| {
             w.running_since = Some(timestamp_at_second(0))
         })
@@ -119,7 +124,7 @@ fn work_that_stops_amid_a_shared_outage_gets_no_restart() {
 
 #[test]
 fn offer_says_what_could_not_be_checked() {
-    let found = broken().diagnose().details.assessment.unwrap();
+    let found = answering(TIMING_OUT).diagnose().details.assessment.unwrap();
     assert!(
         found.unchecked[0].contains("has not read its logs"),
         "{found:?}"
@@ -287,16 +292,13 @@ fn caller_keeps_its_pods_while_a_dependency_that_failed_first_is_down() {
 
 #[test]
 fn restart_is_not_guessed_for_a_program_that_answers_or_after_a_job() {
-    assert_eq!(broken().remedy(), offer("pricing", RolloutRestart));
-    let quiet_logs = broken().logging("").edit_clues("pricing", |clues| {
-        clues.logs.as_mut().unwrap().patterns.clear();
-    });
     assert_eq!(
-        rules_of(&quiet_logs, Question::Veto),
-        ["answers_with_errors"]
+        answering(TIMING_OUT).remedy(),
+        offer("pricing", RolloutRestart)
     );
+    assert_eq!(rules_of(&broken(), Question::Veto), ["answers_with_errors"]);
     for (status, expected) in [(503, None), (504, offer("pricing", RolloutRestart))] {
-        let probed = broken().edit_readings("pricing", |known| {
+        let probed = answering(TIMING_OUT).edit_readings("pricing", |known| {
             let pods = known
                 .api
                 .get_or_insert_default()
@@ -317,4 +319,22 @@ fn restart_is_not_guessed_for_a_program_that_answers_or_after_a_job() {
         rules_of(&after_job, Question::Veto),
         ["job_began_with_harm"]
     );
+}
+
+#[test]
+fn several_errors_that_outnumber_the_requests_are_no_reason_for_a_step() {
+    for (count, expected) in [(50, offer("pricing", RolloutRestart)), (50_000, None)] {
+        let scene = broken()
+            .logging(NO_DESCRIPTORS)
+            .edit_clues("pricing", |clues| {
+                let patterns = &mut clues.logs.as_mut().unwrap().patterns;
+                patterns[0].count = count;
+                let text = "the cache is cold".into();
+                patterns.push(LogPattern {
+                    text,
+                    ..patterns[0].clone()
+                });
+            });
+        assert_eq!(scene.remedy(), expected);
+    }
 }

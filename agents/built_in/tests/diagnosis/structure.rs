@@ -5,7 +5,6 @@ use picket_core::diagnosis::Hypothesis;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
-use picket_diagnosis::rank_services;
 use picket_diagnosis::reason::score_all_causes;
 use picket_diagnosis::validate::{HypothesisRejection, validate_hypothesis};
 use proptest::prelude::*;
@@ -273,37 +272,6 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
     );
 }
 
-#[test]
-fn ranking_passes_scores_from_callers_to_callees() {
-    let scene = IncidentScene::new(120)
-        .with_symptom("web", Symptom::LatencyHigh, 62)
-        .with_slow_dependency("web", "cart", 62)
-        .with_symptom("cart", Symptom::LatencyHigh, 61)
-        .with_slow_dependency("cart", "pricing", 61)
-        .with_symptom("pricing", Symptom::LatencyHigh, 60);
-    let ranked = rank_services(&scene.incident(), &scene.context);
-    assert_eq!(ranked[0].service, service_id("pricing"));
-    assert!((ranked[0].score - 1.0).abs() < 1e-9 && !ranked[0].reasons.is_empty());
-    assert_eq!(ranked.last().unwrap().service, service_id("web"));
-    let changed = scene.with_rollout("cart", 55);
-    let score = |name| {
-        rank_services(&changed.incident(), &changed.context)
-            .into_iter()
-            .find(|r| r.service == service_id(name))
-            .unwrap()
-            .score
-    };
-    assert!(
-        score("cart")
-            > ranked
-                .iter()
-                .find(|r| r.service == service_id("cart"))
-                .unwrap()
-                .score,
-        "a change before a service's first symptom must raise its score"
-    );
-}
-
 const SYMPTOMS: [Symptom; 14] = [
     Symptom::LatencyHigh,
     Symptom::ErrorRateHigh,
@@ -340,11 +308,7 @@ proptest! {
             scene = scene.with_rollout(names[service], when);
         }
         let incident = scene.incident();
-        let ranked = rank_services(&incident, &scene.context);
-        for r in &ranked {
-            prop_assert!((0.0..=1.0).contains(&r.score));
-        }
-        for weighed in score_all_causes(&built_in_catalogue(), &incident, &scene.context, &ranked) {
+        for weighed in score_all_causes(&built_in_catalogue(), &incident, &scene.context) {
             prop_assert!((0.0..=0.99).contains(&weighed.probability));
         }
         let diagnosis = scene.diagnose();
@@ -389,7 +353,6 @@ fn strong_competing_cause_blocks_diagnosis_at_any_threshold() {
             &built_in_catalogue(),
             &incident,
             &scene.context,
-            &picket_diagnosis::rank_services(&incident, &scene.context),
         );
         let found = engine.diagnose_sync(&incident, &scene.context).unwrap();
         if let Some((cause, service)) = found.verdict.certain_cause() {

@@ -6,7 +6,7 @@ use super::report::assign_evidence_ids;
 use crate::catalogue::{CauseProfile, Lead};
 use crate::circumstances::{is_protected, reason_to_wait, unsupported_workload_kind_reason};
 use crate::experience::reject_repeated_failure;
-use crate::mitigation::Objection;
+use crate::mitigation::Force;
 use crate::reason::ScoredCause;
 use crate::remedy::{choose_remedy, why_no_remedy};
 use crate::self_healing::self_healing_reason;
@@ -63,8 +63,10 @@ impl Inquiry<'_> {
         if let Some(lead) = self.find_lead(accepts) {
             return self.follow_lead(lead);
         }
-        if let Some(why) = self_healing_reason(incident, context, leading, &self.engine.settings) {
-            return Ok(Candidate::no_cause(Abstention::SelfHealing { why }));
+        if let Some((rule, why)) =
+            self_healing_reason(incident, context, leading, &self.engine.settings)
+        {
+            return Ok(Candidate::wait(rule, why));
         }
         let (mut against, mut suspicion) = (None, None);
         for cause in sure {
@@ -83,12 +85,14 @@ impl Inquiry<'_> {
                     suspicion.get_or_insert(candidate);
                 }
                 Ok(mut candidate) => {
-                    let rival =
-                        suspicion.map(|_| "a recent change may be the cause instead".to_owned());
-                    candidate.objections.extend(rival.map(Objection::Doubt));
+                    let why = "a recent change may be the cause instead";
+                    let rival = suspicion.map(|_| Force::Doubt.raise("change_is_suspect", why));
+                    candidate.objections.extend(rival);
                     let signs = DiagnosticSignEvaluator::new(&cause.service, incident, context);
                     let doubt = (cause.profile.doubt)(&signs);
-                    candidate.objections.extend(doubt.map(Objection::Doubt));
+                    let doubt =
+                        doubt.map(|why| Force::Doubt.raise(cause.profile.cause.as_str(), why));
+                    candidate.objections.extend(doubt);
                     return Ok(candidate);
                 }
                 Err(HypothesisRejection::Contradicted(why)) => {

@@ -2,13 +2,20 @@
 
 use super::Inquiry;
 use super::causes::Finding;
-use crate::mitigation::{self, Ground, Objection, announces_erasure, describe_veto, objections_to};
+use crate::mitigation::{
+    self, Facts, Force, Ground, Objection, announces_erasure, describe_veto, objections_to,
+    objections_to_blame,
+};
+use crate::reason::ScoredCause;
 use crate::size::default_remedy_for;
-use picket_core::action::Action;
+use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::cause::Cause;
+use picket_core::change::FieldPath;
+use picket_core::decided::{Decided, Question};
 use picket_core::diagnosis::Abstention;
 use picket_core::playbook::PlaybookRef;
-use picket_core::ports::PortResult;
+use picket_core::ports::{DiagnosisContext, PortResult};
+use std::collections::BTreeSet;
 
 /// After this many actions without effect, a person takes over.
 const ATTEMPTS_MAX: usize = 2;
@@ -25,8 +32,7 @@ pub(super) enum Source {
     Cause(Box<Finding>),
     NoCause(Abstention),
     Playbook(PlaybookRef),
-    /// With why it may help.
-    Mitigation(Ground, String),
+    Mitigation(Box<mitigation::Candidate>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +50,7 @@ pub(super) struct Choice {
     pub decision: Decision,
     /// Why Picket offers no mitigation. `None` if the choice did not come to them.
     pub rejected: Option<Vec<String>>,
+    pub decided: Vec<Decided>,
 }
 
 impl Candidate {
@@ -54,6 +61,50 @@ impl Candidate {
             objections: Vec::new(),
         }
     }
+
+    /// The incident may end by itself.
+    pub fn wait(rule: &'static str, why: String) -> Self {
+        Self {
+            objections: vec![Force::Wait.raise(rule, why.clone())],
+            ..Self::no_cause(Abstention::SelfHealing { why })
+        }
+    }
+}
+
+fn blames_release(cause: &ScoredCause, context: &DiagnosisContext) -> bool {
+    let failure = context
+        .readings
+        .get(&cause.service)
+        .and_then(|known| known.failure.as_ref());
+    let suspect = failure.and_then(|failure| failure.suspects.first());
+    let template = FieldPath::of_keys(&["spec", "template"]);
+    match cause.profile.remedies {
+        [RemediationKind::Rollback] => true,
+        remedies => {
+            remedies.contains(&RemediationKind::Rollback)
+                && suspect.is_some_and(|best| {
+                    let mut fields = best.change.fields.iter();
+                    !best.is_certain && fields.any(|field| field.path.0.starts_with(&template.0))
+                })
+        }
+    }
+}
+
+/// Returns what the objections leave of a candidate, or else the veto.
+fn decide(candidate: &Candidate, objections: Vec<Objection>) -> Result<Decision, Objection> {
+    let mut doubts = Vec::new();
+    for objection in objections {
+        match objection.force {
+            Force::Veto | Force::Advice => return Err(objection),
+            Force::Wait => return Ok(Decision::Wait(objection.why)),
+            Force::Doubt => doubts.push(objection.why),
+        }
+    }
+    Ok(match candidate.source {
+        _ if candidate.action.is_none() => Decision::Explain,
+        Source::Cause(_) if doubts.is_empty() => Decision::Act,
+        _ => Decision::Offer(doubts),
+    })
 }
 
 impl Inquiry<'_> {
@@ -67,7 +118,7 @@ impl Inquiry<'_> {
             objections: turn
                 .action
                 .is_none()
-                .then_some(Objection::Wait(why))
+                .then_some(Force::Wait.raise("playbook_waits", why))
                 .into_iter()
                 .collect(),
         })
@@ -78,8 +129,8 @@ impl Inquiry<'_> {
         facts
             .flat_map(mitigation::candidates)
             .map(|step| Candidate {
-                source: Source::Mitigation(step.ground, step.why),
-                action: Some(step.action),
+                action: Some(step.action.clone()),
+                source: Source::Mitigation(Box::new(step)),
                 objections: Vec::new(),
             })
     }
@@ -95,15 +146,28 @@ impl Inquiry<'_> {
             candidate: Candidate::no_cause(Abstention::UnknownCause),
             decision: Decision::Explain,
             rejected: None,
+            decided: self
+                .facts
+                .iter()
+                .flat_map(Facts::decided)
+                .cloned()
+                .collect(),
         };
         let mut rejected = Vec::new();
         if self.has_given_up() {
             rejected.push("Two actions did not help, so Picket offers no third".to_owned());
+            choice.decided.push(Decided::new(
+                Question::Veto,
+                "two_attempts_failed",
+                &self.incident.service,
+            ));
         }
         for candidate in candidates {
-            let decision = self.decide(&candidate)?;
-            tracing::debug!(incident = %self.incident.id, action = ?candidate.action, ?decision, "Judged a candidate");
-            match (&candidate.source, decision) {
+            let objections = self.objections(&candidate)?;
+            choice
+                .decided
+                .extend(self.rules_behind(&candidate, &objections));
+            match (&candidate.source, decide(&candidate, objections)) {
                 (Source::Mitigation(..), Err(veto)) => {
                     let why = candidate
                         .action
@@ -111,8 +175,7 @@ impl Inquiry<'_> {
                         .map(|action| describe_veto(action, veto));
                     rejected.extend(why.filter(|why| !rejected.contains(why)));
                 }
-                (_, Err(veto)) => {
-                    let why = veto.into_text();
+                (_, Err(Objection { why, .. })) => {
                     choice.candidate = Candidate::no_cause(Abstention::Contradicted { why });
                 }
                 (Source::Mitigation(..), Ok(decision)) => {
@@ -143,41 +206,90 @@ impl Inquiry<'_> {
         Ok(choice)
     }
 
-    /// Returns what the strongest objection leaves of a candidate, or else the veto.
-    fn decide(&self, candidate: &Candidate) -> PortResult<Result<Decision, Objection>> {
+    /// Returns the objections that decide: the first veto, or else the first wait, or else all doubts.
+    fn objections(&self, candidate: &Candidate) -> PortResult<Vec<Objection>> {
         let mut objections = candidate.objections.clone();
         match (&candidate.source, &candidate.action) {
-            (Source::NoCause(Abstention::SelfHealing { why }), _) => {
-                objections.push(Objection::Wait(why.clone()));
-            }
             (Source::Cause(finding), Some(action)) if !self.was_tried(action) => {
                 objections.extend(self.objections_to_remedy(finding.cause.cause, action)?);
+                objections.extend(self.harm_has_ended(&finding.cause));
             }
-            (Source::Mitigation(ground, _), Some(action)) => {
-                let step = mitigation::Candidate::on_ground(*ground, action);
+            (Source::Cause(finding), None) if blames_release(&finding.cause, self.context) => {
+                let ScoredCause { cause, service, .. } = &finding.cause;
+                // These rules ask only whose rollback it is.
+                let rollback = Action {
+                    service: service.clone(),
+                    remediation: Remediation::Rollback { to_revision: 0 },
+                };
+                let step = mitigation::Candidate::on_ground(Ground::Cause(*cause), &rollback);
+                let facts = self.facts_at(service)?;
+                objections.extend(
+                    facts
+                        .iter()
+                        .flat_map(|facts| objections_to_blame(&step, facts)),
+                );
+            }
+            (Source::Mitigation(step), Some(_)) => {
                 objections.extend(
                     self.facts
                         .iter()
-                        .flat_map(|facts| objections_to(&step, facts)),
+                        .flat_map(|facts| objections_to(step, facts)),
                 );
             }
             // The team knows its workload, so the objections to a playbook only inform the approver.
             _ => {}
         }
-        objections.sort_by_key(Objection::rank);
-        let mut doubts = Vec::new();
-        for objection in objections {
-            match objection {
-                Objection::Veto(_) | Objection::Advice(_) => return Ok(Err(objection)),
-                Objection::Wait(why) => return Ok(Ok(Decision::Wait(why))),
-                Objection::Doubt(why) => doubts.push(why),
-            }
+        objections.sort_by_key(|objection| objection.force);
+        if objections
+            .first()
+            .is_some_and(|first| first.force != Force::Doubt)
+        {
+            objections.truncate(1);
         }
-        Ok(Ok(match candidate.source {
-            _ if candidate.action.is_none() => Decision::Explain,
-            Source::Cause(_) if doubts.is_empty() => Decision::Act,
-            _ => Decision::Offer(doubts),
-        }))
+        Ok(objections)
+    }
+
+    /// Symptoms outlast their harm by some reports. A forecast has had no harm yet.
+    fn harm_has_ended(&self, cause: &ScoredCause) -> Option<Objection> {
+        let mut own = self
+            .incident
+            .anomalies
+            .iter()
+            .filter(|a| a.service == cause.service);
+        let has_ended = own.any(|a| a.is_harmless_now() && !a.is_harmless())
+            && self.facts.is_none()
+            && !self.context.mitigations.permitted.is_empty()
+            && blames_release(cause, self.context);
+        let name = cause.service.workload_name();
+        has_ended.then(|| Force::Wait.raise("harm_has_ended", format!("{name} serves well again")))
+    }
+
+    /// Returns the rule that brought a candidate up, and those that spoke against it.
+    fn rules_behind(&self, candidate: &Candidate, objections: &[Objection]) -> Vec<Decided> {
+        let (source, workload) = match &candidate.source {
+            Source::Cause(finding) => {
+                let cause = &finding.cause;
+                (
+                    Some((Question::Cause, cause.cause.as_str())),
+                    &cause.service,
+                )
+            }
+            Source::NoCause(_) => (None, &self.incident.service),
+            Source::Playbook(_) => (Some((Question::Offer, "playbook")), &self.incident.service),
+            Source::Mitigation(step) => (Some((Question::Offer, step.rule)), &step.action.service),
+        };
+        let against = objections
+            .iter()
+            .map(|objection| (objection.force.question(), objection.rule));
+        let all = source.into_iter().chain(against);
+        let mut all = Vec::from_iter(all.map(|(question, rule)| match &candidate.action {
+            Some(action) => Decided::of_step(question, rule, action),
+            None => Decided::new(question, rule, workload),
+        }));
+        // The remedy of a cause is judged twice.
+        let mut seen = BTreeSet::new();
+        all.retain(|decided| seen.insert(decided.clone()));
+        all
     }
 
     /// The remedy of a cause may run without approval. It is therefore also judged without the texts
@@ -194,7 +306,7 @@ impl Inquiry<'_> {
             .collect();
         // This holds without harm too, as for a forecast.
         if announces_erasure(action, self.context) {
-            all.push(Objection::Doubt("it erases data".to_owned()));
+            all.push(Force::Doubt.raise("erases_data", "it erases data"));
         }
         Ok(all)
     }

@@ -6,7 +6,7 @@ use super::choice::{Candidate, Source};
 use super::report::assign_evidence_ids;
 use crate::catalogue::{CauseProfile, Lead};
 use crate::circumstances::may_stop_all_pods;
-use crate::mitigation::{Objection, patience_for_guess_ms};
+use crate::mitigation::{Force, patience_for_guess_ms};
 use crate::reason::ScoredCause;
 use crate::remedy::{choose_remedy, remedy_for_lead};
 use crate::self_healing::{has_recovered, self_healing_reason};
@@ -138,7 +138,7 @@ impl Inquiry<'_> {
     pub(super) fn follow_lead(&self, lead: Lead) -> PortResult<Candidate> {
         if self.context.now < lead.act_from {
             let why = format!("{}, but only for a short time so far", lead.clause);
-            return Ok(Candidate::no_cause(Abstention::SelfHealing { why }));
+            return Ok(Candidate::wait("lead_is_young", why));
         }
         let cause = &self.weighed[0];
         // The lead replaces the evidence that the cause requires otherwise.
@@ -153,7 +153,7 @@ impl Inquiry<'_> {
                 let doubt = lead.doubt.or((!self.is_sure(cause)).then_some(NOT_CERTAIN));
                 candidate
                     .objections
-                    .extend(doubt.map(|why| Objection::Doubt(why.to_owned())));
+                    .extend(doubt.map(|why| Force::Doubt.raise("lead_is_unproven", why)));
                 if let Source::Cause(finding) = &mut candidate.source {
                     finding.advice = lead.advice;
                 }

@@ -9,7 +9,7 @@ use crate::mitigation::{assess, objections_as_advice};
 use crate::playbook::describe_playbook;
 use crate::reason::ScoredCause;
 use crate::sentence;
-use crate::signs::{describe_measured_and_usual, symptom_description};
+use crate::signs::{anomaly_description, describe_measured_and_usual};
 use picket_core::action::{Action, RemediationKind};
 use picket_core::approval::ApprovalReason;
 use picket_core::cause::Cause;
@@ -54,6 +54,7 @@ impl Inquiry<'_> {
             (_, Source::Playbook(_), Some(action)) => self.offer(PLAYBOOK, action, reasons),
             _ => abstain(Abstention::UnknownCause),
         };
+        diagnosis.details.decided.clone_from(&choice.decided);
         diagnosis.details.assessment = self.assessment(choice)?.map(Box::new);
         if let (Source::Playbook(playbook), Decision::Offer(_), Some(action)) =
             (source, &choice.decision, action)
@@ -116,15 +117,15 @@ impl Inquiry<'_> {
                 return Ok(facts.transpose()?.flatten().as_ref().map(assess));
             }
             (Source::NoCause(_), _) if choice.rejected.is_none() => return Ok(None),
-            (Source::Mitigation(_, why), Some(action))
+            (Source::Mitigation(step), Some(action))
                 if let Decision::Offer(doubts) = &choice.decision =>
             {
-                found.observations.retain(|seen| !why.contains(seen));
+                found.observations.retain(|seen| !step.why.contains(seen));
                 if !doubts.is_empty() {
                     found.unchecked = vec![format!("It may not help: {}", doubts.join("; "))];
                 }
                 found.place = action.service.clone();
-                found.why = Some(why.clone());
+                found.why = Some(step.why.clone());
             }
             _ => {}
         }
@@ -262,10 +263,7 @@ fn with_symptoms(diagnosis: Diagnosis, incident: &Incident, weighed: &[ScoredCau
         .take(EVIDENCE_MAX / 2)
         .cloned();
     let of_anomalies = incident.anomalies.iter().map(|a| {
-        let (symptom, figures) = (
-            symptom_description(a.symptom),
-            describe_measured_and_usual(a),
-        );
+        let (symptom, figures) = (anomaly_description(a), describe_measured_and_usual(a));
         let text = format!("{}: {symptom} ({figures})", a.service.name);
         unweighed(EvidenceSource::Anomaly, text, a.last_seen)
     });
@@ -298,7 +296,11 @@ fn needs_only_command(chosen: &ScoredCause, context: &DiagnosisContext) -> bool 
     let failure = failure.filter(|failure| chosen.cause == BAD_CHANGE && failure.rival().is_none());
     let best = failure.and_then(|failure| failure.suspects.first());
     best.is_some_and(|best| {
-        best.repeated_by.is_none() && matches!(best.way_back, WayBack::Command(_))
+        best.repeated_by.is_none()
+            && matches!(
+                best.way_back,
+                WayBack::Command(_) | WayBack::ThroughOwner { .. }
+            )
     })
 }
 

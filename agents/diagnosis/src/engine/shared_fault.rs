@@ -5,6 +5,7 @@ use super::Inquiry;
 use super::choice::{Candidate, Choice, Decision, Source};
 use crate::self_healing::symptoms_ended_reason;
 use picket_core::anomaly::{Anomaly, SHARED_FAULT};
+use picket_core::decided::{Decided, Question};
 use picket_core::diagnosis::Abstention;
 use picket_core::incident::Incident;
 
@@ -45,6 +46,11 @@ pub(super) fn spare_victims(choice: &mut Choice, incident: &Incident, inquiry: &
             *decision = ended.map_or(Decision::Explain, Decision::Wait);
             choice.candidate = Candidate::no_cause(Abstention::LeftToPerson);
             choice.rejected = None;
+            choice.decided = vec![Decided::new(
+                Question::Veto,
+                "spare_victims",
+                &incident.service,
+            )];
         }
     }
 }

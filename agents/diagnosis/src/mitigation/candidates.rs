@@ -10,6 +10,7 @@ use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::change::WayBack;
 use picket_core::clues::{AFTER_SECRET_MS, ErrorKind};
+use picket_core::decided::Rule;
 use picket_core::error_runbook::{End, Step};
 use picket_core::ids::ServiceId;
 use picket_core::store_state::StoreTrouble::{FailedOver, Locked, OutOfConnections, ReadOnly};
@@ -39,6 +40,8 @@ pub(crate) struct Candidate {
     pub ground: Ground,
     /// Why it may help.
     pub why: String,
+    /// The source that brought it up.
+    pub rule: &'static str,
 }
 
 impl Candidate {
@@ -47,6 +50,7 @@ impl Candidate {
             action: action.clone(),
             ground,
             why: String::new(),
+            rule: "",
         }
     }
 
@@ -59,6 +63,7 @@ impl Candidate {
             action,
             ground,
             why,
+            rule: "",
         }
     }
 
@@ -67,30 +72,69 @@ impl Candidate {
     }
 }
 
+macro_rules! sources {
+    ($($source:ident),* $(,)?) => {
+        &[$(Rule { name: stringify!($source), test: |facts| Vec::from_iter($source(facts)) }),*]
+    };
+}
+
+type Source = fn(&Facts<'_>) -> Vec<Candidate>;
+
+const SOURCES: &[Rule<Source>] = sources![
+    release_came_with_harm,
+    change_came_before_harm,
+    pods_are_broken,
+    old_secret,
+    old_address,
+    store_is_troubled,
+    load_has_risen,
+    spinning,
+    silent_dependency,
+    runbook_recommends,
+    last_change_is_a_release,
+    may_be_stuck,
+];
+
 pub(crate) fn candidates(facts: &Facts<'_>) -> Vec<Candidate> {
-    let (origin, parties) = (&facts.place.origin, facts.parties());
-    let ends = || facts.place.dependency.iter().chain([origin]);
-    let rollbacks = parties
-        .iter()
-        .filter_map(|one| rollback(facts, one, Ground::Guess));
-    let (mut all, late): (Vec<_>, Vec<_>) = rollbacks.partition(|c| c.ground == Ground::Measured);
-    all.extend(reverts(facts));
-    all.extend(ends().filter_map(|one| broken_pods(facts, one)));
-    all.extend(old_secret(facts));
-    all.extend(old_address(facts));
-    all.extend(for_store(facts));
-    all.extend(capacity(facts, origin));
-    all.extend(spinning(facts, origin));
-    all.extend(silent_dependency(facts));
-    all.extend(from_runbook(facts));
-    all.extend(
-        late.into_iter()
-            .filter(|c| ends().any(|one| *one == c.action.service)),
-    );
-    all.extend(restart(facts, origin, Ground::Guess));
     let permitted = facts.scene.context.mitigations.permitted;
-    all.retain(|one| permitted.contains(&one.action.kind()));
+    let mut all = Vec::new();
+    for rule in SOURCES {
+        let mut steps = (rule.test)(facts);
+        steps.retain(|step| permitted.contains(&step.action.kind()));
+        all.extend(steps.into_iter().map(|step| Candidate {
+            rule: rule.name,
+            ..step
+        }));
+    }
     all
+}
+
+fn release_came_with_harm(facts: &Facts<'_>) -> impl Iterator<Item = Candidate> {
+    let parties = facts.parties().into_iter();
+    parties
+        .filter_map(|party| rollback(facts, &party, Ground::Guess))
+        .filter(|step| step.ground == Ground::Measured)
+}
+
+fn last_change_is_a_release(facts: &Facts<'_>) -> impl Iterator<Item = Candidate> {
+    let ends = [&facts.place.origin]
+        .into_iter()
+        .chain(&facts.place.dependency);
+    ends.filter_map(|end| rollback(facts, end, Ground::Guess))
+        .filter(|step| step.ground == Ground::Guess)
+}
+
+fn pods_are_broken(facts: &Facts<'_>) -> impl Iterator<Item = Candidate> {
+    let ends = facts.place.dependency.iter().chain([&facts.place.origin]);
+    ends.filter_map(|end| broken_pods(facts, end))
+}
+
+fn load_has_risen(facts: &Facts<'_>) -> Option<Candidate> {
+    capacity(facts, &facts.place.origin)
+}
+
+fn may_be_stuck(facts: &Facts<'_>) -> Option<Candidate> {
+    restart(facts, &facts.place.origin, Ground::Guess)
 }
 
 fn rollback(facts: &Facts<'_>, one: &ServiceId, if_late: Ground) -> Option<Candidate> {
@@ -110,7 +154,7 @@ fn rollback(facts: &Facts<'_>, one: &ServiceId, if_late: Ground) -> Option<Candi
     Some(Candidate::new(one, remediation, ground, why))
 }
 
-fn reverts(facts: &Facts<'_>) -> Vec<Candidate> {
+fn change_came_before_harm(facts: &Facts<'_>) -> Vec<Candidate> {
     let readings = facts.scene.context.readings.values();
     let failures = readings.filter_map(|known| known.failure.as_ref());
     let all = failures.flat_map(|f| &f.suspects).filter_map(|suspect| {
@@ -215,7 +259,7 @@ fn other_client<'a>(facts: &Facts<'a>) -> Option<&'a ServiceId> {
     })
 }
 
-fn for_store(facts: &Facts<'_>) -> Option<Candidate> {
+fn store_is_troubled(facts: &Facts<'_>) -> Option<Candidate> {
     let found = facts.troubled_by(&[Locked, OutOfConnections, FailedOver, ReadOnly])?;
     let origin = &facts.place.origin;
     let (one, effect) = match found.1 {
@@ -248,7 +292,8 @@ fn capacity(facts: &Facts<'_>, one: &ServiceId) -> Option<Candidate> {
 }
 
 /// Returns a restart if a workload needs all its CPU for no more requests than usual.
-fn spinning(facts: &Facts<'_>, workload: &ServiceId) -> Option<Candidate> {
+fn spinning(facts: &Facts<'_>) -> Option<Candidate> {
+    let workload = &facts.place.origin;
     let known = facts.scene.readings(workload)?;
     let is_saturated = known.cpu_utilization >= Some(SATURATED_CPU_SHARE)
         || known.cpu_throttled >= Some(CPU_THROTTLED_SHARE_HEAVY);
@@ -288,7 +333,7 @@ fn silent_dependency(facts: &Facts<'_>) -> Option<Candidate> {
     (!facts.answers(dependency)).then(|| Candidate::restart(dependency, ground, why))
 }
 
-fn from_runbook(facts: &Facts<'_>) -> Vec<Candidate> {
+fn runbook_recommends(facts: &Facts<'_>) -> Vec<Candidate> {
     let (scene, place) = (facts.scene, &facts.place);
     let ground = facts.kind().map_or(Ground::Guess, |_| Ground::Runbook);
     let steps = facts.runbook().into_iter().flat_map(|known| &known.helps);

@@ -11,6 +11,7 @@ use crate::signs::HIGH_TRAFFIC_RATIO;
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Contrast, Difference};
+use picket_core::decided::Decided;
 use picket_core::error_runbook::{End, ErrorRunbook, Step};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
@@ -89,6 +90,11 @@ impl<'a> Facts<'a> {
         }))
     }
 
+    /// Returns the rules that found the place.
+    pub fn decided(&self) -> &[Decided] {
+        &self.place.decided
+    }
+
     pub(super) const fn wait_inputs(&self, has_cause: bool) -> WaitInputs<'a> {
         WaitInputs {
             incident: self.scene.incident,
@@ -147,6 +153,12 @@ impl<'a> Facts<'a> {
         let callees = self.scene.callees(origin);
         let all = [origin].into_iter().chain(dependency).chain(&callees);
         let all = all.chain(self.scene.callers(origin)).chain(relays);
+        let siblings = self
+            .scene
+            .clues(origin)
+            .into_iter()
+            .flat_map(|clues| &clues.siblings);
+        let all = all.chain(siblings).chain(&self.place.spared);
         let mut parties = Vec::new();
         for one in all.chain(self.other_clients()) {
             if !parties.contains(one) {
@@ -287,7 +299,8 @@ impl<'a> Facts<'a> {
     }
 
     pub(super) fn job(&self) -> Option<ClientJob> {
-        recent_job(self.place.dependency.as_ref()?, self.harm.since, self.scene)
+        let mut ends = self.place.dependency.iter().chain([&self.place.origin]);
+        ends.find_map(|end| recent_job(end, self.harm.since, self.scene))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Words for what is known about a fault, what an action costs, and why another is not offered.
 
-use super::Objection;
+use super::errors::Errors;
 use super::facts::{Facts, describe_trouble};
+use super::{Force, Objection};
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::change::{FieldChange, PathStep};
 use picket_core::diagnosis::Diagnosis;
@@ -16,9 +17,10 @@ const SAVED_PATTERNS_MAX: (usize, usize) = (5, 15);
 const NAMES_MAX: usize = 3;
 
 pub(crate) fn describe_veto(action: &Action, veto: Objection) -> String {
-    let Objection::Veto(why) = veto else {
-        return veto.into_text();
-    };
+    let Objection { force, why, .. } = veto;
+    if force == Force::Advice {
+        return why;
+    }
     let what = match action.kind() {
         RemediationKind::RolloutRestart => "restart of",
         RemediationKind::Rollback => "rollback of",
@@ -37,10 +39,21 @@ pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
     let is_own = facts
         .kind()
         .is_some_and(|kind| matches!(kind.end, End::Own | End::Caller));
+    let errors = Errors {
+        scene,
+        since: facts.harm.since,
+        retriever: None,
+    };
     let log_patterns = facts.parties().into_iter().flat_map(|one| {
         let logs = scene.clues(&one).and_then(|clues| clues.logs.as_ref());
         let patterns = logs.into_iter().flat_map(|logs| &logs.patterns);
-        (patterns.take(SAVED_PATTERNS_MAX.0)).map(move |pattern| (one.clone(), pattern.clone()))
+        let current =
+            patterns.filter(|pattern| !pattern.is_error || errors.is_current(&one, pattern));
+        Vec::from_iter(
+            current
+                .take(SAVED_PATTERNS_MAX.0)
+                .map(|pattern| (one.clone(), pattern.clone())),
+        )
     });
     let observations = observations(facts);
     let has_evidence = place.error.is_some() || runbook.is_some() || !observations.is_empty();
@@ -77,6 +90,9 @@ fn observations(facts: &Facts<'_>) -> Vec<String> {
     if let Some(ratio) = facts.demand(&place.origin) {
         all.push(format!("{origin} gets {ratio:.1} times its usual traffic"));
     }
+    let job = facts
+        .job()
+        .map(|job| format!("Job {:.80} ran as the trouble began", job.name));
     if let Some(dependency) = &place.dependency {
         let name = dependency.workload_name();
         let troubles = scene.troubles(dependency).into_iter();
@@ -86,8 +102,7 @@ fn observations(facts: &Facts<'_>) -> Vec<String> {
                 .is_down(dependency)
                 .then(|| format!("{name} has no ready pod")),
         );
-        let job = facts.job();
-        all.extend(job.map(|job| format!("Job {:.80} ran as the trouble began", job.name)));
+        all.extend(job);
         let calls = scene
             .calls(&place.origin, dependency)
             .filter(|calls| calls.all >= 1.0);
@@ -101,15 +116,11 @@ fn observations(facts: &Facts<'_>) -> Vec<String> {
                 names.join(", ")
             ));
         }
+    } else {
+        all.extend(job);
     }
     let clues = scene.clues(&place.origin);
     all.extend(clues.and_then(|clues| Some(format!("In {origin}, {}", clues.contrast()?))));
-    if clues
-        .and_then(|clues| clues.logs.as_ref())
-        .is_some_and(|logs| logs.is_partial)
-    {
-        all.push(format!("Picket read only a part of the logs of {origin}"));
-    }
     all
 }
 

@@ -3,11 +3,14 @@
 use super::errors::{Errors, NewError};
 use super::harm::Harm;
 use super::scene::Scene;
+use super::stand_ins::{changed_consumer, sibling_at_fault};
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{AFTER_SECRET_MS, ErrorKind};
+use picket_core::decided::{Decided, Question, Rule};
 use picket_core::error_runbook::{End, Step};
 use picket_core::ids::ServiceId;
 use picket_core::ports::PortResult;
+use picket_core::rules;
 use picket_core::time::Timestamp;
 use picket_core::wiring::ClientJob;
 use std::collections::BTreeSet;
@@ -23,6 +26,8 @@ pub(super) struct Place {
     pub origin: ServiceId,
     /// The workloads on the way to it, which only pass the failure on.
     pub relays: Vec<ServiceId>,
+    /// The workload for which a proxy has counted the origin's requests.
+    pub spared: Option<ServiceId>,
     /// The other end of its failing calls.
     pub dependency: Option<ServiceId>,
     /// That other end, if it is outside the cluster.
@@ -30,18 +35,26 @@ pub(super) struct Place {
     /// True if its HTTP calls fail, and none of its known callees takes such calls.
     pub has_unknown_callee: bool,
     pub error: Option<NewError>,
+    /// The rules that led from the incident's root to here.
+    pub decided: Vec<Decided>,
 }
 
 impl Place {
     pub fn find(harm: &Harm, errors: Errors<'_>, start: &ServiceId) -> PortResult<Self> {
         let scene = errors.scene;
-        let client = suffering_client(start, harm, errors);
+        let consumer = changed_consumer(start, harm, errors);
+        let client = consumer.or_else(|| suffering_client(start, harm, errors));
+        let rule = consumer.map_or("suffering_client", |_| "changed_consumer");
         let (mut origin, mut relays) = (client.unwrap_or(start).clone(), Vec::new());
-        while let Some(next) = (scene.callees(&origin).into_iter())
-            .find(|callee| !relays.contains(callee) && passes_on(&origin, callee, errors))
-        {
-            relays.push(std::mem::replace(&mut origin, next));
+        let mut decided = Vec::from_iter(client.map(|client| blame(rule, client)));
+        while let Some(hop) = next_hop(&origin, &relays, harm, errors) {
+            relays.push(std::mem::replace(&mut origin, hop.workload.clone()));
+            decided.push(hop);
         }
+        let spared = sibling_at_fault(&origin, harm, errors).map(|sibling| {
+            decided.push(blame("sibling_at_fault", sibling));
+            std::mem::replace(&mut origin, sibling.clone())
+        });
         let mut server = client
             .and(Some(start.clone()))
             .filter(|_| relays.is_empty());
@@ -49,12 +62,16 @@ impl Place {
             && let Some(caller) = refused_caller(&origin, harm, errors)?
         {
             relays.retain(|one| one != caller);
+            decided.push(blame("refused_caller", caller));
             server = Some(std::mem::replace(&mut origin, caller.clone()));
         }
         add_suffering_callers(&mut relays, &origin, harm, scene);
         let mut own = errors.most_telling(&origin)?;
         let named_outside = errors.outside_host(&origin);
-        let troubled = server.or_else(|| troubled_callee(&origin, harm, errors));
+        let troubled = match server {
+            Some(server) => Some(blame("client_calls_it", &server)),
+            None => troubled_callee(&origin, harm, errors),
+        };
         let has_only_stores = scene
             .callees(&origin)
             .iter()
@@ -68,10 +85,12 @@ impl Place {
         if has_unknown_callee {
             own = failed_call;
         }
-        let dependency = troubled.or_else(|| {
-            only_callee(&origin, own.as_ref()?, scene)
-                .filter(|_| named_outside.is_none() && !has_unknown_callee)
+        let other_end = troubled.or_else(|| {
+            let callee = only_callee(&origin, own.as_ref()?, scene)?;
+            (named_outside.is_none() && !has_unknown_callee).then(|| blame("only_callee", &callee))
         });
+        let dependency = other_end.as_ref().map(|end| end.workload.clone());
+        decided.extend(other_end);
         let gets_no_answer = match own.as_ref().and_then(|error| error.runbook.as_ref()) {
             Some(runbook) => runbook.is_vague,
             None => scene.requests(&origin).is_some_and(|r| r.show_waiting()),
@@ -95,7 +114,9 @@ impl Place {
             has_unknown_callee,
             origin,
             relays,
+            spared,
             dependency,
+            decided,
         })
     }
 }
@@ -183,52 +204,168 @@ pub(super) fn the_one(
     all.pop().filter(|_| all.is_empty())
 }
 
-/// Returns true if the callee suffers in a way that explains the caller's harm.
-fn passes_on(caller: &ServiceId, callee: &ServiceId, errors: Errors<'_>) -> bool {
-    let scene = errors.scene;
-    let requests = scene.requests(callee);
-    let fails = scene.shows(callee, &[Symptom::ErrorRateHigh])
-        || requests.is_some_and(|recent| !recent.has_few_failures());
-    let fails_at_once = (scene.requests(caller))
-        .is_some_and(|recent| !recent.has_few_failures() && !recent.show_waiting());
-    let is_slow = scene.shows(callee, &[Symptom::LatencyHigh])
-        || (requests.is_some() && !scene.serves_well(callee));
-    // A proxy has often no metrics, and a database logs the errors of its clients.
-    let complains = requests.is_none() && !scene.is_stateful(callee) && errors.repeat_in(callee);
-    let hangs = scene
-        .pods(callee)
-        .is_some_and(|pods| pods.current.hangs_since.is_some());
-    fails || hangs || (is_slow && !fails_at_once) || complains
+/// A call on which the failure may begin.
+#[derive(Copy, Clone)]
+struct Call<'a> {
+    caller: &'a ServiceId,
+    callee: &'a ServiceId,
+    harm: &'a Harm,
+    scene: Scene<'a>,
+    errors: Errors<'a>,
 }
 
-fn troubled_callee(origin: &ServiceId, harm: &Harm, errors: Errors<'_>) -> Option<ServiceId> {
-    let scene = errors.scene;
-    let signs = |callee: &ServiceId| {
-        let mut complaints = scene.anomalies(origin);
-        let calls = scene.calls(origin, callee);
-        // A pod that is short of CPU sees all its calls slow.
-        let is_own_delay =
-            harm.is_only_delay && scene.is_short_of_cpu(origin) && scene.serves_well(callee);
-        let is_accused = (complaints.any(|a| a.peer.as_ref() == Some(callee)) && !is_own_delay)
-            || calls.is_some_and(|calls| calls.show_outage());
-        let is_unmeasured = calls.is_none_or(|calls| calls.all < 1.0);
-        [
-            is_accused,
-            errors.name(origin, callee),
-            is_unmeasured && (scene.is_down(callee) || scene.is_stalled(callee)),
-            !scene.troubles(callee).is_empty(),
-            errors.repeat_in(callee),
-            is_unmeasured && harm.is_only_delay && scene.is_short_of_cpu(callee),
-            // A crash names its cause, so that a Job ran at the time is not enough.
-            is_unmeasured
-                && !scene.crashes(origin)
-                && recent_job(callee, harm.since, scene).is_some(),
-            harm.is_work_undone && harm.sufferers.contains(callee),
-        ]
-    };
-    let all = scene.callees(origin).into_iter();
-    let (signs, best) = all.map(|one| (signs(&one), one)).max()?;
-    signs.contains(&true).then_some(best)
+impl<'a> Call<'a> {
+    const fn new(
+        caller: &'a ServiceId,
+        callee: &'a ServiceId,
+        harm: &'a Harm,
+        errors: Errors<'a>,
+    ) -> Self {
+        Self {
+            caller,
+            callee,
+            harm,
+            scene: errors.scene,
+            errors,
+        }
+    }
+
+    fn is_unmeasured(self) -> bool {
+        let calls = self.scene.calls(self.caller, self.callee);
+        calls.is_none_or(|calls| calls.all < 1.0)
+    }
+}
+
+type Rules = &'static [Rule<fn(Call<'_>) -> bool>];
+
+/// The callee suffers in a way that explains the caller's harm, so the search goes on from there.
+const PASSES_ON: Rules = rules![
+    callee_fails,
+    callee_hangs,
+    callee_is_slow,
+    proxy_logs_errors
+];
+
+/// The callee is the other end of the failing calls. Later rules break the ties of earlier ones.
+const OTHER_END: Rules = rules![
+    calls_to_it_fail,
+    error_names_it,
+    it_is_down,
+    its_exporter_complains,
+    it_logs_errors,
+    job_uses_it,
+];
+
+fn callee_fails(Call { callee, scene, .. }: Call<'_>) -> bool {
+    scene.shows(callee, &[Symptom::ErrorRateHigh])
+        || scene
+            .requests(callee)
+            .is_some_and(|recent| !recent.has_few_failures())
+}
+
+fn callee_hangs(Call { callee, scene, .. }: Call<'_>) -> bool {
+    scene
+        .pods(callee)
+        .is_some_and(|pods| pods.current.hangs_since.is_some())
+}
+
+fn callee_is_slow(
+    Call {
+        caller,
+        callee,
+        scene,
+        ..
+    }: Call<'_>,
+) -> bool {
+    let fails_at_once = scene
+        .requests(caller)
+        .is_some_and(|recent| !recent.has_few_failures() && !recent.show_waiting());
+    let is_slow = scene.shows(callee, &[Symptom::LatencyHigh])
+        || (scene.requests(callee).is_some() && !scene.serves_well(callee));
+    is_slow && !fails_at_once
+}
+
+/// A proxy has often no metrics, and a database logs the errors of its clients.
+fn proxy_logs_errors(call @ Call { callee, scene, .. }: Call<'_>) -> bool {
+    scene.requests(callee).is_none() && !scene.is_stateful(callee) && it_logs_errors(call)
+}
+
+fn calls_to_it_fail(
+    Call {
+        caller,
+        callee,
+        harm,
+        scene,
+        ..
+    }: Call<'_>,
+) -> bool {
+    // A pod that is short of CPU sees all its calls slow.
+    let is_own_delay =
+        harm.is_only_delay && scene.is_short_of_cpu(caller) && scene.serves_well(callee);
+    let mut complaints = scene.anomalies(caller);
+    (complaints.any(|a| a.peer.as_ref() == Some(callee)) && !is_own_delay)
+        || scene
+            .calls(caller, callee)
+            .is_some_and(|calls| calls.show_outage())
+}
+
+fn error_names_it(call: Call<'_>) -> bool {
+    call.errors.name(call.caller, call.callee)
+}
+
+fn it_is_down(call @ Call { callee, scene, .. }: Call<'_>) -> bool {
+    call.is_unmeasured() && (scene.is_down(callee) || scene.is_stalled(callee))
+}
+
+fn its_exporter_complains(call: Call<'_>) -> bool {
+    !call.scene.troubles(call.callee).is_empty()
+}
+
+fn it_logs_errors(call: Call<'_>) -> bool {
+    call.errors.repeat_in(call.callee)
+}
+
+/// A crash names its cause, so that a Job ran at the time is not enough.
+fn job_uses_it(call: Call<'_>) -> bool {
+    call.is_unmeasured()
+        && !call.scene.crashes(call.caller)
+        && recent_job(call.callee, call.harm.since, call.scene).is_some()
+}
+
+/// Returns the next workload on the way to the fault.
+fn next_hop(
+    from: &ServiceId,
+    behind: &[ServiceId],
+    harm: &Harm,
+    errors: Errors<'_>,
+) -> Option<Decided> {
+    let callees = errors.scene.callees(from);
+    callees
+        .iter()
+        .filter(|callee| !behind.contains(callee))
+        .find_map(|callee| {
+            let call = Call::new(from, callee, harm, errors);
+            let rule = PASSES_ON.iter().find(|rule| (rule.test)(call))?;
+            Some(blame(rule.name, callee))
+        })
+}
+
+fn troubled_callee(origin: &ServiceId, harm: &Harm, errors: Errors<'_>) -> Option<Decided> {
+    let callees = errors.scene.callees(origin);
+    let signs = callees.iter().map(|callee| {
+        let call = Call::new(origin, callee, harm, errors);
+        (
+            Vec::from_iter(OTHER_END.iter().map(|rule| (rule.test)(call))),
+            callee,
+        )
+    });
+    let (holds, callee) = signs.max()?;
+    let first = holds.iter().position(|holds| *holds)?;
+    Some(blame(OTHER_END[first].name, callee))
+}
+
+fn blame(rule: &str, workload: &ServiceId) -> Decided {
+    Decided::new(Question::Blame, rule, workload)
 }
 
 /// Errors of databases rarely name their host.

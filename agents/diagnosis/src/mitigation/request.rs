@@ -3,7 +3,7 @@
 
 use super::candidates::{Candidate, Ground, candidates};
 use super::facts::Facts;
-use super::objections::{Objection, objections_to};
+use super::objections::objections_to;
 use super::offer::costs_of;
 use crate::circumstances::{
     details_for_approver, reason_to_wait, risks_of, unsupported_workload_kind_reason,
@@ -201,7 +201,7 @@ pub(crate) fn objections_as_advice(action: &Action, facts: &Facts<'_>) -> Vec<St
     let candidate = Candidate::on_ground(own.map_or(Ground::Guess, |own| own.ground), action);
     objections_to(&candidate, facts)
         .into_iter()
-        .map(Objection::into_text)
+        .map(|objection| objection.why)
         .collect()
 }
 

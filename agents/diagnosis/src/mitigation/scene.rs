@@ -8,6 +8,7 @@ use picket_core::incident::Incident;
 use picket_core::pods::WorkloadPods;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::store_state::StoreTrouble;
+use picket_core::time::Timestamp;
 use picket_core::wiring::Wiring;
 use std::collections::BTreeSet;
 
@@ -113,6 +114,17 @@ impl<'a> Scene<'a> {
 
     pub fn is_down(self, one: &ServiceId) -> bool {
         self.pods(one).is_some_and(|pods| pods.ready() == 0)
+    }
+
+    /// A pod that keeps crashing may be ready for a moment in between.
+    pub fn down_since(self, one: &ServiceId) -> Option<Timestamp> {
+        let down_since = self.clues(one)?.down_since;
+        let has_one_pod = self.pods(one).is_some_and(|pods| pods.desired == 1);
+        let crashes = self
+            .anomalies(one)
+            .filter(|a| a.symptom == Symptom::CrashLoop);
+        let crashes = crashes.filter(|_| has_one_pod || down_since.is_some());
+        crashes.map(|a| a.onset).chain(down_since).min()
     }
 
     pub fn crashes(self, one: &ServiceId) -> bool {

@@ -5,7 +5,7 @@ use super::architecture::demo_call_graph;
 use super::read::{GroundTruth, Scenario, read_scenarios};
 use super::report::{ItBenchError, ItBenchReport, ScenarioOutcome, ScenarioResult};
 use crate::Dataset;
-use crate::live_ranking::{NOW, build_and_rank_incident, graph_only_context};
+use crate::live_ranking::{NOW, correlate, graph_only_context};
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::anomaly::Anomaly;
 use picket_core::ports::DiagnosisContext;
@@ -35,7 +35,7 @@ fn evaluate_scenario(
         right: right.iter().map(|service| service.name.clone()).collect(),
         ..ScenarioResult::default()
     };
-    let Some((incident, ranked)) = build_and_rank_incident(name, anomalies, context) else {
+    let Some((incident, ranked)) = correlate(&anomalies, &context.graph) else {
         return Ok(ScenarioResult {
             outcome: ScenarioOutcome::NoAlerts,
             ..judged
@@ -43,12 +43,10 @@ fn evaluate_scenario(
     };
     judged.position = ranked
         .iter()
-        .position(|place| right.contains(&place.service))
+        .position(|service| right.contains(service))
         .map(|at| at + 1);
     judged.ranked = ranked.len();
-    if let Some(first) = ranked.into_iter().next() {
-        (judged.first, judged.reasons) = (Some(first.service.name), first.reasons);
-    }
+    judged.first = Some(incident.service.name.clone());
     let diagnosis = engine.diagnose_sync(&incident, context)?;
     judged.sentence = diagnosis.sentence;
     if let Some((_, service)) = diagnosis.verdict.certain_cause() {

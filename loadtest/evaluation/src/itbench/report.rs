@@ -47,8 +47,6 @@ pub struct ScenarioResult {
     pub ranked: usize,
     /// The service that was ranked first.
     pub first: Option<String>,
-    /// The reasons why the top-ranked service was ranked first.
-    pub reasons: Vec<String>,
     /// The service that the diagnosis named as the cause, if it named one.
     pub named: Option<String>,
     /// True if the named service is wrong.

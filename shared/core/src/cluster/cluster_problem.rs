@@ -112,6 +112,8 @@ pub struct PodFacts {
     pub reached_limit_bytes: Option<f64>,
     /// The probe or hook whose failure ends a container: `liveness probe`.
     pub killed_by: Option<String>,
+    /// The HTTP status with which a running container answers its failing probe.
+    pub probe_status: Option<u16>,
 }
 
 /// What the on-call engineer should do next.

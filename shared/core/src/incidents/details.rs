@@ -5,6 +5,7 @@ use crate::blocker::Blocker;
 use crate::case_decision::CaseDecision;
 use crate::change::{ChangedObject, Suspect};
 use crate::cluster_problem::ApiFacts;
+use crate::decided::Decided;
 use crate::ids::{EntryId, ServiceId};
 use crate::mitigation::Assessment;
 use crate::playbook::PlaybookRef;
@@ -83,6 +84,9 @@ pub struct Details {
     /// The names of the alerts of the incident's service that ended before the incident did.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub ended_alerts: BTreeSet<String>,
+    /// The rules that led to the verdict, in their order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub decided: Vec<Decided>,
 }
 
 impl Details {

@@ -253,6 +253,7 @@ fn pods(summary: &str) -> Option<PodFacts> {
         restarts: between(state, " (", " restart").and_then(|number| number.parse().ok()),
         reached_limit_bytes: between(state, "its memory limit of ", " ").and_then(quantity::parse),
         killed_by: between(state, " is killed because its ", " fails").map(str::to_owned),
+        probe_status: None,
         what,
     })
 }

@@ -6,6 +6,7 @@ pub mod blocker;
 pub mod calibration;
 pub mod case_decision;
 pub mod cause;
+pub mod decided;
 pub mod details;
 pub mod diagnosis;
 pub mod error_runbook;

@@ -179,6 +179,8 @@ pub struct Clues {
     pub pods: Vec<PodRequests>,
     /// The nodes of all its pods.
     pub nodes: BTreeSet<String>,
+    /// The other workloads that serve the requests which an ingress proxy counts for this one.
+    pub siblings: BTreeSet<ServiceId>,
     /// Its recent calls, by callee.
     pub calls: BTreeMap<ServiceId, RequestCounts>,
     /// True if neither traces, nor metrics of calls, nor the probe would show whom it calls.
@@ -189,6 +191,8 @@ pub struct Clues {
     pub cpu_cores: Option<f64>,
     /// Since when its pods, which were always busy before, have used no CPU at all.
     pub stalled_since: Option<Timestamp>,
+    /// Since when it has had no ready pod, if it had one before.
+    pub down_since: Option<Timestamp>,
     pub errors: Vec<SeenError>,
     /// `None` if its pods' logs were not read.
     pub logs: Option<crate::log_patterns::NewLogPatterns>,

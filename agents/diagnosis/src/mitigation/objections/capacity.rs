@@ -1,16 +1,17 @@
 //! What speaks against more replicas.
 
-use super::Objection::{Advice, Veto, Wait};
-use super::{Candidate, Facts, Rule, awaits_result, is_catalogued};
-use crate::self_healing::reason_to_wait_for_load_to_fall;
+use super::Force::{Advice, Veto};
+use super::{Candidate, Facts, Table, is_catalogued};
 use picket_core::error_runbook::Step;
 use picket_core::ids::ServiceId;
+use picket_core::rules;
 
-pub(super) const RULES: &[Rule] = &[
-    (Veto, would_load_a_dependency),
-    (Veto, would_not_share_the_load),
-    (Advice, runbook_advises_against),
-    (Wait, load_may_fall),
+pub(super) const RULES: Table = &[
+    (
+        Veto,
+        rules![would_load_a_dependency, would_not_share_the_load],
+    ),
+    (Advice, rules![runbook_advises_against]),
 ];
 
 fn would_load_a_dependency(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
@@ -36,11 +37,4 @@ fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
     facts
         .advice_against(Step::AddCapacity, service)
         .filter(|_| !is_catalogued(candidate) && !facts.scene.is_stateful(service))
-}
-
-/// A known surge needs replicas along its whole path, so its steps do not wait for each other.
-fn load_may_fall(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let why = reason_to_wait_for_load_to_fall(facts.wait_inputs(true))
-        .or_else(|| awaits_result(facts, candidate));
-    why.filter(|_| !is_catalogued(candidate))
 }

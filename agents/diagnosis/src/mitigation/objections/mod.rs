@@ -4,96 +4,118 @@
 mod capacity;
 mod restart;
 mod rollback;
+mod waits;
+
+pub(crate) use waits::patience_for_guess_ms;
 
 use super::candidates::{Candidate, Ground};
 use super::facts::Facts;
 use crate::circumstances::{is_protected, reason_to_wait, unsupported_workload_kind_reason};
 use crate::experience::repeated_failure;
-use crate::intervals::window_for_reports_ms;
-use crate::self_healing::{has_recovered, symptoms_ended_reason};
 use picket_core::action::RemediationKind as Kind;
+use picket_core::anomaly::Symptom;
 use picket_core::change::WayBack;
-use picket_core::error_runbook::End;
+use picket_core::decided::{Question, Rule};
 use picket_core::ids::ServiceId;
-use picket_core::incident::ChangeKind;
 use picket_core::mitigation::MITIGATION;
-use picket_core::ports::DiagnosisContext;
-use picket_core::time::Timestamp;
+use picket_core::rules;
 
-/// Harm must last this long before a person is asked, because a short stall ends by itself.
-const PATIENCE_MS: i64 = 45_000;
-/// A guess also waits for metrics, which may show a better cause.
-const GUESS_PATIENCE_MS: i64 = 60_000;
-const GUESS_PATIENCE_REPORTS: i64 = 3;
-/// Callers notice the recovery of a dependency only when they try again.
-const DEPENDENCY_PATIENCE_MS: i64 = 75_000;
-/// If the callees are unknown, one that hangs shows only in its CPU, which takes this long.
-const BLIND_PATIENCE_MS: i64 = 135_000;
-/// Failures of some requests often come and go, and a restart on a guess seldom ends them.
-const PARTIAL_PATIENCE_MS: i64 = 150_000;
-/// The result of an action is in after this time and two reports.
-const RESULT_MS: i64 = 60_000;
-/// For this time after a frequent error has stopped, the metrics may be about to recover.
-const ERROR_PAUSE_MS: std::ops::Range<i64> = 20_000..180_000;
+/// A pod is taken out of its Service only after some failed probes, by default three in 30 s.
+const READINESS_LAG_MS: i64 = 30_000;
+/// A caller that served this long without a dependency does not fail for lack of it.
+const OUTAGE_LEAD_MS_MAX: i64 = 30 * 60_000;
+/// A change that came this much later than a crash has not caused it.
+const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 
-/// Each text is a clause, except that of a runbook.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Objection {
-    /// The action would not help, or would do harm.
-    Veto(String),
+/// The strongest first.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Force {
     /// A veto by the runbook of the error, in its own sentence.
-    Advice(String),
+    Advice,
+    /// The action would not help, or would do harm.
+    Veto,
     /// It is too early to tell.
-    Wait(String),
+    Wait,
     /// Picket cannot rule this out, so a person decides.
-    Doubt(String),
+    Doubt,
 }
 
-impl Objection {
-    pub fn into_text(self) -> String {
-        let (Self::Veto(why) | Self::Advice(why) | Self::Wait(why) | Self::Doubt(why)) = self;
-        why
+impl Force {
+    pub const fn question(self) -> Question {
+        match self {
+            Self::Advice | Self::Veto => Question::Veto,
+            Self::Wait => Question::Wait,
+            Self::Doubt => Question::Doubt,
+        }
     }
 
-    pub const fn rank(&self) -> u8 {
-        match self {
-            Self::Veto(_) | Self::Advice(_) => 0,
-            Self::Wait(_) => 1,
-            Self::Doubt(_) => 2,
+    pub fn raise(self, rule: &'static str, why: impl Into<String>) -> Objection {
+        Objection {
+            force: self,
+            rule,
+            why: why.into(),
         }
     }
 }
 
-type Rule = (
-    fn(String) -> Objection,
-    fn(&Facts<'_>, &Candidate) -> Option<String>,
-);
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Objection {
+    pub force: Force,
+    pub rule: &'static str,
+    /// A clause, except that of a runbook.
+    pub why: String,
+}
 
-/// A catalogued cause has waits of its own, and the engine has checked its target.
-const OF_MITIGATIONS: &[Rule] = &[
-    (Objection::Veto, cannot_be_done),
-    (Objection::Veto, did_not_help),
-    (Objection::Veto, suspect_explains_it),
-    (Objection::Wait, is_too_early),
-    (Objection::Wait, may_have_ended),
-];
-/// The observer has already ruled out the changes that do not fit.
-const OF_REVERTS: &[Rule] = &[(Objection::Wait, awaits_result)];
+type Rules = &'static [Rule<fn(&Facts<'_>, &Candidate) -> Option<String>>];
+type Table = &'static [(Force, Rules)];
+
+/// The engine has checked these for the remedy of a catalogued cause.
+const OF_MITIGATIONS: Table = &[(
+    Force::Veto,
+    rules![cannot_be_done, did_not_help, suspect_explains_it],
+)];
+const OF_ALL: Table = &[(Force::Veto, rules![sibling_stands_out])];
+const OF_NEW_PODS: Table = &[(Force::Veto, rules![dependency_failed_first])];
 
 /// Returns the strongest first, and otherwise in the order of the rules.
 pub(crate) fn objections_to(candidate: &Candidate, facts: &Facts<'_>) -> Vec<Objection> {
-    let own = match candidate.action.kind() {
-        Kind::RolloutRestart => restart::RULES,
-        Kind::Rollback => rollback::RULES,
-        Kind::Scale | Kind::SetReplicaBounds => capacity::RULES,
-        Kind::RevertChange if !is_catalogued(candidate) => OF_REVERTS,
+    let own: &[Table] = match candidate.action.kind() {
+        Kind::RolloutRestart if is_leaking(facts, candidate) => &[restart::ALWAYS],
+        Kind::RolloutRestart => &[OF_NEW_PODS, restart::UNLESS_LEAKING, restart::ALWAYS],
+        Kind::Rollback => &[OF_NEW_PODS, rollback::CLEAR_THE_RELEASE, rollback::RULES],
+        Kind::Scale | Kind::SetReplicaBounds => &[capacity::RULES],
         _ => &[],
     };
-    let more = OF_MITIGATIONS.iter().filter(|_| !is_catalogued(candidate));
-    let rules = more.chain(own);
-    let mut all = Vec::from_iter(rules.filter_map(|(kind, rule)| rule(facts, candidate).map(kind)));
-    all.sort_by_key(Objection::rank);
+    let tables = OF_MITIGATIONS.iter().filter(|_| !is_catalogued(candidate));
+    let tables = tables.chain(OF_ALL).chain(own.iter().copied().flatten());
+    raise(tables.chain(waits::RULES), candidate, facts)
+}
+
+/// Returns what clears a release of the blame. That matters even if no rollback is possible.
+pub(crate) fn objections_to_blame(candidate: &Candidate, facts: &Facts<'_>) -> Vec<Objection> {
+    let tables = [OF_ALL, OF_NEW_PODS, rollback::CLEAR_THE_RELEASE];
+    raise(tables.into_iter().flatten(), candidate, facts)
+}
+
+fn raise(
+    tables: impl Iterator<Item = &'static (Force, Rules)>,
+    candidate: &Candidate,
+    facts: &Facts<'_>,
+) -> Vec<Objection> {
+    let mut all = Vec::new();
+    for &(force, rules) in tables {
+        for rule in rules {
+            all.extend((rule.test)(facts, candidate).map(|why| force.raise(rule.name, why)));
+        }
+    }
+    all.sort_by_key(|objection| objection.force);
     all
+}
+
+/// A process that is seen to use up its memory is at fault, whatever happens around it.
+fn is_leaking(facts: &Facts<'_>, candidate: &Candidate) -> bool {
+    let memory = [Symptom::MemoryHigh, Symptom::OomKilled];
+    is_catalogued(candidate) && facts.scene.shows(&candidate.action.service, &memory)
 }
 
 const fn is_catalogued(candidate: &Candidate) -> bool {
@@ -113,8 +135,7 @@ fn cannot_be_done(facts: &Facts<'_>, Candidate { action, .. }: &Candidate) -> Op
 }
 
 fn did_not_help(facts: &Facts<'_>, Candidate { action, .. }: &Candidate) -> Option<String> {
-    (facts.was_tried(action.kind(), &action.service))
-        .then(|| "it was tried and did not help".into())
+    (facts.was_tried(action.kind(), &action.service)).then(|| "it has been tried already".into())
 }
 
 /// A change that only a person can take back explains the harm better than a guess does.
@@ -126,6 +147,13 @@ fn suspect_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
         .find_map(|known| known.failure.as_deref())?;
     let best = failure.suspects.first().filter(|best| !best.is_hinted)?;
     let (object, action) = (&best.change.object, &candidate.action);
+    let crashed_before = facts.scene.anomalies(&action.service).any(|a| {
+        matches!(a.symptom, Symptom::CrashLoop | Symptom::Restarts)
+            && best.change.at.since_ms(a.onset) > CLOCK_SKEW_MS_MAX
+    });
+    if crashed_before && best.repeated_by.is_none() {
+        return None;
+    }
     let is_better = match best.way_back {
         _ if failure.rival().is_some() => context.mitigations.tried.is_empty(),
         WayBack::Revert(_) | WayBack::OwnRemedy => false,
@@ -145,143 +173,37 @@ fn suspect_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
     })
 }
 
-/// Returns how long harm must last before an offer that no error supports.
-pub(crate) fn patience_for_guess_ms(one: &ServiceId, context: &DiagnosisContext) -> i64 {
-    let least_ms = match context.readings.get(one).and_then(|r| r.clues.as_ref()) {
-        Some(clues) if clues.callees_unknown => BLIND_PATIENCE_MS,
-        _ => GUESS_PATIENCE_MS,
-    };
-    window_for_reports_ms(least_ms, GUESS_PATIENCE_REPORTS, one, context)
+fn sibling_stands_out(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let origin = facts.place.origin.workload_name();
+    (facts.place.spared.as_ref() == Some(&candidate.action.service))
+        .then(|| format!("{origin}, which shares its Service, is the one that stands out"))
 }
 
-fn is_too_early(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let (scene, origin, one) = (facts.scene, &facts.place.origin, &candidate.action.service);
-
-    let is_partial = scene
-        .requests(origin)
-        .is_some_and(|r| !r.show_outage() && !r.show_waiting());
-    // The cluster's API shows such crashes, so no metric can add to that.
-    let ground = if facts.crashes_on_old_files(one) {
-        Ground::Measured
-    } else {
-        candidate.ground
+/// New pods need their dependencies to start, so replacing the old ones can turn a partial outage
+/// into a total one.
+fn dependency_failed_first(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, caller) = (facts.scene, &candidate.action.service);
+    // One bad image can stop a caller and its dependency together. Then each needs its rollback.
+    let own_fault = facts
+        .release(caller)
+        .filter(|release| release.came_with_harm && rollback::pods_fail(facts, candidate));
+    let latest = match own_fault {
+        Some(release) => release.at.plus_ms(-READINESS_LAG_MS),
+        None => facts.harm.since.plus_ms(facts.blur_ms + READINESS_LAG_MS),
     };
-    let least_ms = match ground {
-        Ground::Guess
-            if is_partial
-                && !facts.harm.is_only_delay
-                && candidate.action.kind() == Kind::RolloutRestart =>
-        {
-            PARTIAL_PATIENCE_MS
-        }
-        Ground::Guess if one == origin && facts.place.error.is_none() => {
-            patience_for_guess_ms(one, scene.context)
-        }
-        Ground::Guess | Ground::Runbook if facts.end_of(one) == End::Dependency => {
-            DEPENDENCY_PATIENCE_MS
-        }
-        Ground::Guess | Ground::Runbook => GUESS_PATIENCE_MS,
-        _ => PATIENCE_MS,
-    };
-    let reports = if ground == Ground::Guess {
-        GUESS_PATIENCE_REPORTS
-    } else {
-        1
-    };
-    let hangs_since = scene
-        .pods(one)
-        .and_then(|pods| pods.current.hangs_since)
-        .filter(|_| ground != Ground::Measured);
-    let harm_ms = (scene.context.now).since_ms(hangs_since.unwrap_or(facts.harm.since));
-    (harm_ms < least_ms.max(reports * scene.report_ms(origin))).then(|| {
-        format!(
-            "{} has been degraded for only {} s",
-            origin.workload_name(),
-            harm_ms.max(0) / 1000
-        )
-    })
-}
-
-fn may_have_ended(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let (scene, origin) = (facts.scene, &facts.place.origin);
-    let pods = scene.pods(&candidate.action.service);
-    let hangs = pods.is_some_and(|pods| pods.current.hangs_since.is_some());
-    if has_recovered(origin, scene.context) && !hangs && !facts.harm.is_work_undone {
-        return Some(format!(
-            "the latest requests to {} went well",
-            origin.workload_name()
-        ));
-    }
-    let error_stopped = || {
-        let error = facts.place.error.as_ref().filter(|e| e.is_repeated())?;
-        let (logs, seen) = (scene.clues(&error.witness)?.logs.as_ref()?, &error.pattern);
-        let pause_ms = logs.read_at.since_ms(seen.last_at);
-        let gap_ms = seen.last_at.since_ms(seen.first_at) / i64::from(seen.count);
-        (ERROR_PAUSE_MS.contains(&pause_ms) && (1..pause_ms / 10).contains(&gap_ms))
-            .then(|| format!("the error has not occurred for {} s", pause_ms / 1000))
-    };
-    symptoms_ended_reason(scene.incident, scene.context, facts.settings).or_else(error_stopped)
-}
-
-/// Returns when Picket or a person last changed or restarted the workload.
-fn last_action(facts: &Facts<'_>, one: &ServiceId) -> Option<Timestamp> {
-    use ChangeKind as C;
-    let (scene, readings) = (facts.scene, facts.scene.readings(one)?);
-    let changes = scene.context.changes.iter();
-    let own =
-        changes.filter(|c| c.service == *one && matches!(c.kind, C::Picket | C::PicketRollback));
-    let history = &readings.circumstances.history;
-    // A rollback reuses an old revision, so only its pods date it. Without one, it has just begun.
-    let rollout = if history.is_rolled_back() {
-        readings.pods.and_then(|pods| {
-            let has_begun = pods.is_rolling_out && pods.current.total == 0;
-            has_begun.then_some(scene.context.now).or(pods.newest_at)
+    let in_time = facts.harm.since.plus_ms(-OUTAGE_LEAD_MS_MAX)..=latest;
+    let failed_first = |callee: &ServiceId| {
+        scene.down_since(callee).is_some_and(|since| {
+            // Of two that call each other, one must get its step.
+            let waits_for_caller = scene.callees(callee).contains(caller)
+                && scene.down_since(caller).is_some_and(|own| own <= since);
+            in_time.contains(&since) && !waits_for_caller
         })
-    } else {
-        history.revisions.first().and_then(|newest| newest.created)
     };
-    own.map(|change| change.at).chain(rollout).max()
-}
-
-fn awaits_result(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let needed_ms = RESULT_MS + 2 * facts.scene.report_ms(&facts.place.origin);
-    let is_pending = |at: Timestamp| {
-        at.since_ms(facts.harm.since) > facts.blur_ms && facts.harm.seen_at.since_ms(at) < needed_ms
-    };
-    // A further step or a second bad release concerns the same workload, and its cause judges it.
-    let is_judged = is_catalogued(candidate) && candidate.action.kind() != Kind::RolloutRestart;
-    // Deleting a pod leaves no revision.
-    let came_back = |one: &ServiceId| {
-        let known = facts
-            .scene
-            .readings(one)
-            .filter(|_| candidate.action.kind() == Kind::RolloutRestart)?;
-        // A pod that only lost its readiness for a moment has not come back.
-        let started = known
-            .wiring
-            .as_ref()
-            .and_then(|wiring| wiring.running_since);
-        let started = started.max(known.pods.and_then(|pods| pods.newest_at));
-        let is_new = started.is_none_or(|at| facts.harm.since.since_ms(at) <= RESULT_MS);
-        known
-            .circumstances
-            .history
-            .revisions
-            .first()?
-            .ready_since
-            .filter(|_| is_new)
-    };
-    let tried = &facts.scene.context.mitigations.tried;
-    let acted = facts.parties().into_iter().find(|one| {
-        !(is_judged && *one == candidate.action.service)
-            && tried.iter().all(|action| action.service != *one)
-            && last_action(facts, one)
-                .max(came_back(one))
-                .is_some_and(is_pending)
-    })?;
+    let callee = scene.callees(caller).into_iter().find(failed_first)?;
     Some(format!(
-        "{} has just been changed, and the result is not in yet",
-        acted.workload_name()
+        "{}, which it calls, failed first and is still down",
+        callee.workload_name()
     ))
 }
 

@@ -1,53 +1,51 @@
 //! What speaks against a restart.
 
-use super::Objection::{Advice, Doubt, Veto, Wait};
-use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
+use super::Force::{Advice, Doubt, Veto};
+use super::{Candidate, Facts, Ground, Table, is_catalogued, lies_outside};
 use crate::circumstances::may_stop_all_pods;
 use crate::mitigation::facts::describe_trouble;
 use crate::mitigation::offer::erases_data;
-use crate::self_healing::reason_to_wait_for_load_to_fall;
 use crate::signs::DiagnosticSign::{OneNodeOnly, SpreadUnrelated};
 use crate::signs::{DiagnosticSignEvaluator, is_seen_waiting};
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Difference, ErrorKind, WAITING_MS};
 use picket_core::error_runbook::{End, Step};
 use picket_core::incident::ChangeKind;
+use picket_core::rules;
 use picket_core::store_state::StoreTrouble::{Full, Locked, OutOfConnections, ReadOnly};
 
 /// A release that is this near to the start of the harm may be that of an unknown caller.
 const NEARBY_RELEASE_MS: i64 = 120_000;
-/// Two reports of an exporter.
-const STILL_ANSWERING_MS: i64 = 60_000;
 const NEARLY_ALL: f64 = 0.9;
+/// With these, a web server in the pod says that the program behind it does not answer.
+const GATEWAY_STATUSES: [u16; 2] = [502, 504];
 
-pub(super) const RULES: &[Rule] = &[
-    (Advice, |f, c| unless_leaking(f, c, runbook_advises_against)),
-    (Veto, |f, c| unless_leaking(f, c, fresh_pods_fail_too)),
-    (Veto, |f, c| unless_leaking(f, c, lies_outside)),
-    (Veto, |f, c| unless_leaking(f, c, lies_at_other_end)),
-    (Veto, |f, c| unless_leaking(f, c, lies_around_it)),
-    (Veto, |f, c| unless_leaking(f, c, change_explains_it)),
-    (Veto, would_erase_data),
-    (Veto, nothing_points_to_it),
-    (Veto, would_do_more_harm),
-    (Wait, load_has_peaked),
-    (Wait, store_may_have_stopped),
-    (Wait, |f, c| unless_leaking(f, c, awaits_result)),
-    (Doubt, |f, c| unless_leaking(f, c, caller_may_be_at_fault)),
-    (Doubt, |f, c| unless_leaking(f, c, callee_may_be_at_fault)),
-    (Doubt, lacks_evidence),
+pub(super) const UNLESS_LEAKING: Table = &[
+    (Advice, rules![runbook_advises_against]),
+    (
+        Veto,
+        rules![
+            fresh_pods_fail_too,
+            lies_outside,
+            lies_at_other_end,
+            lies_around_it,
+            change_explains_it,
+            job_began_with_harm,
+            answers_with_errors,
+        ],
+    ),
+    (
+        Doubt,
+        rules![caller_may_be_at_fault, callee_may_be_at_fault],
+    ),
 ];
-
-/// A process that is seen to use up its memory is at fault, whatever happens around it.
-fn unless_leaking(
-    facts: &Facts<'_>,
-    candidate: &Candidate,
-    rule: fn(&Facts<'_>, &Candidate) -> Option<String>,
-) -> Option<String> {
-    let memory = [Symptom::MemoryHigh, Symptom::OomKilled];
-    let leaks = is_catalogued(candidate) && facts.scene.shows(&candidate.action.service, &memory);
-    rule(facts, candidate).filter(|_| !leaks)
-}
+pub(super) const ALWAYS: Table = &[
+    (
+        Veto,
+        rules![would_erase_data, nothing_points_to_it, would_do_more_harm],
+    ),
+    (Doubt, rules![lacks_evidence]),
+];
 
 fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let one = &candidate.action.service;
@@ -169,19 +167,12 @@ fn lies_around_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
 }
 
 fn change_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let (one, is_guess) = (&candidate.action.service, candidate.ground == Ground::Guess);
+    let one = &candidate.action.service;
     if let Some(released) = facts.released_party(None) {
         return Some(format!(
             "the trouble began with a release of {}",
             released.workload_name()
         ));
-    }
-    let has_sessions = facts.troubled_by(&[Locked, OutOfConnections]).is_some()
-        || facts.end_of(one) == End::OtherClient;
-    if let Some(job) = facts.job()
-        && (is_guess || (has_sessions && job.ended_at.is_none()))
-    {
-        return Some(format!("the trouble began with Job {:.80}", job.name));
     }
     let is_loaded = facts.demand(one).is_some() && facts.scene.shows(one, &[Symptom::TrafficHigh]);
     if candidate.ground == Ground::Probe && facts.scene.is_short_of_cpu(one) {
@@ -189,6 +180,37 @@ fn change_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
     }
     (is_loaded && candidate.ground != Ground::Measured)
         .then(|| "it gets more load than usual, which fewer pods would have to carry".to_owned())
+}
+
+/// A restart ends neither a Job nor what it has done.
+fn job_began_with_harm(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let job = facts.job()?;
+    let has_sessions = facts.troubled_by(&[Locked, OutOfConnections]).is_some()
+        || facts.end_of(&candidate.action.service) == End::OtherClient;
+    let is_weak = matches!(candidate.ground, Ground::Guess | Ground::Probe);
+    (is_weak || (has_sessions && job.ended_at.is_none()))
+        .then(|| format!("the trouble began with Job {:.80}", job.name))
+}
+
+/// A program that refuses its requests at once is not stuck. Only its error can speak for a restart.
+fn answers_with_errors(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    if !matches!(candidate.ground, Ground::Guess | Ground::Probe) || facts.crashes_on_old_files(one)
+    {
+        return None;
+    }
+    let api = scene.readings(one)?.api.as_deref();
+    if let Some(status) = api.and_then(|api| api.pods.as_ref()?.probe_status) {
+        return (!GATEWAY_STATUSES.contains(&status))
+            .then(|| format!("it does not hang, but answers its probe with status {status}"));
+    }
+    let fails_at_once = scene
+        .requests(one)
+        .is_some_and(|recent| !recent.has_few_failures() && !recent.show_waiting());
+    let mut steps = facts.runbook().into_iter().flat_map(|known| &known.helps);
+    let is_recommended = steps.any(|step| *step == (Step::Restart, facts.end_of(one)));
+    (candidate.ground == Ground::Guess && fails_at_once && !is_recommended)
+        .then(|| "it answers at once, and shows no error that a restart would end".to_owned())
 }
 
 /// If the store does not answer, Picket offers the restart and warns of the loss.
@@ -208,31 +230,6 @@ fn would_do_more_harm(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
     let is_costly = scene.is_stateful(one) || may_stop_all_pods(&candidate.action, scene.context);
     (candidate.ground == Ground::Guess && still_serves && !scene.is_down(one) && is_costly)
         .then(|| "it still answers, and would be down during the restart".to_owned())
-}
-
-/// A short peak of load slows a service before enough reports confirm it.
-fn load_has_peaked(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    reason_to_wait_for_load_to_fall(facts.wait_inputs(false))
-        .filter(|_| candidate.ground == Ground::Guess && facts.harm.is_only_delay)
-}
-
-/// The exporter's last answer may be from just before its store began to hang.
-fn store_may_have_stopped(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let dependency = facts.place.dependency.as_ref()?;
-    let answered_at = facts.scene.clues(dependency)?.store.as_ref()?.answered_at?;
-    // On a busy node, single calls time out long before the hang.
-    let failures = facts.scene.anomalies(&facts.place.origin);
-    let failures = failures.filter(|a| a.added_delay_ms().is_none() && a.is_noticeable());
-    let since = failures.map(|a| a.onset).fold(facts.harm.since, Ord::max);
-    (candidate.ground == Ground::Guess
-        && candidate.action.service != *dependency
-        && answered_at.since_ms(since) < STILL_ANSWERING_MS)
-        .then(|| {
-            format!(
-                "it is not yet clear whether {} still answers",
-                dependency.workload_name()
-            )
-        })
 }
 
 fn nothing_points_to_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {

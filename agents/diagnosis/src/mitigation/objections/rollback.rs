@@ -1,37 +1,45 @@
 //! What speaks against a rollback.
 
-use super::Objection::{Advice, Doubt, Veto, Wait};
-use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
+use super::Force::{Advice, Doubt, Veto};
+use super::{Candidate, Facts, Ground, Table, is_catalogued, lies_outside};
 use crate::mitigation::facts::describe_trouble;
 use crate::self_healing::{
-    WaitInputs, error_and_latency_flags, has_lasting_severe_harm,
-    impact_shares_and_recovery_thresholds, reason_to_wait_for_recent_rollout,
-    reason_to_wait_for_recovery,
+    error_and_latency_flags, has_lasting_severe_harm, impact_shares_and_recovery_thresholds,
 };
 use picket_core::anomaly::Symptom;
 use picket_core::error_runbook::{End, Step};
-use picket_core::incident::Incident;
+use picket_core::ids::ServiceId;
+use picket_core::kept_data::damage;
+use picket_core::revisions::RollbackRisk;
+use picket_core::rules;
 
 /// The first requests of new pods take a moment.
 const SERVED_WELL_MS: i64 = 60_000;
 
-pub(super) const RULES: &[Rule] = &[
-    (Advice, runbook_advises_against),
-    (Veto, something_else_happened),
-    (Veto, trend_is_unknown),
-    (Veto, would_undo_a_repair),
-    (Wait, |f, c| {
-        awaits_result(f, c).filter(|_| !pods_fail(f, c))
-    }),
-    (Wait, may_settle),
-    (Doubt, other_end_may_be_at_fault),
-    (Doubt, |f, c| {
-        served_well(f, c).then(|| "the release served well at first".to_owned())
-    }),
+pub(super) const CLEAR_THE_RELEASE: Table = &[
+    (Advice, rules![runbook_advises_against]),
+    (
+        Veto,
+        rules![something_else_happened, store_may_have_changed],
+    ),
+];
+pub(super) const RULES: Table = &[
+    (
+        Veto,
+        rules![trend_is_unknown, would_undo_a_repair, data_is_migrated],
+    ),
+    (
+        Doubt,
+        rules![other_end_may_be_at_fault, served_well_at_first],
+    ),
 ];
 
+fn served_well_at_first(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    served_well(facts, candidate).then(|| "the release served well at first".to_owned())
+}
+
 /// Returns true if the pods crash, or have never been ready.
-fn pods_fail(facts: &Facts<'_>, candidate: &Candidate) -> bool {
+pub(super) fn pods_fail(facts: &Facts<'_>, candidate: &Candidate) -> bool {
     let (scene, one) = (facts.scene, &candidate.action.service);
     let history = scene
         .readings(one)
@@ -142,7 +150,23 @@ fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
     Some(format!("the release served well at first, and {why}"))
 }
 
-fn is_severe(facts: &Facts<'_>) -> bool {
+/// A revoked right or a changed table looks the same as a release that fails late. Only the error,
+/// or a measurement of the calls, can tell them apart.
+fn store_may_have_changed(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    if !served_well(facts, candidate) || pods_fail(facts, candidate) || facts.kind().is_some() {
+        return None;
+    }
+    let is_unseen =
+        |callee: &ServiceId| scene.is_stateful(callee) && scene.calls(one, callee).is_none();
+    let store = scene.callees(one).into_iter().find(is_unseen)?;
+    Some(format!(
+        "the release served well at first, and nothing shows how its calls to {} do",
+        store.workload_name()
+    ))
+}
+
+pub(super) fn is_severe(facts: &Facts<'_>) -> bool {
     let (incident, context) = (facts.scene.incident, facts.scene.context);
     let mut sufferers = facts.harm.sufferers.iter();
     facts.harm.is_work_undone
@@ -160,6 +184,28 @@ fn trend_is_unknown(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> 
         .then(|| "no metric shows whether it is recovering".to_owned())
 }
 
+/// The old image may refuse the new schema, and then nothing would serve. If nothing serves now,
+/// there is nothing to lose, and the offer only warns.
+fn data_is_migrated(facts: &Facts<'_>, Candidate { action, .. }: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &action.service);
+    damage(action, scene.context.facts.as_ref()?.services.get(one)?)?;
+    let risks = RollbackRisk::find_for_action(action, scene.readings(one));
+    let job = risks.into_iter().find_map(|risk| match risk {
+        RollbackRisk::Job { name } => Some(name),
+        _ => None,
+    })?;
+    let new_pods_serve = scene.pods(one)?.current.ready > 0
+        && scene
+            .requests(one)
+            .is_some_and(|recent| !recent.show_outage());
+    new_pods_serve.then(|| {
+        format!(
+            "it still serves most requests, and the old image may not start after the migration \
+             of Job {job:.80}"
+        )
+    })
+}
+
 fn would_undo_a_repair(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let one = &candidate.action.service;
     let writer = facts
@@ -172,22 +218,6 @@ fn would_undo_a_repair(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
     let was_restarted = facts.was_tried(super::Kind::RolloutRestart, one);
     (writer == Some("picket") && !was_restarted && !is_catalogued(candidate))
         .then(|| "its last change is Picket's own".to_owned())
-}
-
-fn may_settle(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    if is_catalogued(candidate) {
-        return None;
-    }
-    let incident = &Incident {
-        services: vec![candidate.action.service.clone()],
-        ..facts.scene.incident.clone()
-    };
-    let inputs = WaitInputs {
-        incident,
-        ..facts.wait_inputs(false)
-    };
-    let is_young = reason_to_wait_for_recent_rollout(inputs).filter(|_| !is_severe(facts));
-    is_young.or_else(|| reason_to_wait_for_recovery(inputs))
 }
 
 fn other_end_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {

@@ -6,6 +6,7 @@ use super::file::Case;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
 use picket_core::coordination::LedgerEntry;
+use picket_core::decided::Decided;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
@@ -54,6 +55,7 @@ pub struct Statement {
     pub blames: Vec<Blame>,
     pub decision: Option<String>,
     pub assessment: Option<Assessment>,
+    pub decided: Vec<Decided>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -178,6 +180,7 @@ impl Conduct {
             blames: Blame::all_of(record, &words.text()),
             decision: record.decision.clone(),
             assessment: assessment.cloned(),
+            decided: record.decided().cloned().collect(),
         });
     }
 
