@@ -189,7 +189,21 @@ impl WatchedAction {
                 format!("the symptoms are gone, but a change of {object} may have ended them");
             return Some(Outcome::Inconclusive { why });
         }
-        self.doubt_slow_start().filter(|_| all.has_broken_pods)
+        self.doubt_failed_start(effective_at)
+            .or_else(|| self.doubt_slow_start().filter(|_| all.has_broken_pods))
+    }
+
+    /// Restarted pods that fail, and keep the rollout from ending for minutes, have met the fault too.
+    fn doubt_failed_start(&self, effective_at: Timestamp) -> Option<Outcome> {
+        let is_restart = self.kind == RemediationKind::RolloutRestart && self.revert.is_none();
+        let crashed_at = self.after.last()?.pods?.1.current.crashed_at?;
+        let rollout_ms = effective_at.since_ms(self.applied_at);
+        let why = format!(
+            "a new pod failed too, and all were ready only after {} s, so something else ended the fault",
+            rollout_ms / 1000
+        );
+        (is_restart && crashed_at > self.applied_at && rollout_ms >= RECOVERY_MS_MAX)
+            .then_some(Outcome::NoEffect { why })
     }
 
     /// New pods that stay unready far longer than usual have met the fault too.

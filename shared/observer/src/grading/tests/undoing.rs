@@ -250,3 +250,32 @@ fn return_of_a_dependency_is_not_the_actions_success() {
         assert_eq!(grade.as_str(), expected, "{grade:?}");
     }
 }
+
+#[test]
+fn restart_whose_pod_fails_for_minutes_has_not_ended_the_fault() {
+    for (ready_s, crashes, expected) in [
+        (225, true, "no_effect"),
+        (225, false, "recovered"),
+        (40, true, "recovered"),
+    ] {
+        let watch = WatchedAction {
+            kind: RemediationKind::RolloutRestart,
+            sufferers: Some(Sufferers {
+                has_target: true,
+                ..Sufferers::default()
+            }),
+            ..rollback(Symptom::ErrorRateHigh, failing(0))
+        };
+        let grade = first_grade(watch, |at_s| {
+            let is_ready = at_s >= ready_s;
+            let mut now = pods(u32::from(is_ready));
+            now.current.crashed_at = crashes.then_some(Timestamp(5_000));
+            if !is_ready {
+                now.is_rolling_out = true;
+                now.old = pods(1).current;
+            }
+            sample(report(at_s, at_s, if is_ready { 0.0 } else { 0.85 }), now)
+        });
+        assert_eq!(grade.as_str(), expected, "{grade:?}");
+    }
+}
