@@ -325,11 +325,17 @@ fn it_logs_errors(call: Call<'_>) -> bool {
     call.errors.repeat_in(call.callee)
 }
 
-/// A crash names its cause, so that a Job ran at the time is not enough.
+/// A crash names its cause, and a Job that comes with a release points to that release.
 fn job_uses_it(call: Call<'_>) -> bool {
+    let known = call.scene.readings(call.caller);
+    let released_at = known.and_then(|known| known.circumstances.history.latest_release()?.created);
+    let is_of_release = |job: &ClientJob| {
+        released_at.is_some_and(|at| at.since_ms(job.started_at).abs() <= JOB_SKEW_MS)
+    };
+    let job = recent_job(call.callee, call.harm.since, call.scene);
     call.is_unmeasured()
         && !call.scene.crashes(call.caller)
-        && recent_job(call.callee, call.harm.since, call.scene).is_some()
+        && job.is_some_and(|job| !is_of_release(&job))
 }
 
 /// Returns the next workload on the way to the fault.
