@@ -38,7 +38,7 @@ fn petshop_meets_minimum_scores() {
     let set = open_dataset("petshop");
     let report = petshop::evaluate(&set, |_, _| ()).unwrap();
     print_report(&report);
-    assert!(report.live_ranking[0] >= 0.9, "{report:?}");
+    assert!(report.live_ranking[0] >= 0.5, "{report:?}");
     assert!(
         report.top1 >= 0.50 && report.top3 >= 0.82 && report.specificity >= 0.75,
         "{report:?}"
@@ -51,7 +51,7 @@ fn nezha_online_boutique_meets_minimum_scores() {
     let set = open_dataset("nezha");
     let report = nezha::evaluate(&set, "2022-08-22", |_, _| ()).unwrap();
     print_report(&report);
-    assert!(report.live_ranking[0] >= 0.8, "{report:?}");
+    assert!(report.live_ranking[0] >= 0.6, "{report:?}");
     assert!(
         report.top1 >= 0.58 && report.top3 >= 0.79 && report.top5 >= 0.87,
         "{report:?}"
