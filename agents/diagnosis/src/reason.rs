@@ -103,16 +103,7 @@ pub fn score_all_causes(
         .collect();
     let mut weighed = Vec::new();
     let mut reach = BTreeMap::new();
-    let accused = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
-    let services = [&incident.service]
-        .into_iter()
-        .chain(accused)
-        .chain(&incident.services);
-    let mut seen = BTreeSet::new();
-    for service in services
-        .filter(|service| seen.insert(*service))
-        .take(EXAMINED_SERVICES_MAX)
-    {
+    for service in suspected_services(incident).take(EXAMINED_SERVICES_MAX) {
         let observer = DiagnosticSignEvaluator::new(service, incident, context);
         let mut answers: BTreeMap<DiagnosticSign, Observation> = BTreeMap::new();
         let near = ServiceNeighbourhood {
@@ -145,6 +136,17 @@ pub fn score_all_causes(
             .then_with(|| (a.cause, &a.service).cmp(&(b.cause, &b.service)))
     });
     weighed
+}
+
+/// Returns each service once: the root, the callees whose calls fail, and then the other members.
+pub(crate) fn suspected_services(incident: &Incident) -> impl Iterator<Item = &ServiceId> {
+    let accused = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
+    let services = [&incident.service]
+        .into_iter()
+        .chain(accused)
+        .chain(&incident.services);
+    let mut seen = BTreeSet::new();
+    services.filter(move |service| seen.insert(*service))
 }
 
 struct ServiceNeighbourhood {

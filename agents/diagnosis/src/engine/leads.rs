@@ -7,7 +7,7 @@ use super::report::assign_evidence_ids;
 use crate::catalogue::{CauseProfile, Lead};
 use crate::circumstances::may_stop_all_pods;
 use crate::mitigation::{Force, patience_for_guess_ms};
-use crate::reason::ScoredCause;
+use crate::reason::{ScoredCause, suspected_services};
 use crate::remedy::{choose_remedy, remedy_for_lead};
 use crate::self_healing::{has_recovered, self_healing_reason};
 use crate::signs::DiagnosticSignEvaluator;
@@ -59,19 +59,10 @@ impl Inquiry<'_> {
     /// Returns the first lead that `accepts` lets pass, and puts its cause first in `weighed`.
     pub(super) fn find_lead(&mut self, accepts: fn(&Lead) -> bool) -> Option<Lead> {
         let (incident, context) = (self.incident, self.context);
-        let accused = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
-        let services = [&incident.service]
-            .into_iter()
-            .chain(accused)
-            .chain(&incident.services);
-        let mut seen = BTreeSet::new();
         let mut profiles: Vec<_> = self.engine.catalogue.profiles().collect();
         profiles.retain(|profile| !profile.leads.is_empty());
         profiles.sort_by_key(|profile| !profile.has_cheap_remedy);
-        for service in services
-            .filter(|service| seen.insert(*service))
-            .take(SERVICES_MAX)
-        {
+        for service in suspected_services(incident).take(SERVICES_MAX) {
             let signs = DiagnosticSignEvaluator::new(service, incident, context);
             for profile in &profiles {
                 let lead = profile.leads.iter().find_map(|lead| lead(&signs));

@@ -21,9 +21,9 @@ use picket_core::time::Timestamp;
 use picket_core::wiring::ClientJob;
 
 /// Different clocks date a change and the harm.
-const SKEW_MS: i64 = 10_000;
+pub(super) const SKEW_MS: i64 = 10_000;
 /// Harm comes with a release if it begins within this time after the new pods are ready.
-const FIRST_REQUESTS_MS: i64 = 30_000;
+pub(super) const FIRST_REQUESTS_MS: i64 = 30_000;
 const ROLLOUT_MS_MAX: i64 = 5 * 60_000;
 /// A release stays a suspect for this long.
 const LATE_FAILURE_MS: i64 = 30 * 60_000;

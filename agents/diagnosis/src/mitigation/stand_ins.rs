@@ -2,16 +2,13 @@
 //! the backlog at a broker. These rules find the one at fault by its pods and its changes.
 
 use super::errors::Errors;
+use super::facts::{FIRST_REQUESTS_MS, SKEW_MS};
 use super::harm::Harm;
 use super::scene::Scene;
 use picket_core::harm::BACKLOG_GROWING;
 use picket_core::ids::ServiceId;
 use picket_core::incident::ChangeKind;
 
-/// Harm comes with a release if it begins within this time after the new pods are ready.
-const FIRST_REQUESTS_MS: i64 = 30_000;
-/// Different clocks date a change and the harm.
-const SKEW_MS: i64 = 10_000;
 /// If this share of a Service's requests fails, all of its workloads fail.
 const ALL_FAIL_SHARE: f64 = 0.9;
 
