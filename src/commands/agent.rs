@@ -22,8 +22,7 @@ pub enum AgentCommand {
     /// Register an agent, or replace its manifest.
     ///
     /// A new agent starts in the Observe phase. A manifest with a new remedy or a more urgent
-    /// priority class returns its agent there. Upgrade all of Picket's components first: earlier
-    /// releases cannot read the names of other agents and causes.
+    /// priority class returns its agent there.
     Register {
         /// The agent's manifest in YAML or JSON.
         manifest: PathBuf,

@@ -2,7 +2,7 @@
 //! it.
 
 use super::policy::{print_view, submit_policy};
-use super::policy_matches::{known_workloads, warn_of_exact_comparison};
+use super::policy_matches::known_workloads;
 use super::{print_json, refusal_error, submit_with_client, table, user_client};
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
@@ -23,13 +23,13 @@ use serde::Serialize;
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct SelectorOptions {
     /// Only these clusters: names or patterns such as `prod-*`, separated by commas.
-    #[arg(long, alias = "clusters", value_delimiter = ',', value_parser = parse_place)]
+    #[arg(long, value_delimiter = ',', value_parser = parse_place)]
     cluster: Vec<String>,
     /// Only these namespaces: names or patterns such as `pay-*`, separated by commas.
-    #[arg(long, alias = "namespaces", value_delimiter = ',', value_parser = parse_place)]
+    #[arg(long, value_delimiter = ',', value_parser = parse_place)]
     namespace: Vec<String>,
     /// Only these workloads: names or patterns such as `db` or `StatefulSet/*`, separated by commas.
-    #[arg(long, alias = "workloads", value_delimiter = ',', value_parser = parse_workload)]
+    #[arg(long, value_delimiter = ',', value_parser = parse_workload)]
     workload: Vec<String>,
 }
 
@@ -177,9 +177,6 @@ impl Caller {
 
     /// Also prints the warnings about it.
     fn show<'a>(&self, one: &'a Restriction, known: Option<&[ServiceId]>) -> Shown<'a> {
-        if !self.view.knows_selectors {
-            warn_of_exact_comparison(&one.rule.place());
-        }
         let matches = known.map(|known| one.matched(known));
         for warning in matches.iter().flat_map(|found| &found.warnings) {
             eprintln!("warning: {}", on_one_line(warning));
@@ -198,21 +195,11 @@ impl Caller {
     /// Adds a freeze or cap beside the policy.
     async fn restrict(&self, rule: RestrictionRule) -> anyhow::Result<Restriction> {
         self.require_operator()?;
-        self.require_selectors("`picket policy cap`, and the freezes of teams,")?;
         let added = Restriction::new(&self.access, rule.clone(), self.now)
             .map_err(|violation| refusal_error(&[violation]))?;
         let rule = Box::new(rule);
         submit_with_client(&self.client, Command::Restrict { rule }).await?;
         Ok(added)
-    }
-
-    /// A node of an earlier release would answer only that it cannot parse the command.
-    fn require_selectors(&self, what: &str) -> anyhow::Result<()> {
-        ensure!(
-            self.view.knows_selectors,
-            "nothing was frozen or capped: {what} work once all coordinator nodes are upgraded"
-        );
-        Ok(())
     }
 
     async fn print_added(&self, added: &Restriction, done: &str, json: bool) -> anyhow::Result<()> {
@@ -242,7 +229,7 @@ fn on_one_line(text: &impl ToString) -> String {
     text.to_string().replace(char::is_control, " ")
 }
 
-/// Takes a single exact name out of a list. Earlier releases can read a policy without lists.
+/// Takes a single exact name out of a list. A policy without lists can be saved with `set_policy`.
 fn take_exact_name(names: &mut Vec<String>) -> Option<String> {
     let is_exact = matches!(names.as_slice(), [only] if !only.contains('*'));
     if is_exact { names.pop() } else { None }
@@ -270,9 +257,6 @@ pub(super) async fn freeze(wiring: &Wiring, options: &FreezeOptions) -> anyhow::
     };
     let rule = RestrictionRule::Freeze(freeze.clone());
     let added = if caller.operates_mesh(options.agent) {
-        if !freeze.selector.is_everything() {
-            caller.require_selectors("patterns, lists and --workload")?;
-        }
         caller.view.policy.freezes.push(freeze);
         let mut listed = caller.view.freezes_and_caps(now).into_iter();
         let added = listed.find(|one| one.rule == rule);

@@ -12,7 +12,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ports::{Coordinator as _, PortError};
+use picket_core::ports::Coordinator as _;
 use picket_core::steering::{IncidentRef, Mute, Notes, Remark, SteeringStep};
 use picket_core::words::describe_state;
 use picket_core::words::{PagingWords, Undelivered};
@@ -33,7 +33,6 @@ pub struct IncidentOptions {
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum SteeringCommand {
     /// Tell the others that you take care of an incident. This holds back no page and no repair.
-    #[command(alias = "acknowledge")]
     Ack(IncidentOptions),
     /// Add a note to an incident, also after it has ended.
     Note {
@@ -44,7 +43,6 @@ pub enum SteeringCommand {
         text: Vec<String>,
     },
     /// Lift an incident's denials, and ask its agent for a new proposal.
-    #[command(alias = "propose-again")]
     AskAgain(IncidentOptions),
 }
 
@@ -119,18 +117,7 @@ pub(super) async fn submit(
     client: &CoordinatorClient,
     step: SteeringStep,
 ) -> anyhow::Result<Answer> {
-    let answer = submit_with_client(client, step.into()).await;
-    // An earlier release answers only that it cannot parse the command.
-    if let Err(error) = &answer
-        && matches!(
-            error.downcast_ref::<PortError>(),
-            Some(PortError::Refused { .. })
-        )
-        && matches!(client.notes().await, Err(PortError::NotFound { .. }))
-    {
-        bail!("the coordinator runs an earlier release; this works once it is upgraded");
-    }
-    answer
+    submit_with_client(client, step.into()).await
 }
 
 /// Incidents must stay readable while the coordinator is down.

@@ -45,12 +45,6 @@ impl<C: Coordinator> Candidate<C> {
         }
     }
 
-    /// Returns the token of the last lease. It changes if the lease was lost and won again.
-    #[must_use]
-    pub const fn token(&self) -> Option<FencingToken> {
-        self.token
-    }
-
     /// Renews the lease, or takes it if it is free.
     ///
     /// # Errors

@@ -1,33 +1,28 @@
-//! Runs the store and chat inside the dashboard's process, unless they have processes of their own.
+//! What the dashboard's process does besides serving pages.
 
-use super::notifier::chat::{self, ChatService};
 use super::{site_phase, store};
 use crate::setup::side_files;
 use crate::setup::wiring::Wiring;
-use anyhow::Context as _;
-use picket_chatops::approver::ClientsByPerson;
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::config::SeparableRole;
 use picket_core::ids::Principal;
-use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::HealthReporter;
 use picket_nats::JetStreamBus;
 use picket_store::StoreLocation;
 use std::path::Path;
 
-/// The roles that the dashboard runs in addition to its pages.
+/// The store, unless it has a process of its own.
 pub struct EmbeddedRoles {
     store: Option<(StoreLocation, TlsIdentity)>,
-    chat: Option<ChatService>,
 }
 
 impl EmbeddedRoles {
-    /// Reads their settings, and opens the chat channels.
+    /// Reads the settings.
     ///
     /// # Errors
-    /// Returns an error if a setting is wrong, a secret cannot be read, or a person who may approve
-    /// in chat has no certificate here.
-    pub async fn start(wiring: &Wiring) -> anyhow::Result<Self> {
+    /// Returns an error if a setting is wrong, or a secret cannot be read.
+    pub fn start(wiring: &Wiring) -> anyhow::Result<Self> {
+        side_files::require_notifier(&wiring.config)?;
         if wiring.config.sign_in.is_on() {
             warn_of_foreign_keys(wiring.pki_dir());
             tokio::spawn(site_phase::warn_of_missing_limit(
@@ -42,69 +37,25 @@ impl EmbeddedRoles {
             let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Dashboard)?;
             Some((place, identity))
         };
-        let chat = open_chat(wiring).await?;
-        Ok(Self { store, chat })
+        Ok(Self { store })
     }
 
-    /// Runs them until the process should exit. Returns at once if there are none.
+    /// Runs the store until the process should exit. Returns at once if there is none.
     ///
     /// # Errors
-    /// Returns an error if a chat channel fails permanently.
+    /// Returns an error if the dashboard's certificate cannot be read.
     pub async fn run(
         self,
         wiring: &Wiring,
         bus: JetStreamBus,
-        health: ComponentHealthProvider,
         reporter: &dyn HealthReporter,
     ) -> anyhow::Result<()> {
-        let own = Principal::Dashboard;
-        let ledger = wiring.coordinator_client(&own)?;
-        let Self { store, chat } = self;
-        let chat = chat
-            .map(|chat| chat::connect_to_bus(wiring, &own, chat, health, bus.clone()))
-            .transpose()?;
-        let record = async {
-            if let Some((place, identity)) = store {
-                store::run(wiring, place, identity, &bus, &ledger, &(), reporter).await;
-            }
-        };
-        let send = async {
-            match chat {
-                Some(chat) => chat.run(ledger.clone(), super::shutdown_signal()).await,
-                None => Ok(()),
-            }
-        };
-        let ((), sent) = tokio::join!(record, send);
-        Ok(sent?)
+        if let Some((place, identity)) = self.store {
+            let ledger = wiring.coordinator_client(&Principal::Dashboard)?;
+            store::run(wiring, place, identity, &bus, &ledger, &(), reporter).await;
+        }
+        Ok(())
     }
-}
-
-async fn open_chat(wiring: &Wiring) -> anyhow::Result<Option<ChatService>> {
-    if wiring.config.runs_separately(SeparableRole::Notifier) {
-        return Ok(None);
-    }
-    let settings = side_files::read_chat_settings(&wiring.config)?;
-    if settings.is_off() {
-        return Ok(None);
-    }
-    let mut clients = Vec::new();
-    for person in settings.slack.people_directory().approvers() {
-        let client = wiring
-            .coordinator_client(&Principal::Human(person.to_string()))
-            .context(
-                "chatops: every chat approver needs a certificate on this machine, unless \
-                 `picket notifier` runs chat (docs/guides/chatops.md)",
-            )?;
-        clients.push((person.to_string(), client));
-    }
-    tracing::warn!(
-        approver_keys = clients.len(),
-        "chat inside the dashboard is deprecated: it needs the key of every chat approver, and \
-         stops with the dashboard; add `notifier` to mesh.separate_roles and run `picket notifier` \
-         (docs/guides/chatops.md)"
-    );
-    let approvers = ClientsByPerson::new(clients);
-    Ok(Some(chat::open(wiring, &settings, approvers).await?))
 }
 
 fn warn_of_foreign_keys(pki_dir: &Path) {

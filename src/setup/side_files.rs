@@ -7,7 +7,7 @@ use crate::setup::variables::UnsetVariable;
 use anyhow::bail;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_clouds::CloudSettings;
-use picket_core::config::{Cluster, Config, GitOps};
+use picket_core::config::{Cluster, Config, GitOps, SeparableRole};
 use picket_core::secret::Secret;
 use picket_gitops::{GitOpsSettings, Route};
 use std::path::Path;
@@ -88,6 +88,20 @@ pub fn read_cloud_settings(
         );
     }
     Ok(Some(settings))
+}
+
+/// Keeps a mesh from going quiet because it has channels and no process that runs them.
+///
+/// # Errors
+/// Returns the step that such a configuration needs.
+pub fn require_notifier(config: &Config) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        config.runs_separately(SeparableRole::Notifier) || read_chat_settings(config)?.is_off(),
+        "orchestration.chatops has a channel, which only the notifier runs: add `notifier` to \
+         mesh.separate_roles, run `picket role grant approver chat`, and start `picket notifier` \
+         (docs/guides/chatops.md)"
+    );
+    Ok(())
 }
 
 /// Returns the channels for chat and paging. Without configuration, all of them are off.

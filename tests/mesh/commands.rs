@@ -1,6 +1,6 @@
 //! Tests the command line as a user types it.
 
-use crate::run::{free_port, picket};
+use crate::run::{assert_fails, free_port, picket, run_successfully};
 use picket_core::config::Config;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -73,6 +73,20 @@ orchestration: {{ chatops: {{ channels_file: channels.yaml }} }}
         }
         assert!(!printed.contains("IN_A_COMMENT"), "{printed}");
     }
+}
+
+#[test]
+fn dashboard_does_not_start_if_no_notifier_runs_the_channels() {
+    let folder = tempfile::tempdir().unwrap();
+    let init = ["pki", "init", "pki", "--clusters", "east"];
+    run_successfully(picket().current_dir(&folder).args(init));
+    let config = "orchestration: { chatops: { slack_webhook: 'http://127.0.0.1:9/hook' } }";
+    std::fs::write(folder.path().join("picket.yaml"), config).unwrap();
+    let dashboard = ["--config", "picket.yaml", "dashboard"];
+    assert_fails(
+        picket().current_dir(&folder).args(dashboard),
+        "add `notifier` to mesh.separate_roles",
+    );
 }
 
 #[test]
@@ -328,7 +342,7 @@ fn freeze_refuses_values_that_can_match_no_name() {
     }
     for (option, name) in [
         ("--namespace", "Shop, pay-*"),
-        ("--workloads", "StatefulSet/db"),
+        ("--workload", "StatefulSet/db"),
         ("--cluster", "admin@gke_eu.1"),
     ] {
         let said = stderr_text(&freeze(option, name));

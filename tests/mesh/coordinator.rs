@@ -488,14 +488,7 @@ fn registers_an_agent_and_refuses_misspelt_ones() {
         let error = error_of(&config, args);
         assert!(error.contains("unknown agent `cahce`"), "{error}");
     }
-    let verdict = [
-        "incident",
-        "adjudicate",
-        "i",
-        "--incorrect",
-        "--cause",
-        "stael",
-    ];
+    let verdict = ["incident", "judge", "i", "--incorrect", "--cause", "stael"];
     let error = error_of(&config, &verdict);
     assert!(error.contains("unknown cause `stael`"), "{error}");
     assert!(error.contains("requests_too_low, stale"), "{error}");

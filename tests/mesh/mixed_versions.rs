@@ -4,13 +4,13 @@ use crate::run::free_port;
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_coordinator_simulation::actors::fleet;
+use picket_core::approval::ApprovalReason;
 use picket_core::coordination::{Answer, Command as Ask, LedgerEntry};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::manifest::{AgentManifest, PriorityClass};
 use picket_core::membership::MemberChange;
 use picket_core::phase::Phase;
-use picket_core::ports::{Coordinator as _, PortError, PortResult};
+use picket_core::ports::{Coordinator as _, PortResult};
 use picket_core::scope::{FencingToken, Scope};
 use picket_test_kit::eventually;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-/// Environment variable with the path of the previous release's program.
+/// Environment variable with the path of the program of 0.1.0, which is the commit `4e01707e`.
 const OLD_BINARY_VARIABLE: &str = "PICKET_OLD_BINARY";
 const NODE_IDS: [u64; 3] = [1, 2, 3];
 
@@ -129,9 +129,8 @@ impl NodeGroup {
         .await
     }
 
-    /// Sends the requests of an observer, an agent and a user to the current leader. Returns true
-    /// if the group accepts changes to the facts, which the first release does not know.
-    async fn send_requests(&mut self, turn: usize) -> bool {
+    /// Sends the requests of an observer, an agent and a user to the current leader.
+    async fn send_requests(&mut self, turn: usize) {
         let (observer, agent) = (
             Principal::Observer(fleet::cluster_name()),
             Principal::Agent(AgentKind::Sre),
@@ -174,18 +173,8 @@ impl NodeGroup {
             since: 1,
             gone: BTreeSet::new(),
         };
-        let client = self.client(&observer, &NODE_IDS);
-        let takes_changes = eventually("an answer to changes", async || {
-            match client
-                .submit(format!("changes-{turn}").into(), changes.clone())
-                .await
-            {
-                Ok(answer) => Some(answer == Answer::Done),
-                Err(PortError::Refused { .. }) => Some(false),
-                Err(_) => None,
-            }
-        })
-        .await;
+        let id = format!("changes-{turn}");
+        assert_eq!(self.submit(&observer, &id, changes).await, Answer::Done);
         let proposal = Box::new(fleet::build_proposal(
             AgentKind::Sre,
             fleet::nth_service(turn),
@@ -224,24 +213,22 @@ impl NodeGroup {
             }
             other => panic!("{other:?}"),
         }
-        takes_changes
     }
 
-    /// Returns true if the group registers an agent, which no earlier release can.
-    async fn registers_agent(&self) -> bool {
-        let person = self.client(&user_principal(), &NODE_IDS);
-        let manifest = AgentManifest::new(AgentKind::named("cache"), PriorityClass::Savings);
-        eventually("an answer to a registration", async || {
-            match person
-                .register_agent("cache".into(), manifest.clone())
-                .await
-            {
-                Ok(answer) => Some(answer == Answer::Done),
-                Err(PortError::Refused { .. }) => Some(false),
-                Err(_) => None,
-            }
-        })
-        .await
+    /// Returns true if the group decides about a proposal with reasons for approval, which a node
+    /// of 0.1.0 would ignore.
+    async fn takes_offer(&self) -> bool {
+        let (agent, service) = (AgentKind::Sre, fleet::nth_service(5));
+        let client = self.client(&Principal::Agent(agent), &NODE_IDS);
+        let now = eventually("a status", async || client.status().await.ok())
+            .await
+            .now;
+        let mut proposal = Box::new(fleet::build_proposal(agent, service, true, 5, now));
+        let why = "a test".into();
+        proposal.approval_reasons = vec![ApprovalReason::Doubt { why }];
+        let offer = Ask::Propose { proposal };
+        let answer = self.submit(&Principal::Agent(agent), "offer", offer).await;
+        matches!(answer, Answer::Decided { .. })
     }
 
     async fn read_replicated_data(&self, id: u64) -> PortResult<ReplicatedData> {
@@ -359,7 +346,7 @@ async fn rolling_upgrade_loses_nothing() {
         Answer::Done
     );
     group.send_requests(0).await;
-    assert!(!group.registers_agent().await);
+    assert!(!group.takes_offer().await);
     group.wait_for_agreement().await;
 
     // While both versions run, each of them leads once.
@@ -367,24 +354,24 @@ async fn rolling_upgrade_loses_nothing() {
     group.wait_for_agreement().await;
     group.transfer_leadership(1).await;
     group.send_requests(1).await;
-    assert!(!group.registers_agent().await);
+    assert!(!group.takes_offer().await);
     group.wait_for_agreement().await;
     group.start_node(2, new);
     group.wait_for_agreement().await;
     group.transfer_leadership(3).await;
     group.send_requests(2).await;
-    assert!(!group.registers_agent().await);
+    assert!(!group.takes_offer().await);
     group.wait_for_agreement().await;
     group.transfer_leadership(2).await;
     group.send_requests(3).await;
-    assert!(!group.registers_agent().await);
+    assert!(!group.takes_offer().await);
     group.wait_for_agreement().await;
 
     group.start_node(3, new);
     eventually("the newer rules are in force", async || {
-        group.registers_agent().await.then_some(())
+        group.takes_offer().await.then_some(())
     })
     .await;
-    assert!(group.send_requests(4).await);
+    group.send_requests(4).await;
     group.wait_for_agreement().await;
 }

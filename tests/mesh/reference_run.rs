@@ -88,6 +88,7 @@ fn config_with_test_addresses(
         "otlp_grpc_listen": address(),
         "otlp_http_listen": address(),
         "dashboard_listen": address(),
+        "separate_roles": ["notifier"],
         "clusters": [{
             "name": CLUSTER,
             "sandbox": true,
@@ -187,6 +188,7 @@ impl ReferenceRun {
         wait_for_leader(&run.operator).await.unwrap();
         run.start_role(&["gateway"]);
         run.start_role(&["dashboard"]);
+        run.start_role(&["notifier"]);
         run.wait_until("the store uses pgvector", async || {
             let printed = run.command(&["db", "status", "--json"]).output().unwrap();
             let status: Value = serde_json::from_slice(&printed.stdout).ok()?;

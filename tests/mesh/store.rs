@@ -201,7 +201,7 @@ async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> Incid
 
 async fn assert_shadow_report_includes_adjudication(run: &DemoRun, incident: &str) {
     assert!(stdout_of(run, &["shadow", "report"]).contains("precision: not known"));
-    stdout_of(run, &["incident", "adjudicate", incident, "--correct"]);
+    stdout_of(run, &["incident", "judge", incident, "--correct"]);
     wait_for_output(
         run,
         &["shadow", "report", "--html"],

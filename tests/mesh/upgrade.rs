@@ -5,7 +5,6 @@ use picket::setup::wiring::Wiring;
 use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
 use picket_inventory::History;
-use picket_store::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -141,20 +140,6 @@ async fn republish_topics(config: &Path, topics: Vec<(String, Vec<u8>)>) {
     }
 }
 
-/// Writes as the processes of earlier builds do, which may outlive the recorder's upgrade.
-#[tokio::main(flavor = "current_thread")]
-async fn assert_store_takes_unsigned_write(config: &Path) {
-    let bus = Wiring::load(config).unwrap().connect_bus().await.unwrap();
-    let bus = bus.with_signer(None);
-    let request = serde_json::to_vec(&StoreRequest::PutAudit { records: vec![] }).unwrap();
-    let end = Instant::now() + STARTUP_TIMEOUT;
-    while let StoreResponse::Failed { why } =
-        serde_json::from_slice(&bus.ask(QUERY_SUBJECT, request.clone()).await.unwrap()).unwrap()
-    {
-        assert!(Instant::now() < end, "{why}");
-    }
-}
-
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn resumes_from_first_release_data() {
@@ -237,14 +222,14 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_second_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("408cc86e"), false);
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("408cc86e"));
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_third_format() {
     let mut mesh = MeshProcesses::unpack("53310f7c");
-    assert_gives_stored_answers(&mut mesh, false);
+    assert_gives_stored_answers(&mut mesh);
     let folder = mesh.folder.path().join("data/observer-sandbox");
     let stored = std::fs::read_to_string(folder.join("history.jsonl")).unwrap();
     let history = History::restore(stored.as_bytes(), Default::default()).unwrap();
@@ -257,22 +242,22 @@ fn gives_the_answers_of_the_third_format() {
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_fourth_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("18c3b9c6"), true);
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("18c3b9c6"));
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_fifth_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("5072c64b"), true);
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("5072c64b"));
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_sixth_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("4e01707e"), true);
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("4e01707e"));
 }
 
-fn assert_gives_stored_answers(mesh: &mut MeshProcesses, had_signed_writes: bool) {
+fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
     let folder = mesh.folder.path().to_owned();
     let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
     let json = |name: &str| serde_json::from_slice::<Value>(&answer(name)).unwrap();
@@ -318,9 +303,6 @@ fn assert_gives_stored_answers(mesh: &mut MeshProcesses, had_signed_writes: bool
         if old["incident"]["status"] == "resolved" {
             assert_contains(new, &with_offer_in_todays_form(old), &id.to_string());
         }
-    }
-    if !had_signed_writes {
-        assert_store_takes_unsigned_write(&folder.join("picket.yaml"));
     }
     assert!(mesh.run_command(&["audit", "verify"]).status.success());
     assert!(mesh.run_command(&["audit", "export"]).stdout == answer("audit-export.jsonl"));

@@ -106,7 +106,7 @@ impl ReplicaLease {
     /// Renews the lease, and learns which clusters it covers.
     ///
     /// # Errors
-    /// Returns `Refused` if a coordinator node belongs to an earlier release, or does not know the agent.
+    /// Returns `Refused` if the coordinator does not know the agent, or has just founded its group.
     pub async fn renew(&self, coordinator: &impl Coordinator) -> PortResult<()> {
         let asked_at = (self.stopwatch)();
         let asked = self.ask(coordinator, self.ttl_ms).await;
@@ -176,18 +176,18 @@ impl ReplicaLease {
         Ok((released, answer.await?))
     }
 
-    /// Works on all clusters without a lease, or on none if there is no `term`.
-    pub fn work_alone(&self, term: Option<FencingToken>) {
+    /// Works on all clusters without a lease.
+    pub fn work_alone(&self) {
         let mut state = self.state();
         if std::mem::take(&mut state.has_adopted) {
             state.working = FencingToken::default();
         }
         state.valid_until = None;
-        state.share = term.map_or_else(Share::default, |token| Share {
-            token,
+        state.share = Share {
+            token: FencingToken(1),
             clusters: state.all.clone(),
             surplus: 0,
-        });
+        };
     }
 
     /// Returns true once after a write was dropped, if writes are possible again.

@@ -20,7 +20,6 @@ mod group;
 mod intrusion;
 mod knowledge;
 mod leases;
-mod ledger_symptoms;
 mod left_open;
 mod objects_mirror;
 mod plan;

@@ -40,8 +40,6 @@ pub struct AgentProfile {
     pub problems: &'static [FindProblems],
     pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
-    pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
-    /// The same for an agent whose prices are supplied. It goes before `monthly_saving_usd`.
     pub priced_saving_usd: fn(&Action, &Readings, &crate::Supplied) -> Option<f64>,
     /// Runs after the checks.
     pub follow_savings: FollowSavings,
@@ -76,7 +74,6 @@ impl AgentProfile {
             planner: None,
             problems: &[],
             usage_checks: &[],
-            monthly_saving_usd: |_, _| None,
             priced_saving_usd: |_, _, _| None,
             follow_savings: |_, _| BTreeMap::new(),
             patient: matches!(priority, PriorityClass::Savings),

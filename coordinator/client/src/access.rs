@@ -54,7 +54,7 @@ impl CoordinatorClient {
     /// Returns the caller's own roles. A user without any gets an empty list.
     ///
     /// # Errors
-    /// `Unavailable` or `Timeout` if no node answers, `NotFound` from a node of an earlier release.
+    /// `Unavailable` or `Timeout` if no node answers.
     pub async fn access(&self) -> PortResult<Access> {
         self.call(&ApiCall::Read {
             path: "/v1/access",

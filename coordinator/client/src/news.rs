@@ -14,7 +14,7 @@ impl CoordinatorClient {
     ///
     /// # Errors
     /// Returns the first error without a retry, because news may be missed from then on: the node
-    /// is lost or hears no leader, or it belongs to an earlier release (`NotFound`).
+    /// is lost or hears no leader.
     pub async fn wait_for_news(&self) -> PortResult<()> {
         let seen = self.read_news(&[], 0).await?;
         let query = [("seen", seen.to_string()), ("wait_ms", WAIT_MS.to_string())];

@@ -4,7 +4,7 @@ use crate::CoordinatorClient;
 use crate::client::ApiCall;
 use picket_core::ids::ServiceId;
 use picket_core::policy::{Policy, PolicyVersion, PolicyView};
-use picket_core::ports::{PortError, PortResult};
+use picket_core::ports::PortResult;
 use serde::de::DeserializeOwned;
 
 impl CoordinatorClient {
@@ -32,24 +32,18 @@ impl CoordinatorClient {
     /// # Errors
     /// `Refused` if the caller has no role. `Unavailable` or `Timeout` if no node answers.
     pub async fn policy_view(&self) -> PortResult<PolicyView> {
-        match self.read_with_selectors("/v1/policy/view").await {
-            // An earlier release has only the policy.
-            Err(PortError::NotFound { .. }) => Ok(PolicyView {
-                policy: self.policy().await?,
-                ..PolicyView::default()
-            }),
-            answer => answer,
-        }
+        self.read_with_selectors("/v1/policy/view").await
     }
 
     /// Returns the known workloads that the caller may see.
     ///
     /// # Errors
-    /// `NotFound` from an earlier release; otherwise the same as [`Self::policy_view`].
+    /// The same as [`Self::policy_view`].
     pub async fn workloads(&self) -> PortResult<Vec<ServiceId>> {
         self.read_with_selectors("/v1/workloads").await
     }
 
+    /// Without the parameter, a node of 0.1.0 refuses or strips a policy that has selectors.
     async fn read_with_selectors<T: DeserializeOwned>(&self, path: &str) -> PortResult<T> {
         let query = [("selectors", "true".to_owned())];
         self.call(&ApiCall::Read {

@@ -10,8 +10,7 @@ impl CoordinatorClient {
     /// Returns the notes that the caller may see.
     ///
     /// # Errors
-    /// `NotFound` from an earlier release. `Refused` if the caller has no role. `Unavailable` or
-    /// `Timeout` if no node answers.
+    /// `Refused` if the caller has no role. `Unavailable` or `Timeout` if no node answers.
     pub async fn notes(&self) -> PortResult<Notes> {
         self.call(&ApiCall::Read {
             path: "/v1/notes",
@@ -29,7 +28,7 @@ impl CoordinatorClient {
         self.check(request, false).await
     }
 
-    /// The same for a suggestion. A node of an earlier release checks it as a request.
+    /// The same for a suggestion.
     ///
     /// # Errors
     /// The same as [`Self::check_request`].

@@ -1,17 +1,14 @@
-//! HTTP routes for reading the policy. A client without selectors would take a narrow entry for one
-//! that applies everywhere, so it never gets one.
+//! HTTP routes for reading the policy.
 
 use super::error::Problem;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::routing::get;
 use picket_core::access::{Access, CallerKind};
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::policy::{Policy, PolicyVersion, PolicyView};
-use schemars::JsonSchema;
-use serde::Deserialize;
 use std::sync::Arc;
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
@@ -27,8 +24,7 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
             OperationDoc::get::<Policy>(
                 "Returns the current policy: action limits, approval requirements and limits on \
                  autonomy phases. The read is linearizable.",
-            )
-            .with_query_parameters::<PolicyQuery>(),
+            ),
         ),
         route(
             "/v1/policy/versions",
@@ -36,8 +32,7 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
             OperationDoc::get::<Vec<PolicyVersion>>(
                 "Returns the last versions of the policy, oldest first, each with its author and \
                  comment. The read is linearizable.",
-            )
-            .with_query_parameters::<PolicyQuery>(),
+            ),
         ),
         route(
             "/v1/policy/view",
@@ -57,53 +52,24 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     ]
 }
 
-#[derive(Deserialize, JsonSchema)]
-struct PolicyQuery {
-    /// True if the client knows the keys `clusters`, `namespaces`, `workloads` and `places`.
-    #[serde(default)]
-    selectors: bool,
-}
-
-fn outdated_client() -> Problem {
-    Problem::bad_request(
-        "policy",
-        "it has selectors, which this client would misread: upgrade picket, or add \
-         `?selectors=true` to a request of your own",
-    )
-}
-
 async fn get_policy(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
-    Query(query): Query<PolicyQuery>,
 ) -> Result<Json<Policy>, Problem> {
     let policy = read(&node, &principal, Access::sees_policy, |state, _| {
         state.policy()
-    })
-    .await?;
-    if query.selectors || !policy.has_selectors() {
-        Ok(Json(policy))
-    } else if matches!(principal, Principal::Agent(_)) {
-        // An agent cannot work without a policy, and the coordinator enforces the whole one.
-        Ok(Json(policy.without_selectors()))
-    } else {
-        Err(outdated_client())
-    }
+    });
+    policy.await.map(Json)
 }
 
 async fn list_policy_versions(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
-    Query(query): Query<PolicyQuery>,
 ) -> Result<Json<Vec<PolicyVersion>>, Problem> {
     let all = read(&node, &principal, Access::sees_policy, |state, _| {
         state.policy_versions()
-    })
-    .await?;
-    if !query.selectors && all.iter().any(|one| one.policy.has_selectors()) {
-        return Err(outdated_client());
-    }
-    Ok(Json(all))
+    });
+    all.await.map(Json)
 }
 
 /// The processes of a cluster have no use for the policy.

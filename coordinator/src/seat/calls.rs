@@ -52,8 +52,6 @@ pub(crate) enum SeatAnswer {
     Admitted(Admission),
     /// The caller should ask again, for this reason.
     Wait(String),
-    /// The node does not know the question.
-    EarlierRelease,
 }
 
 impl fmt::Display for SeatAnswer {
@@ -64,7 +62,6 @@ impl fmt::Display for SeatAnswer {
             }
             Self::Admitted(admission) => write!(f, "it offers the id {}", admission.id),
             Self::Wait(why) => f.write_str(why),
-            Self::EarlierRelease => f.write_str("it runs an earlier release: upgrade it"),
         }
     }
 }
@@ -101,7 +98,6 @@ impl Enquiry {
 
     async fn ask(&self, seat: u64) -> SeatAnswer {
         match tokio::time::timeout(CALL_TIMEOUT, self.dialer.open(seat)).await {
-            Ok(Ok((_, _, frame))) if frame.kind != answer::DONE => SeatAnswer::EarlierRelease,
             Ok(Ok((_, _, frame))) => serde_json::from_slice(&frame.body)
                 .unwrap_or_else(|error| SeatAnswer::Wait(format!("unreadable answer: {error}"))),
             Ok(Err(why)) => SeatAnswer::Wait(why),

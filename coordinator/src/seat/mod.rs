@@ -240,8 +240,7 @@ fn decide_start(
         return Some(Start::Join(admission.clone()));
     }
     if is_added_by_hand {
-        let is_old_group = answers.values().any(|a| *a == SeatAnswer::EarlierRelease);
-        return (answers.is_empty() || is_old_group).then_some(Start::ByHand);
+        return answers.is_empty().then_some(Start::ByHand);
     }
     // One silent seat is enough to wait: it may hold the only copy of the log.
     let tickets = answers.iter().map(|(other, answer)| match answer {
@@ -300,13 +299,10 @@ mod tests {
         assert_eq!(first(empty(30, 0)), Some(Start::Found(tickets)));
         assert_eq!(first(empty(30, 1)), None);
         assert_eq!(first(SeatAnswer::Wait("no connection".into())), None);
-        assert_eq!(first(SeatAnswer::EarlierRelease), None);
 
         let others = BTreeMap::from([(1, empty(10, 0)), (3, empty(30, 0))]);
         assert_eq!(decide_start(2, false, 0, &others), None);
         let later = BTreeMap::from([(2, empty(20, 0)), (3, empty(30, 0))]);
         assert_eq!(decide_start(1, true, 0, &later), None);
-        let old = BTreeMap::from([(1, SeatAnswer::EarlierRelease)]);
-        assert_eq!(decide_start(4, true, 0, &old), Some(Start::ByHand));
     }
 }

@@ -134,18 +134,16 @@ async fn responses_match_their_schemas() {
         admin.submit_once(save.clone()).await.ok()
     })
     .await;
-    get("/v1/policy", "?selectors=true", 200).await;
+    let policy = get("/v1/policy", "", 200).await;
+    assert_eq!(policy["caps"][0]["workloads"][0], "db");
+    assert_eq!(get("/v1/policy", "?selectors=true", 200).await, policy);
     get("/v1/policy/view", "", 200).await;
     get("/v1/workloads", "", 200).await;
     get("/v1/notes", "", 403).await;
     assert!(admin.notes().await.unwrap().kept.is_empty());
     get("/v1/request-check", "", 400).await;
-    // A client of an earlier release would take the cap for one on all workloads.
-    get("/v1/policy", "", 400).await;
-    get("/v1/policy/versions", "", 400).await;
+    get("/v1/policy/versions", "", 200).await;
     let agent = group.client(&"agent:sre".parse().unwrap(), &[1]);
-    let older = agent.read_json("policy", &[]).await.unwrap();
-    assert!(!String::from_utf8_lossy(&older).contains("at_most"));
     assert_eq!(agent.policy().await.unwrap().caps.len(), 1);
     assert_eq!(get("/v1/agents", "", 200).await[0]["name"], "sre");
     let submit = async |body: Value, status: u16| {

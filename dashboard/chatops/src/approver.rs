@@ -47,27 +47,14 @@ pub trait Approver: Send + Sync + 'static {
 #[derive(Debug)]
 pub struct ClientsByPerson<C> {
     clients: BTreeMap<String, C>,
-    /// What the coordinator puts before a name.
-    prefix: &'static str,
 }
 
 impl<C> ClientsByPerson<C> {
-    /// Takes pairs of a user name, without the `human:` prefix, and a client with that user's
-    /// certificate.
+    /// Takes pairs of a user name and a client with which the notifier vouches for that user.
     #[must_use]
     pub fn new(clients: impl IntoIterator<Item = (String, C)>) -> Self {
         Self {
             clients: clients.into_iter().collect(),
-            prefix: "human",
-        }
-    }
-
-    /// Takes pairs of a user name and a client with which the notifier vouches for that user.
-    #[must_use]
-    pub fn vouched_for(clients: impl IntoIterator<Item = (String, C)>) -> Self {
-        Self {
-            prefix: "chat",
-            ..Self::new(clients)
         }
     }
 
@@ -75,8 +62,8 @@ impl<C> ClientsByPerson<C> {
         let name = person.person();
         self.clients.get(name.as_str()).ok_or_else(|| {
             PortError::refused(
-                format!("the coordinator as {}:{name}", self.prefix),
-                "there is no certificate for this person; issue one and restart",
+                format!("the coordinator as chat:{name}"),
+                "the notifier does not vouch for this person",
             )
         })
     }
@@ -84,7 +71,7 @@ impl<C> ClientsByPerson<C> {
 
 impl<C: Coordinator + 'static> Approver for ClientsByPerson<C> {
     fn recorded_name(&self, person: &ApproverName) -> String {
-        format!("{}:{}", self.prefix, person.person())
+        format!("chat:{}", person.person())
     }
 
     async fn approve(

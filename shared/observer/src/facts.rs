@@ -63,7 +63,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.targets
             .extend(of_cluster.map(|service| (service.clone(), echo)));
         if let Some(epoch) = self.connected_epoch() {
-            self.pace_watches(now).await;
+            self.pace_watches(now);
             self.read_playbooks(now).await;
             self.support_suggestions(epoch, now).await;
         }

@@ -7,31 +7,15 @@ use picket_core::time::Timestamp;
 
 /// A fault that began within this time is likely to get a proposal, which should not wait for facts.
 const NEW_FAULT_MS: i64 = 10 * 60_000;
-const COORDINATOR_CHECK_INTERVAL_MS: i64 = 20_000;
-
-#[derive(Debug, Default)]
-pub(super) struct IdleWatches {
-    checked_at: Option<Timestamp>,
-    /// An earlier coordinator takes old facts for a lost observer.
-    is_accepted: bool,
-}
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Asks for fresh facts only while an action is open or likely.
-    pub(super) async fn pace_watches(&mut self, now: Timestamp) {
-        let own = &mut self.idle_watches;
-        if !own.is_accepted
-            && self.reader.staleness_ms() > 0
-            && super::mark_if_due(&mut own.checked_at, now, COORDINATOR_CHECK_INTERVAL_MS)
-            && let Ok(status) = self.coordinator.status().await
-        {
-            own.is_accepted = status.report_age_ms.contains_key(&self.settings.cluster);
-        }
+    pub(super) fn pace_watches(&self, now: Timestamp) {
         let problems = self.listed_problems.iter().flatten().map(|one| one.since);
         let mut onsets = problems.chain(self.active.iter().map(|one| one.onset));
         let is_needed =
             !self.targets.is_empty() || onsets.any(|at| now.since_ms(at) < NEW_FAULT_MS);
-        self.reader.set_idle(own.is_accepted && !is_needed);
+        self.reader.set_idle(!is_needed);
     }
 }
 

@@ -8,7 +8,7 @@ use crate::setup::side_files;
 use crate::setup::wiring::Wiring;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_core::access::{Bindings, Permission, User, UserKind};
-use picket_core::config::{Mesh, SeparableRole};
+use picket_core::config::Mesh;
 use picket_core::ids::Principal;
 use std::net::SocketAddr;
 
@@ -80,12 +80,9 @@ async fn check_chat(wiring: &Wiring) -> Option<CheckResult> {
     if settings.is_off() {
         return None;
     }
-    if !wiring.config.runs_separately(SeparableRole::Notifier) {
-        return Some(CheckResult::warning(
-            "notifier",
-            "chat runs inside the dashboard, which is deprecated",
-            "add `notifier` to mesh.separate_roles and run `picket notifier` (docs/guides/chatops.md)",
-        ));
+    if let Err(step) = side_files::require_notifier(&wiring.config) {
+        let why = "none is configured, so the dashboard does not start";
+        return Some(CheckResult::failed("notifier", why, step.to_string()));
     }
     let client = wiring.coordinator_client(&current_user()).ok()?;
     let roles = with_timeout(async { Ok(client.roles().await?) }).await;

@@ -6,7 +6,6 @@ use crate::commands::current_user;
 use crate::process::parts;
 use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_core::config::{Config, SeparableRole};
 use picket_core::parts::{
     HealthTracker, Part, PartHealth, PartReport, PartState, format_duration_ms,
 };
@@ -33,12 +32,10 @@ pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Che
         parts::without_removed_clusters(roll.states(now), &wiring.config, status.as_ref().ok())
             .into_iter()
             .filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
-    roles
-        .map(|state| check_role(&wiring.config, &state, now))
-        .collect()
+    roles.map(|state| check_role(&state, now)).collect()
 }
 
-fn check_role(config: &Config, state: &PartState, now: Timestamp) -> CheckResult {
+fn check_role(state: &PartState, now: Timestamp) -> CheckResult {
     let name = state.part.title();
     let error = |prefix: &str| {
         let of = |failure: &picket_core::parts::FailureStreak| {
@@ -50,7 +47,7 @@ fn check_role(config: &Config, state: &PartState, now: Timestamp) -> CheckResult
         };
         state.failure.as_ref().map(of).unwrap_or_default()
     };
-    let start = start_command(config, &state.part);
+    let start = start_command(&state.part);
     match state.standing {
         PartHealth::Working => {
             let worked = state.succeeded_at.map_or_else(
@@ -102,7 +99,7 @@ fn check_role(config: &Config, state: &PartState, now: Timestamp) -> CheckResult
     }
 }
 
-fn start_command(config: &Config, part: &Part) -> String {
+fn start_command(part: &Part) -> String {
     match part {
         Part::Observer { cluster } => format!("picket observer --cluster {cluster}"),
         Part::Actuator { cluster } => format!("picket actuator --cluster {cluster}"),
@@ -111,9 +108,7 @@ fn start_command(config: &Config, part: &Part) -> String {
         Part::Gateway | Part::ClusterGateway { .. } => "picket gateway".to_owned(),
         Part::Hub => "picket hub".to_owned(),
         Part::Recorder => "picket recorder".to_owned(),
-        Part::Chat if config.runs_separately(SeparableRole::Notifier) => {
-            "picket notifier".to_owned()
-        }
+        Part::Chat => "picket notifier".to_owned(),
         _ => "picket dashboard".to_owned(),
     }
 }

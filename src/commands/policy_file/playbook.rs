@@ -20,7 +20,6 @@ pub(super) enum TriggerKind {
 #[derive(Copy, Clone, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ActionKind {
-    #[serde(alias = "rollout_restart")]
     Restart,
     Rollback,
     Scale,

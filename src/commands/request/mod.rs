@@ -49,7 +49,6 @@ pub enum RequestCommand {
     /// Ask Picket to restart a workload. You see its objections first.
     Restart(RequestOptions),
     /// Ask Picket to roll a workload back. You see the difference and its objections first.
-    #[command(alias = "roll-back")]
     Rollback {
         #[command(flatten)]
         options: RequestOptions,

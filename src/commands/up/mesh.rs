@@ -273,6 +273,7 @@ impl LocalMesh {
             config: settings.place(cluster, &options.listen.to_string(), options.model)?,
             clock: RunClock::real(),
         };
+        crate::setup::side_files::require_notifier(&wiring.config)?;
         if wiring.config.store.url.is_empty() && std::env::var_os(DATABASE_VARIABLE).is_some() {
             let note = format!(
                 "{}\n{DATABASE_VARIABLE} is ignored. To keep Picket's records there, set store.url in {}",

@@ -1,14 +1,11 @@
 //! Keeps this replica's lease on its share of the clusters.
 
-use crate::process::election::{
-    CALL_DEADLINE, CAMPAIGN_INTERVAL, Candidate, LEASE_TTL_MS, Standing,
-};
+use crate::process::election::{CALL_DEADLINE, CAMPAIGN_INTERVAL, LEASE_TTL_MS};
 use crate::process::fail_fast::FailFast;
 use picket_agent_runtime::ReplicaLease;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::ids::AgentKind;
 use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError};
-use picket_core::scope::FencingToken;
 use std::time::Instant;
 use tokio::sync::Notify;
 
@@ -23,28 +20,20 @@ pub fn new_lease(speed: f64) -> ReplicaLease {
     ReplicaLease::new(name, ttl_ms as i64, stopwatch)
 }
 
-/// Renews the lease until the future is dropped, and at once when the fleet has changed. While the
-/// coordinator has a node of an earlier release, one elected replica works on all clusters.
+/// Renews the lease until the future is dropped, and at once when the fleet has changed. An agent that
+/// may hold none, such as one that is not registered, works on all clusters.
 pub async fn renew<C: Coordinator + Clone + 'static>(
     lease: &ReplicaLease,
-    (coordinator, candidate): (&FailFast<C>, &mut Candidate<C>),
+    coordinator: &FailFast<C>,
     fleet_changed: &Notify,
     speed: f64,
 ) {
     let interval = CAMPAIGN_INTERVAL.div_f64(speed.min(PACE_MAX));
     let coordinator = coordinator.with_deadline(CALL_DEADLINE);
     loop {
-        match lease.renew(&coordinator).await {
-            Ok(()) => candidate.resign().await,
-            Err(PortError::Refused { .. }) => match candidate.campaign().await {
-                Ok(Standing::Elected) => lease.work_alone(candidate.token()),
-                Ok(Standing::Standby) => lease.work_alone(None),
-                // A still earlier coordinator holds no elections.
-                Err(PortError::Refused { .. }) => lease.work_alone(Some(FencingToken(1))),
-                Err(_) => {}
-            },
-            // The step reports a coordinator that does not answer.
-            Err(_) => {}
+        // The step reports a coordinator that does not answer.
+        if let Err(PortError::Refused { .. }) = lease.renew(&coordinator).await {
+            lease.work_alone();
         }
         _ = tokio::time::timeout(interval, fleet_changed.notified()).await;
     }

@@ -4,13 +4,12 @@ use super::{TestHub, observer, within_a_minute};
 use crate::gateways::random_line;
 use crate::run::free_port;
 use picket::roles::hub::link::ClusterBus;
+use picket::roles::hub::link::wire::{self, Call, Pull, Reply};
 use picket::setup::wiring::Wiring;
 use picket_adapters::conformance::gauge_batch;
 use picket_core::action::Digest;
 use picket_core::ids::Principal;
-use picket_core::parts::{Part, PartReport};
 use picket_core::ports::{Bus as _, Subscription};
-use picket_core::time::Timestamp;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -81,19 +80,8 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
             .ok()
     })
     .await;
-    // This replica serves no copies. Its report teaches it that the hub knows the binary form.
+    // This replica serves no copies.
     let other = ClusterBus::connect(&east, &Principal::Gateway)
-        .await
-        .unwrap();
-    let cluster = "east".into();
-    let report = PartReport::new(
-        Part::ClusterGateway { cluster },
-        String::new(),
-        Timestamp(0),
-    );
-    let report = serde_json::to_vec(&report).unwrap();
-    other
-        .put("part.gateway-east.failure", report)
         .await
         .unwrap();
     let gauge = gauge_batch("east", 1);
@@ -113,7 +101,7 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
         let batches: Vec<_> = pulled.map(|one| one.batch.unwrap()).collect();
         (batches, received.load(Ordering::SeqCst))
     };
-    // The first call uses JSON, as all calls of an earlier release do.
+    // The bytes of the first call include the handshake.
     let (stored, _) = pull().await;
     assert_eq!(**stored.last().unwrap(), gauge);
     let (batches, bytes) = pull().await;
@@ -126,4 +114,32 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
     let (batches, bytes) = pull().await;
     assert_eq!(batches, stored);
     assert!(bytes > RANDOM_BYTES, "{bytes}");
+}
+
+/// The first calls of a cluster that still runs 0.1.0.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
+async fn hub_takes_and_returns_telemetry_as_json() {
+    let hub = TestHub::start();
+    let east = hub.join("east", "east").await;
+    let Ok(ClusterBus::Link(link)) = ClusterBus::connect(&east, &observer("east")).await else {
+        panic!("the cluster has no link");
+    };
+    let json = wire::to_json(&gauge_batch("east", 1));
+    let publish = Call::Publish {
+        batch: json.clone(),
+        dedupe: Digest::of(b"1"),
+    };
+    link.call(publish).await.unwrap();
+    let pull = Call::Pull(Pull {
+        durable: "observer".to_owned(),
+        filter: "telemetry.east.>".to_owned(),
+        done: None,
+        max: 10,
+        wait_ms: 2_000,
+    });
+    let Ok(Reply::Deliveries(batches)) = link.call(pull).await else {
+        panic!("the hub returns no JSON");
+    };
+    assert_eq!(batches[0].1, Ok(json));
 }

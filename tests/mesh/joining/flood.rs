@@ -75,10 +75,10 @@ async fn fault_is_found_with_logs_at_ten_times_the_quota() {
     .await;
 }
 
-/// The gateway of an earlier release puts events and logs into one batch.
+/// A sender repeats all batches of a refused request.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
-async fn hub_takes_an_event_out_of_a_refused_batch_once() {
+async fn hub_takes_the_event_of_a_refused_request_once() {
     let hub = TestHub::start();
     let east = hub.join("east", "east").await;
     let link = ClusterBus::connect(&east, &Principal::Gateway)
@@ -99,9 +99,12 @@ async fn hub_takes_an_event_out_of_a_refused_batch_once() {
     batch.signals = (0..50).map(|_| log("a")).collect();
     link.publish(&batch, &Digest::of(b"1")).await.unwrap();
     let event = log("k8s.event.reason");
-    batch.signals = vec![log("a"), event.clone()];
+    let mut events = batch.clone();
+    events.signals = vec![event.clone()];
+    batch.signals = vec![log("a")];
     // If each retry counted, these would use up the room for metrics.
     for _ in 0..100 {
+        link.publish(&events, &Digest::of(b"e")).await.unwrap();
         let error = link.publish(&batch, &Digest::of(b"2")).await.unwrap_err();
         assert!(matches!(error, PortError::Full { .. }), "{error}");
     }

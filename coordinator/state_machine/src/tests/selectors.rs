@@ -110,9 +110,8 @@ fn selectors_need_all_nodes_and_a_client_that_knows_them() {
 
         let mut w = World::new();
         assert_eq!(save(&mut w, narrow), Reply::Done);
-        let mut policy = Box::new(w.state.policy().without_selectors());
-        assert!(!policy.has_selectors());
-        policy.version += 1;
+        let mut policy = Box::<Policy>::default();
+        policy.version = w.state.policy().version + 1;
         let reply = w.send(&human(), Command::SetPolicy { policy });
         assert_eq!(refusal_rules(reply), [L::NotAllowed]);
         assert_eq!(save(&mut w, Policy::default()), Reply::Done);

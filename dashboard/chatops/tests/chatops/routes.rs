@@ -281,7 +281,7 @@ async fn approves_as_mapped_person_and_removes_buttons() {
     );
     let text = all_text(&sent.body);
     assert!(
-        text.contains("Approved: restart east/shop/cart") && text.contains("human:kim"),
+        text.contains("Approved: restart east/shop/cart") && text.contains("chat:kim"),
         "{text}"
     );
 }
@@ -297,7 +297,7 @@ async fn denies_as_mapped_person() {
         matches!(&fixture.ledger.commands()[0], (who, _, Command::Deny { entry, why }) if who == "lee" && entry.as_str() == "act-7" && why.contains("Slack"))
     );
     assert!(
-        all_text(&sent.body).contains("Denied by\nhuman:lee"),
+        all_text(&sent.body).contains("Denied by\nchat:lee"),
         "{sent:?}"
     );
 }

@@ -174,14 +174,14 @@ async fn button_silences_alerts() {
         ),
         (&json!(true), None)
     );
-    assert!(all_text(&answer.body).contains("human:kim"), "{answer:?}");
+    assert!(all_text(&answer.body).contains("chat:kim"), "{answer:?}");
     let silences = server.get("/api/v2/silences").await.unwrap();
     assert_eq!(
         (
             silences.as_array().unwrap().len(),
             &silences[0]["createdBy"]
         ),
-        (1, &json!("human:kim")),
+        (1, &json!("chat:kim")),
         "{silences}"
     );
     let alerts = server.get("/api/v2/alerts").await.unwrap();
@@ -196,7 +196,7 @@ async fn button_silences_alerts() {
     assert_eq!(pods, ["cart-1"]);
     let late = click_button(address, &slack, "U1KIM", &value, "1760000000.000104").await;
     assert!(
-        all_text(&late.body).contains("human:kim has already confirmed this silence"),
+        all_text(&late.body).contains("chat:kim has already confirmed this silence"),
         "{late:?}"
     );
     assert!(!running.is_finished());

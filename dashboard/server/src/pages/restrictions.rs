@@ -38,12 +38,10 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Restri
         matches: known.in_restriction(one),
         ..in_force::describe(&view, &policy, one)
     });
-    let read_only = if !caller.access.may_somewhere(Permission::TightenPolicy) {
-        "Adding a freeze or cap needs the role operator."
-    } else if !policy.knows_selectors {
-        "You can add a freeze or cap here once all coordinator nodes are upgraded."
-    } else {
+    let read_only = if caller.access.may_somewhere(Permission::TightenPolicy) {
         ""
+    } else {
+        "Adding a freeze or cap needs the role operator."
     };
     Ok(Json(Restrictions {
         items: items.collect(),

@@ -6,7 +6,7 @@ use crate::finding::{Finding, FindingKind};
 use openraft::EntryPayload;
 use picket_coordinator::raft::machine::member_addresses;
 use picket_coordinator::raft::{ApplyOutcome, Entry};
-use picket_core::coordination::{Answer, AttributedRequest, LedgerEntry, WatchPage};
+use picket_core::coordination::{Answer, AttributedRequest, WatchPage};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
@@ -141,18 +141,6 @@ pub fn digest_of(value: &impl serde::Serialize) -> u64 {
         hasher.write(text);
         hasher.finish()
     })
-}
-
-/// Same as [`digest_of`], for an entry that a watcher gets. A cluster's components may be of an
-/// earlier release, so they are told `Guarded` instead of a newer rule.
-#[must_use]
-pub fn digest_of_watched(mut entry: LedgerEntry) -> u64 {
-    for violation in &mut entry.violations {
-        if matches!(violation.rule, LimitRule::Held | LimitRule::NeedsPerson) {
-            violation.rule = LimitRule::Guarded;
-        }
-    }
-    digest_of(&entry)
 }
 
 /// Shows the place where two texts start to differ.
@@ -323,7 +311,7 @@ impl History {
             return;
         }
         for (expected, change) in (revision + 1..).zip(&page.changes) {
-            let digest = digest_of_watched(change.entry.clone());
+            let digest = digest_of(&change.entry);
             let known = *self.watched.entry(change.revision).or_insert(digest);
             if change.revision != expected || known != digest {
                 let detail = format!(

@@ -130,8 +130,6 @@ struct Told {
     /// The time of the last failure on the [`failure_topic`].
     failed_at: Option<Timestamp>,
     has_blind_spots: bool,
-    /// The hub of an earlier release does not know [`PartReport::replica_topic`].
-    is_replica_topic_refused: bool,
 }
 
 async fn publish_report<B: Bus>(bus: &B, report: &PartReport, told: &mut Told) -> PortResult<()> {
@@ -140,20 +138,15 @@ async fn publish_report<B: Bus>(bus: &B, report: &PartReport, told: &mut Told) -
     if failed_at != told.failed_at
         && let Some(topic) = failure_topic(&report.part)
     {
-        match bus.put(&topic, value.clone()).await {
-            // The hub of an earlier release does not know this topic.
-            Ok(()) | Err(PortError::Refused { .. }) => told.failed_at = failed_at,
-            Err(error) => return Err(error),
-        }
+        bus.put(&topic, value.clone()).await?;
+        told.failed_at = failed_at;
     }
     let has_blind_spots = !report.blind_spots.is_empty();
-    if (has_blind_spots || told.has_blind_spots) && !told.is_replica_topic_refused {
-        match bus.put(&report.replica_topic(), value.clone()).await {
-            Ok(()) => told.has_blind_spots = has_blind_spots,
-            // A quota may have no room for a new topic, which must not silence the component.
-            Err(error) => {
-                told.is_replica_topic_refused = matches!(error, PortError::Refused { .. })
-            }
+    if has_blind_spots || told.has_blind_spots {
+        // A quota may have no room for a new topic, which must not silence the component.
+        let sent = bus.put(&report.replica_topic(), value.clone()).await;
+        if sent.is_ok() {
+            told.has_blind_spots = has_blind_spots;
         }
     }
     bus.put(&report.part.topic(), value).await

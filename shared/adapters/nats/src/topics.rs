@@ -9,6 +9,7 @@ use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
 use async_nats::jetstream::stream::{DirectGetErrorKind, Stream};
 use futures::StreamExt as _;
 use picket_core::ports::{PortError, PortResult, TopicValue};
+use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -104,13 +105,21 @@ struct TopicRead<'a> {
 }
 
 impl TopicRead<'_> {
-    fn add(&mut self, subject: &str, sequence: u64, value: &[u8], headers: Option<&HeaderMap>) {
+    fn add(
+        &mut self,
+        subject: &str,
+        sequence: u64,
+        stored_at_s: i64,
+        value: &[u8],
+        headers: Option<&HeaderMap>,
+    ) {
         self.after = sequence;
         let topic = subject.strip_prefix(SUBJECT_PREFIX);
         if let Some(topic) = topic.filter(|topic| topic.starts_with(self.prefix)) {
+            let stored_at = Timestamp(stored_at_s * 1000);
             let is_believed = self
                 .check
-                .is_none_or(|check| check(topic, value, signature_in(headers)));
+                .is_none_or(|check| check(topic, value, signature_in(headers), stored_at));
             let value = TopicValue {
                 topic: topic.to_owned(),
                 value: if is_believed {
@@ -135,6 +144,7 @@ impl TopicRead<'_> {
                 self.add(
                     &message.subject,
                     message.sequence,
+                    message.time.unix_timestamp(),
                     &message.payload,
                     headers,
                 );
@@ -187,7 +197,8 @@ impl TopicRead<'_> {
                 }
                 left = info.pending;
                 let (sequence, headers) = (info.stream_sequence, message.headers.as_ref());
-                self.add(&message.subject, sequence, &message.payload, headers);
+                let at_s = info.published.unix_timestamp();
+                self.add(&message.subject, sequence, at_s, &message.payload, headers);
             }
             // The server may count replaced values as pending, so a short batch also shows the end.
             if received - before < VALUES_PER_BATCH as u64 {

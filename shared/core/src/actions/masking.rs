@@ -1,8 +1,7 @@
 //! Keeps the values of a pod template out of a [`Receipt`]. No pattern recognises a random
 //! password, so a text is shown only if its field is listed here.
 //!
-//! A masked field moves below [`MASKED`], where no object has a field. An undo requires the object
-//! to have every value of `after`, so an actuator that knows nothing of masks refuses the receipt.
+//! A masked field moves below [`MASKED`], where no object has a field.
 
 use crate::kinds::Fields;
 use crate::outcome::Receipt;
@@ -10,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 pub const TEMPLATE: &str = "/spec/template";
-/// Marks a masked receipt, and begins the keys of all that follows from the mask.
+/// Begins the keys of all that follows from the mask.
 pub const MASKED: &str = "/masked";
 /// The key of a whole template's digest, after a direct write.
 pub const TEMPLATE_DIGEST: &str = "/masked/digest";
@@ -18,8 +17,6 @@ pub const TEMPLATE_DIGEST: &str = "/masked/digest";
 pub const CHANGED_AT_S: &str = "/masked/changed_at_s";
 /// Begins the text that stands for a value.
 pub const HIDDEN: &str = "(hidden";
-/// The value of [`MASKED`]. Earlier actuators quote it when they refuse the undo.
-const UPGRADE_ADVICE: &str = "values that only a newer actuator can restore: upgrade this one";
 
 /// The user chooses the keys below these, so they say nothing about a value.
 const FREE_PARTS: [&str; 3] = ["annotations", "options", "volumeAttributes"];
@@ -171,7 +168,6 @@ impl Receipt {
                 fields.remove(&pointer);
                 fields.insert(format!("{MASKED}{pointer}"), value);
             }
-            self.after.insert(MASKED.to_owned(), json!(UPGRADE_ADVICE));
         }
         self
     }
@@ -278,6 +274,6 @@ mod tests {
         let pointer = "/spec/template/spec/containers/0/args/1";
         let masked = receipt(pointer, json!("k7Qz"), Value::Null).masked();
         assert_eq!(masked.masked_pointers(), [pointer]);
-        assert!(masked.after[MASKED].is_string());
+        assert!(masked.is_masked());
     }
 }

@@ -192,8 +192,7 @@ impl SuspectedFailure {
     }
 }
 
-/// Older agents take a hinted suspect for a real one, and clear a rollout even if `failure` has no
-/// suspect. So a failure with hints has a key of its own, and `failure` has only the other suspects.
+/// Observers of 0.1.0 put a failure with hinted suspects under a second key, which is only read.
 pub(crate) mod failure_keys {
     use super::SuspectedFailure;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -204,23 +203,16 @@ pub(crate) mod failure_keys {
     struct Keys {
         #[serde(skip_serializing_if = "Option::is_none")]
         failure: Failure,
-        #[serde(skip_serializing_if = "Option::is_none")]
+        #[serde(skip_serializing)]
         hinted_failure: Failure,
     }
 
     #[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
     pub(crate) fn serialize<S: Serializer>(whole: &Failure, to: S) -> Result<S::Ok, S::Error> {
-        let mut keys = Keys {
+        let keys = Keys {
             failure: whole.clone(),
             hinted_failure: None,
         };
-        if let Some(failure) = &mut keys.failure
-            && failure.suspects.iter().any(|one| one.is_hinted)
-        {
-            failure.suspects.retain(|one| !one.is_hinted);
-            keys.failure.take_if(|rest| rest.suspects.is_empty());
-            keys.hinted_failure.clone_from(whole);
-        }
         keys.serialize(to)
     }
 

@@ -35,8 +35,8 @@ pub struct Mesh {
     /// without sign-in opens only with its link, and warns if other machines can reach it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dashboard_proxy_authenticates: bool,
-    /// The roles that run as processes of their own instead of inside the dashboard: `notifier`
-    /// (chat and paging) and `recorder` (the store). With sign-in, the notifier always does.
+    /// The roles that run as processes of their own: `notifier` (chat and paging) and `recorder`
+    /// (the store, which otherwise runs inside the dashboard). Chat needs `notifier` here, or sign-in.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub separate_roles: Vec<SeparableRole>,
     /// URL that receives on-call pages by HTTP POST. If empty, pages are only logged.
@@ -79,7 +79,7 @@ impl Default for Mesh {
     }
 }
 
-/// A role that can run inside the dashboard's process or apart from it.
+/// A role that has a process of its own only if the configuration says so.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SeparableRole {
@@ -90,10 +90,9 @@ pub enum SeparableRole {
 }
 
 impl Config {
-    /// Returns true if the role needs a process of its own, because the dashboard does not run it.
+    /// Returns true if the role has a process of its own.
     #[must_use]
     pub fn runs_separately(&self, role: SeparableRole) -> bool {
-        // Whoever runs chat can approve actions, which the dashboard must not once users sign in.
         self.mesh.separate_roles.contains(&role)
             || (role == SeparableRole::Notifier && self.sign_in.is_on())
     }

@@ -39,7 +39,7 @@ pub struct NatsSettings {
     /// The share of each stream that one joined cluster may fill. The default is 20.
     pub cluster_share_percent: u64,
     /// How telemetry is written to the bus: `binary`, the default, or `json`, which takes more CPU
-    /// and which agent programs built with an earlier release can read.
+    /// and which other programs can read.
     #[serde(skip_serializing_if = "TelemetryPayload::is_binary")]
     pub telemetry_payload: TelemetryPayload,
 }

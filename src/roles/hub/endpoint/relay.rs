@@ -168,23 +168,10 @@ impl Relay {
     ) -> PortResult<()> {
         require(rules::may_publish(who, &batch), who, "publish this batch")?;
         // All clusters share the keys, so one could otherwise suppress the batches of another.
-        let mut key = Digest::of(format!("{}/{dedupe}", who.cluster).as_bytes());
-        // Other batches stay whole, so that the cluster's copies of them match.
-        if Priority::of(&batch) != Priority::Essential {
-            return self.store(&batch, &key).await;
-        }
-        // The gateway of an earlier release mixes events with logs, which must not take their room.
-        for part in Priority::split(batch).into_values() {
-            self.store(&part, &key).await?;
-            key = Digest::of(key.0.as_bytes());
-        }
-        Ok(())
-    }
-
-    async fn store(&self, batch: &SignalBatch, key: &Digest) -> PortResult<()> {
-        let priority = Priority::of(batch);
+        let key = Digest::of(format!("{}/{dedupe}", who.cluster).as_bytes());
+        let priority = Priority::of(&batch);
         // The sender could compress better than the bus does.
-        let bytes = self.bus.payload_bytes(batch) + MESSAGE_OVERHEAD_BYTES;
+        let bytes = self.bus.payload_bytes(&batch) + MESSAGE_OVERHEAD_BYTES;
         let spent = self
             .telemetry
             .lock()
@@ -195,7 +182,7 @@ impl Relay {
             return Err(full(&batch.cluster, batch.kind.as_str(), wait_ms));
         }
         let fill_max = priority.stream_fill_max();
-        let stored = self.bus.publish_below(batch, key, fill_max).await;
+        let stored = self.bus.publish_below(&batch, &key, fill_max).await;
         let is_full = matches!(stored, Err(PortError::Full { .. }));
         if is_full {
             self.blind_spots.note(Limit::BUS.refusing(priority));

@@ -34,8 +34,6 @@ struct LinkState {
     /// By durable name, the acknowledgement that the next pull carries. That saves a round trip,
     /// and a lost acknowledgement cannot repeat a batch.
     done: HashMap<String, u64>,
-    /// Whether the latest reply had the [`wire::BINARY_HEADER`].
-    hub_knows_binary: bool,
     /// Whether the latest pull was full, and had no batch of which there is a copy. Asking for keys
     /// first would only slow the reading of old telemetry.
     is_behind: bool,
@@ -102,7 +100,6 @@ impl HubLink {
         let request = self.http.post(format!("https://{}/", self.address));
         let answer = picket_http::send(request.body(call.encode()), REPLY_BYTES_MAX).await;
         let answer = answer.map_err(picket_http::describe_error)?;
-        self.lock_state().hub_knows_binary = answer.headers.contains_key(wire::BINARY_HEADER);
         match wire::decode::<Reply>(&answer.body, REPLY_BYTES_MAX)? {
             Reply::NotJoined => Err(
                 "it does not accept this cluster; if the cluster was removed, \
@@ -113,7 +110,11 @@ impl HubLink {
         }
     }
 
-    pub(super) async fn call(&self, call: Call) -> PortResult<Reply> {
+    /// Sends one call, and returns the hub's reply.
+    ///
+    /// # Errors
+    /// Returns an error if the hub refuses the call or does not answer.
+    pub async fn call(&self, call: Call) -> PortResult<Reply> {
         let reply = self.exchange(&call).await;
         let reply = reply.map_err(|why| self.unavailable(why));
         self.lock_state().outage = reply.as_ref().err().cloned();
@@ -138,27 +139,11 @@ impl HubLink {
         }
     }
 
-    /// Returns the result of a call in the binary form, or `None` if the hub needs JSON. During an
-    /// upgrade, the next connection may reach an earlier release, which refuses such a call.
-    async fn if_hub_knows_binary<T>(
-        &self,
-        call: impl Future<Output = PortResult<T>>,
-    ) -> Option<PortResult<T>> {
-        let knows_binary = || self.lock_state().hub_knows_binary;
-        if !knows_binary() {
-            return None;
-        }
-        match call.await {
-            Err(PortError::Refused { .. }) if !knows_binary() => None,
-            result => Some(result),
-        }
-    }
-
     async fn call_pull(
         &self,
         from: &Subscription,
         (max, wait_ms): (usize, u64),
-        omit: Option<Omit>,
+        omit: Omit,
     ) -> PortResult<Reply> {
         let done = self.lock_state().done.get(&from.durable).copied();
         let pull = Pull {
@@ -168,11 +153,7 @@ impl HubLink {
             max,
             wait_ms,
         };
-        let call = match omit {
-            Some(omit) => Call::PullBinary(pull, omit),
-            None => Call::Pull(pull),
-        };
-        let reply = self.call(call).await?;
+        let reply = self.call(Call::PullBinary(pull, omit)).await?;
         self.lock_state().done.remove(&from.durable);
         Ok(reply)
     }
@@ -191,7 +172,7 @@ impl HubLink {
         let is_behind = self.lock_state().is_behind;
         let gateways = self.gateways.as_deref().filter(|_| !is_behind);
         let omit = gateways.map_or(Omit::Only(Vec::new()), |_| Omit::All);
-        let mut batches = batches_in(self.call_pull(from, (max, wait_ms), Some(omit)).await?)?;
+        let mut batches = batches_in(self.call_pull(from, (max, wait_ms), omit).await?)?;
         let mut missing = HashSet::new();
         for (_, batch) in &batches {
             if let PulledBatch::Key(key) = batch {
@@ -204,7 +185,7 @@ impl HubLink {
         }
         if !missing.is_empty() {
             // Nothing is acknowledged yet, so the hub returns the same batches.
-            let omit = Some(Omit::Only(copies.keys().copied().collect()));
+            let omit = Omit::Only(copies.keys().copied().collect());
             batches = batches_in(self.call_pull(from, (batches.len(), 0), omit).await?)?;
         }
         self.lock_state().is_behind = copies.is_empty() && batches.len() >= max;
@@ -231,15 +212,8 @@ impl Bus for HubLink {
         let binary = binary.map_err(|why| PortError::refused(batch.subject(), why))?;
         // The observer may ask for the copy before the hub's reply is here.
         self.copies.keep(binary.clone(), Instant::now());
-        let sending = self.send(Call::PublishBinary {
-            batch: binary,
-            dedupe: dedupe.clone(),
-        });
-        if let Some(sent) = self.if_hub_knows_binary(sending).await {
-            return sent;
-        }
-        let (batch, dedupe) = (wire::to_json(batch), dedupe.clone());
-        self.send(Call::Publish { batch, dedupe }).await
+        let (batch, dedupe) = (binary, dedupe.clone());
+        self.send(Call::PublishBinary { batch, dedupe }).await
     }
 
     async fn pull(
@@ -248,22 +222,7 @@ impl Bus for HubLink {
         max: usize,
         wait_ms: u64,
     ) -> PortResult<Vec<Delivery>> {
-        let pulling = Box::pin(self.pull_binary(from, max, wait_ms));
-        if let Some(pulled) = self.if_hub_knows_binary(pulling).await {
-            return pulled;
-        }
-        let Reply::Deliveries(batches) = self.call_pull(from, (max, wait_ms), None).await? else {
-            return Err(self.unexpected_reply());
-        };
-        let parse = |json: Vec<u8>| {
-            let batch = serde_json::from_slice::<SignalBatch>(&json);
-            batch.map(Arc::new).map_err(|error| error.to_string())
-        };
-        let deliveries = batches.into_iter().map(|(sequence, json)| Delivery {
-            batch: json.and_then(parse),
-            sequence,
-        });
-        Ok(deliveries.collect())
+        Box::pin(self.pull_binary(from, max, wait_ms)).await
     }
 
     async fn acknowledge(&self, from: &Subscription, sequence: u64) -> PortResult<()> {

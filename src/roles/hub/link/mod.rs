@@ -3,7 +3,7 @@
 mod client;
 mod copies;
 mod join;
-pub(crate) mod wire;
+pub mod wire;
 
 pub use client::HubLink;
 pub use join::{HubDescription, join_or_renew};

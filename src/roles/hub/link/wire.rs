@@ -14,7 +14,8 @@ use std::io::{Read as _, Write as _};
 
 /// The protocol's name in the TLS handshake (ALPN). An incompatible version needs a new name.
 pub const ALPN: &[u8] = b"picket-link/1";
-/// A hub that knows the binary form of telemetry sends this header with each reply.
+/// Clusters of 0.1.0 use [`Call::Publish`] and [`Call::Pull`], which carry JSON, until a reply has
+/// this header.
 pub const BINARY_HEADER: &str = "picket-binary";
 /// Maximum size of a call, with or without compression. The bus decodes no larger batch.
 pub const CALL_BYTES_MAX: usize = 4 << 20;
@@ -67,7 +68,8 @@ pub enum PulledBatch {
     Unreadable(String),
 }
 
-/// Records travel as JSON, because postcard cannot leave out fields.
+/// Records travel as JSON, because postcard cannot leave out fields. It numbers the variants, so they
+/// keep their places.
 #[derive(Serialize, Deserialize)]
 pub enum Call {
     Certify(CertificateRequest),

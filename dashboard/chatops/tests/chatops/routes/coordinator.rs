@@ -55,7 +55,7 @@ async fn reports_coordinator_timeout() {
                 .await
                 .body
         )
-        .contains("human:kim")
+        .contains("chat:kim")
     );
 }
 
@@ -94,6 +94,6 @@ async fn reports_reason_for_refusal() {
                 .await
                 .body
         )
-        .contains("human:lee")
+        .contains("chat:lee")
     );
 }

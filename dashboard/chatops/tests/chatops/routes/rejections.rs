@@ -152,12 +152,12 @@ async fn rejects_non_approvers() {
         "ann cannot approve or deny",
     );
     assert!(fixture.ledger.commands().is_empty());
-    // An approver without a certificate: the settings do not match the certificates.
+    // An approver for whom the notifier has no client.
     assert_ephemeral(
         &fixture
             .click_and_wait("U4NOCERT", "picket_approve", "1760000000.000103")
             .await,
-        "no certificate for this person",
+        "does not vouch for this person",
     );
     assert_eq!(
         fixture.ledger.entry("act-7").state,

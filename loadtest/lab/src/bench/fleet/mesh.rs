@@ -222,8 +222,12 @@ impl Fleet {
         let dir = self.dir.join(&name);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
         let file = |name: &str| dir.join(name).display().to_string();
-        let mut config = json!({
-            "hub": { "join": listener.local_addr()?.to_string() },
+        let config = json!({
+            "hub": {
+                "join": listener.local_addr()?.to_string(),
+                "copies_listen": copies,
+                "copies_from": copies,
+            },
             "mesh": {
                 "pki_dir": file("pki"),
                 "data_dir": file("data"),
@@ -239,14 +243,6 @@ impl Fleet {
                 }],
             },
         });
-        // An earlier release refuses these keys.
-        let keys = std::process::Command::new(&self.program)
-            .args(["config", "reference"])
-            .output()?;
-        if String::from_utf8_lossy(&keys.stdout).contains("copies_listen") {
-            config["hub"]["copies_listen"] = copies.clone().into();
-            config["hub"]["copies_from"] = copies.into();
-        }
         let mut roles = prepare_folder(&self.program, &dir, &config.to_string())?;
         let new_token = |kind: &str| {
             let token = generate_token();

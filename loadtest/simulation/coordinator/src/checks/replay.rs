@@ -4,9 +4,7 @@
 use super::invariants::InvariantChecker;
 use crate::actors::fleet::LandedWrite;
 use crate::finding::{Finding, FindingKind};
-use crate::history::{
-    CallRequest, CallResult, History, describe_difference, digest_of, digest_of_watched,
-};
+use crate::history::{CallRequest, CallResult, History, describe_difference, digest_of};
 use crate::options::Options;
 use picket_core::invariants::Invariant;
 use picket_state_machine::{State, apply};
@@ -159,7 +157,7 @@ fn check_watched_entries(history: &History, before: u64, state: &State, found: &
         if history
             .watched
             .get(&revision)
-            .is_some_and(|seen| *seen != digest_of_watched(entry))
+            .is_some_and(|seen| *seen != digest_of(&entry))
         {
             let detail = format!(
                 "the entry that a watcher saw at revision {revision} differs from the replay"

@@ -7,7 +7,6 @@ use crate::repository::{
 use crate::routes::{MockClusterExecutor, routed_executor};
 use picket_core::action::Remediation;
 
-use picket_core::masking::MASKED;
 use picket_core::ports::RemediationExecutor as _;
 use picket_gitops::Route;
 use serde_json::json;
@@ -42,8 +41,7 @@ async fn undo_takes_the_values_from_the_history_unless_someone_has_changed_them(
     let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
     let read = || repository.read_file(CART_MANIFEST_PATH).unwrap();
     assert_eq!(read(), manifest("good", "", 3));
-    // Earlier actuators refuse an undo unless the manifest has every field of `after`.
-    assert!(receipt.after[MASKED].is_string());
+    assert!(receipt.is_masked());
     let undo = undo_of_action(&rollback, &receipt);
 
     let theirs = manifest("theirs", "", 3);

@@ -104,19 +104,10 @@ impl Access {
             ..Target::entry(entry)
         });
         if !sees_all_clusters {
-            // A cluster may run a release that cannot read the newer rule.
-            let rule = match self.kind {
-                CallerKind::Component => LimitRule::TargetBusy,
-                _ => LimitRule::OtherCluster,
-            };
             for violation in &mut entry.violations {
                 if violation.rule == LimitRule::OtherCluster {
                     let why = format!("the same action has no good grade in a cluster {HIDDEN}");
-                    *violation = Violation::new(rule, None, why);
-                }
-                let is_newer = matches!(violation.rule, LimitRule::Held | LimitRule::NeedsPerson);
-                if is_newer && self.kind == CallerKind::Component {
-                    violation.rule = LimitRule::Guarded;
+                    *violation = Violation::new(LimitRule::OtherCluster, None, why);
                 }
             }
         }

@@ -107,22 +107,6 @@ impl Policy {
                 .any(|(_, lists, _)| !lists.is_everything())
     }
 
-    /// Leaves out the entries that a release without selectors would apply everywhere.
-    #[must_use]
-    pub fn without_selectors(mut self) -> Self {
-        self.caps.retain(|one| one.selector.is_everything());
-        self.freezes.retain(|one| one.selector.is_everything());
-        for section in self.agents.values_mut() {
-            section
-                .settings
-                .0
-                .retain(|one| one.selector.is_everything());
-            section.places.clear();
-            section.playbooks.clear();
-        }
-        self
-    }
-
     /// Returns the command that saves this policy, whose version must follow that of `in_force`.
     #[must_use]
     pub fn into_command(self, in_force: &Self) -> Command {
