@@ -266,7 +266,7 @@ fn go_program(file: &Path) -> Result<Vec<Component>> {
     if texts.is_empty() {
         eprintln!(
             "warning: {} did not come from conda-forge, so the notices name its Go modules but \
-             lack their licence texts (docs/internals/releasing.md#notices)",
+             lack their licence texts (xtask/README.md#notices)",
             file.display()
         );
         texts.push(rust_notices()?.join("licenses/Apache-2.0.txt"));
