@@ -53,11 +53,11 @@ pub enum ActCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Resolve an action whose result is unknown.
+    /// Resolve an action whose result is unknown or inconclusive, or whose undo has failed.
     Resolve {
         /// Id of the ledger entry.
         id: String,
-        /// Record the action as finished (`settled`) or as failed, or undo it.
+        /// Keep the action (`settled`), record it as failed, or undo it.
         #[arg(long = "as", value_parser = ["settled", "failed", "undo"])]
         how: String,
         /// Print JSON.

@@ -76,7 +76,7 @@ pub enum PhaseCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Restore the phases and grants that the last STOP ended, once it is released.
+    /// Restore the phases and grants that STOP ended, once it is released.
     Restore {
         /// Reason for the audit log.
         #[arg(long)]

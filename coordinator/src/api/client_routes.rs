@@ -165,9 +165,6 @@ async fn get_status(
         .map_err(|_| Problem::too_many_calls("status"))?;
     let access = reads::begin_read(&node, &principal, "status").await?;
     let mut status = node.machine.read(|state| state.status_for(&access));
-    if principal == Principal::Dashboard {
-        status.approval_refusals = node.machine.read(|state| state.approval_refusals());
-    }
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))
 }
@@ -204,7 +201,11 @@ async fn list_entries(
         .map_err(|_| Problem::too_many_calls("entries"))?;
     let access = reads::begin_read(&node, &principal, "entries").await?;
     Ok(Json(node.machine.read(|state| {
-        state.entries_for(query.settled_max.min(SETTLED_ENTRIES_MAX), &access)
+        let mut entries = state.entries_for(query.settled_max.min(SETTLED_ENTRIES_MAX), &access);
+        if principal == Principal::Dashboard {
+            state.add_choices(&mut entries);
+        }
+        entries
     })))
 }
 

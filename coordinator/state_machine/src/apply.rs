@@ -224,6 +224,14 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             stop_epoch,
             why,
         } => phase::set_phase(state, who, *agent, *phase, *stop_epoch, why),
+        Command::ChangePhase {
+            agent,
+            from,
+            phase,
+            stop_epoch,
+            why,
+        } => phase::stale_phase_refusal(state, *agent, *from, *phase)
+            .unwrap_or_else(|| phase::set_phase(state, who, *agent, *phase, *stop_epoch, why)),
         Command::Adjudicate { adjudication } => phase::record_adjudication(state, adjudication),
         Command::ReportViolation {
             invariant,

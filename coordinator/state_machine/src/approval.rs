@@ -12,25 +12,30 @@ use crate::{
 };
 use picket_core::access::is_same_person;
 use picket_core::action::Digest;
+use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
-impl State {
-    /// Returns the waiting entries that a limit would deny if someone approved them now, each with
-    /// the first such limit.
-    #[must_use]
-    pub fn approval_refusals(&self) -> BTreeMap<EntryId, Violation> {
-        let open = self.open.iter().filter_map(|id| self.entries.get(id));
-        open.filter(|e| {
-            e.view.state == EntryState::AwaitingApproval && e.view.pull_request().is_none()
-        })
-        .filter_map(|e| Some((e.id().clone(), foresee_refusal(self, e.clone())?)))
-        .collect()
-    }
+/// Returns what would deny the entry right after its approval.
+pub(crate) fn obstacle(state: &State, entry: &Entry) -> Option<Violation> {
+    foresee_refusal(state, entry.clone()).or_else(|| {
+        let observes = phase::effective_phase(state, entry) == Phase::Observe;
+        observes.then(|| phase::observe_phase_violation(entry, state.wording()))
+    })
+}
+
+/// Returns who has approved so far. A request is always the first approval, and if the severity has
+/// risen since a single approval, that one counts as the first of two.
+pub(crate) fn first_approver(entry: &Entry) -> Option<String> {
+    let view = &entry.view;
+    let first = view
+        .requested_by
+        .as_ref()
+        .or(view.first_approved_by.as_ref());
+    first.or(view.approved_by.as_ref()).cloned()
 }
 
 /// Checks the limits as [`decide_after_evidence_refresh`] would with fresh evidence.
@@ -96,6 +101,12 @@ pub(crate) fn approve(
             );
         }
     };
+    // The entry goes on waiting, and can be approved once the freeze or the cooldown has ended.
+    if state.rule_level() >= RuleLevel::TUNING
+        && let Some(violation) = state.entries.get(id).and_then(|e| obstacle(state, e))
+    {
+        return refusal_for(state, who, id, violation);
+    }
     let is_suggested = state.entry(id).is_some_and(|e| e.suggestion.is_some());
     if is_suggested && second_admin::check_confirmed(state, who, id.as_str(), &digest).is_err() {
         let why = state.wording().suggestion_unconfirmed(id);
@@ -103,15 +114,7 @@ pub(crate) fn approve(
     }
     let is_repeated = state.entry(id).is_some_and(|e| e.approved_by.is_some());
     let by = who.to_string();
-    // If the severity has risen since a single approval, that approval counts as the first of two.
-    // A request is always the first.
-    let first = state.entries.get(id).and_then(|e| {
-        e.view
-            .requested_by
-            .clone()
-            .or_else(|| e.view.first_approved_by.clone())
-            .or_else(|| e.view.approved_by.clone())
-    });
+    let first = state.entries.get(id).and_then(first_approver);
     let needed = state
         .entries
         .get(id)
@@ -148,6 +151,17 @@ pub(crate) fn approve(
     done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
+/// A limit's reason can name callers and clusters outside the person's role.
+fn refusal_for(state: &State, who: &Principal, id: &EntryId, violation: Violation) -> Reply {
+    let mut violations = vec![violation];
+    if let Some(mut view) = state.entry(id).cloned() {
+        view.violations = violations;
+        state.access_of(who).filter_entry(&mut view);
+        violations = view.violations;
+    }
+    Reply::Refused { violations }
+}
+
 /// Checks that neither one person nor one process can have given both approvals.
 fn check_second_approver(
     state: &State,
@@ -182,11 +196,16 @@ fn record_first_approval(state: &mut State, id: &EntryId, by: String) -> Reply {
     decision_reply(state, id)
 }
 
+pub(crate) const fn can_deny(at: EntryState) -> bool {
+    use EntryState as S;
+    matches!(at, S::AwaitingApproval | S::Approved | S::Queued)
+}
+
 /// Denies an entry that is not permitted yet.
 pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) -> Reply {
     let known = state.entries.get(id).map(|e| e.view.state);
     match known {
-        Some(EntryState::AwaitingApproval | EntryState::Approved | EntryState::Queued) => {}
+        Some(at) if can_deny(at) => {}
         Some(other) => {
             return Reply::refused(
                 LimitRule::NotAllowed,
@@ -198,6 +217,10 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
                 violations: vec![authority::unknown_entry_violation(state, id)],
             };
         }
+    }
+    let merged = state.entry(id).and_then(LedgerEntry::merged_request);
+    if merged.is_some() && state.rule_level() >= RuleLevel::TUNING {
+        return Reply::refused(LimitRule::NotAllowed, state.wording().already_merged(id));
     }
     let reason = Violation::new(
         LimitRule::DeniedByHuman,

@@ -100,6 +100,7 @@ pub(crate) fn authorize(
         | Command::Resume { .. }
         | Command::BackupTaken { .. }
         | Command::SetPhase { .. }
+        | Command::ChangePhase { .. }
         | Command::SetPolicy { .. }
         | Command::SetPolicyWithSelectors { .. }
         | Command::Restrict { .. }

@@ -166,6 +166,7 @@ pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
         suggestion: None,
         playbook: None,
         standing_approval_by: None,
+        choices: None,
         obstacle: None,
         by_others: None,
         preview: None,

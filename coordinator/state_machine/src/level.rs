@@ -105,14 +105,20 @@ impl RuleLevel {
     /// The actuator checks an action before a person is asked to approve it. An action without a
     /// clear result is settled once its fault has ended.
     pub const CHECKED_OFFERS: Self = Self(27);
+    /// Teams tune their own pages. A person can keep an inconclusive action, and a change of phase
+    /// can name the phase that its sender saw. An approval that a limit would void is refused. STOP
+    /// keeps what an earlier one took.
+    pub const TUNING: Self = Self(28);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::CHECKED_OFFERS;
+    pub const NEWEST: Self = Self::TUNING;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            Command::Steer { step } if step.is_tuning() => Self::TUNING,
+            Command::ChangePhase { .. } => Self::TUNING,
             _ if investigator::is_named_by(command) => Self::INVESTIGATOR,
             _ if offer::is_named_by(command) => Self::APPROVAL_REASONS,
             _ if suggested::is_model(sender) || suggested::is_named_by(command) => {

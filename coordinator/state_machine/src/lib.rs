@@ -16,6 +16,7 @@ mod automation;
 mod bounds;
 mod budget;
 mod check;
+mod choices;
 mod claim;
 mod clock;
 mod cluster_cap;

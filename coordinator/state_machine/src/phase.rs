@@ -12,7 +12,7 @@ use crate::{authority, bounds, cluster_cap, confinement, policy, sample, standin
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
-use picket_core::limits::{LimitRule, Violation, Wording};
+use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::outcome::{Adjudication, Outcome};
 use picket_core::phase::{
     GateRule, Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
@@ -164,7 +164,6 @@ pub(crate) fn set_phase(
     why: &str,
 ) -> Reply {
     let now = state.now();
-    let known = state.phases.state_of(agent);
     let because = format!("{who}: {why}");
     if to == Phase::Observe {
         return_to_observe(state, agent, &because);
@@ -179,27 +178,13 @@ pub(crate) fn set_phase(
             violations: vec![violation],
         };
     }
-    if state.stop.set {
-        return Reply::refused(
-            LimitRule::Stopped,
-            state.wording().stop_is_set(&state.stop.by),
-        );
-    }
     let proven = state.phases.state_at(agent, now, state.settings.episode_ms);
     let (rule, mesh) = (next_gate(state, agent), state.settings.gate);
-    let (_, mut missing) = evaluate_promotion_gate_with_wording(&proven, &rule, state.wording());
-    if to == Phase::Autonomous && known.phase == Phase::Observe {
-        missing.push(state.wording().assist_first());
-    }
-    let earned = missing.is_empty();
-    if !earned && !state.settings.demonstration {
-        return Reply::refused(
-            LimitRule::NotAllowed,
-            state
-                .wording()
-                .promotion_not_earned(agent, to, state.wording().list(missing)),
-        );
-    }
+    let (_, missing) = evaluate_promotion_gate_with_wording(&proven, &rule, state.wording());
+    let earned = match check_promotion(state, agent, to, missing) {
+        Ok(earned) => earned,
+        Err(refused) => return refused,
+    };
     let known = state.phases.by_agent.entry(agent).or_default();
     known.phase = to;
     known.since = now;
@@ -208,6 +193,43 @@ pub(crate) fn set_phase(
     let needed_lower_gate = earned && !evaluate_promotion_gate(&proven, &mesh).missing.is_empty();
     known.promoted_under = needed_lower_gate.then_some(rule);
     Reply::Done
+}
+
+/// Returns whether the agent has earned a promotion that is allowed now. `missing` is what its
+/// track record lacks.
+pub(crate) fn check_promotion(
+    state: &State,
+    agent: AgentKind,
+    to: Phase,
+    mut missing: Vec<Message>,
+) -> Result<bool, Reply> {
+    let wording = state.wording();
+    if state.stop.set {
+        let why = wording.stop_is_set(&state.stop.by);
+        return Err(Reply::refused(LimitRule::Stopped, why));
+    }
+    if to == Phase::Autonomous && state.phases.phase_of(agent) == Phase::Observe {
+        missing.push(wording.assist_first());
+    }
+    if missing.is_empty() || state.settings.demonstration {
+        return Ok(missing.is_empty());
+    }
+    let why = wording.promotion_not_earned(agent, to, wording.list(missing));
+    Err(Reply::refused(LimitRule::NotAllowed, why))
+}
+
+/// Refuses a change whose sender saw another phase. It could turn a demotion into a promotion.
+pub(crate) fn stale_phase_refusal(
+    state: &State,
+    agent: AgentKind,
+    shown: Phase,
+    to: Phase,
+) -> Option<Reply> {
+    let current = state.phases.phase_of(agent);
+    (shown != current && to != Phase::Observe).then(|| {
+        let why = state.wording().phase_has_changed(agent, shown, current);
+        Reply::refused(LimitRule::NotAllowed, why)
+    })
 }
 
 /// A verdict on whether an agent's diagnosis of one incident ("episode") was correct.

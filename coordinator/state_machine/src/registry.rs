@@ -94,7 +94,9 @@ pub(crate) fn upgrade_manifests(state: &mut State, to: RuleLevel) {
 /// Returns the sender if it is an agent, and the agents whose phase or policy the command changes.
 fn agents_concerned(sender: &Principal, command: &Command) -> Vec<AgentKind> {
     let mut agents = match command {
-        Command::SetPhase { agent, .. } | Command::RestartEvidence { agent, .. } => vec![*agent],
+        Command::SetPhase { agent, .. }
+        | Command::ChangePhase { agent, .. }
+        | Command::RestartEvidence { agent, .. } => vec![*agent],
         Command::Adjudicate { adjudication } => vec![adjudication.agent],
         Command::Restrict { rule } => rule.agent().into_iter().collect(),
         Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {

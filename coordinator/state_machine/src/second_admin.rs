@@ -28,7 +28,7 @@ pub(crate) fn is_required(state: &State, command: &Command, permission: Permissi
         | Command::EndRestriction { .. } => {
             required.loosen_policy && permission == Permission::LoosenPolicy
         }
-        Command::SetPhase { .. } | Command::ChangeFleet { .. } => {
+        Command::SetPhase { .. } | Command::ChangePhase { .. } | Command::ChangeFleet { .. } => {
             required.raise_phase && permission == Permission::Promote
         }
         Command::ChangeAccess { change } => match &**change {

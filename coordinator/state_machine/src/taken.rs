@@ -10,36 +10,56 @@ use crate::reply::Reply;
 use crate::state::State;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::limits::{LimitRule, Message};
-use picket_core::phase::{HeldAutonomy, Phase};
+use picket_core::phase::{HeldAutonomy, Phase, PhaseState};
 use std::collections::BTreeMap;
 
 /// Returns the record for a STOP that is about to be set. While STOP is set, another one takes
-/// nothing, so the record stays.
+/// nothing, so the record stays. A later one keeps what could still have been restored.
 pub(crate) fn before_stop(state: &State) -> Option<TakenByStop> {
     if state.stop.set || state.rule_level() < RuleLevel::SEVENTEENTH {
         return state.phases.taken.clone();
     }
-    let all = state.phases.by_agent.iter();
+    let mut all = state.phases.by_agent.clone();
+    if state.rule_level() >= RuleLevel::TUNING && barred(state).is_none() {
+        for (agent, held) in all_taken(state) {
+            give_back(all.entry(*agent).or_default(), held.clone());
+        }
+    }
     let from: BTreeMap<_, _> = all
+        .into_iter()
         .filter(|(_, known)| known.phase > Phase::Observe || !known.assist_in.is_empty())
         .map(|(agent, known)| {
             let held = TakenAutonomy {
                 phase: known.phase,
                 by_fiat: known.by_fiat,
                 promoted_under: known.promoted_under,
-                assist_in: known.assist_in.clone(),
+                assist_in: known.assist_in,
             };
-            (*agent, held)
+            (agent, held)
         })
         .collect();
     (!from.is_empty()).then_some(TakenByStop { from, barred: None })
+}
+
+/// Lowers nothing that the agent has gained since. Returns true if its phase has risen.
+fn give_back(known: &mut PhaseState, held: TakenAutonomy) -> bool {
+    let rises = held.phase > known.phase;
+    if rises {
+        known.phase = held.phase;
+        known.by_fiat = held.by_fiat;
+        known.promoted_under = held.promoted_under;
+    }
+    for (cluster, grant) in held.assist_in {
+        known.assist_in.entry(cluster).or_insert(grant);
+    }
+    rises
 }
 
 fn all_taken(state: &State) -> impl Iterator<Item = (&AgentKind, &TakenAutonomy)> {
     state.phases.taken.iter().flat_map(|taken| &taken.from)
 }
 
-/// Returns what the last STOP took and no promotion or grant has brought back.
+/// Returns what STOP took and no promotion or grant has brought back.
 pub(crate) fn still_missing(state: &State) -> Vec<HeldAutonomy> {
     let missing = all_taken(state).filter_map(|(agent, held)| {
         let known = state.phases.by_agent.get(agent)?;
@@ -89,7 +109,7 @@ pub(crate) fn bar_for_cluster(state: &mut State, cluster: &ClusterName) {
     }
 }
 
-/// Restores what the STOP of this epoch took. It lowers nothing that an agent has gained since.
+/// Restores what STOP took, unless it was set again since this epoch.
 pub(crate) fn restore(state: &mut State, who: &Principal, shown: u64, why: &str) -> Reply {
     if let Err(violation) = authority::check_shown_stop_epoch(state, shown) {
         return Reply::Refused {
@@ -109,15 +129,9 @@ pub(crate) fn restore(state: &mut State, who: &Principal, shown: u64, why: &str)
     let taken = state.phases.taken.take();
     for (agent, held) in taken.into_iter().flat_map(|taken| taken.from) {
         let known = state.phases.by_agent.entry(agent).or_default();
-        if held.phase > known.phase {
-            known.phase = held.phase;
+        if give_back(known, held) {
             known.since = now;
             known.because = format!("{who} restored it after STOP: {why}");
-            known.by_fiat = held.by_fiat;
-            known.promoted_under = held.promoted_under;
-        }
-        for (cluster, grant) in held.assist_in {
-            known.assist_in.entry(cluster).or_insert(grant);
         }
     }
     Reply::Done

@@ -64,3 +64,8 @@ mod withdrawing;
 mod wording;
 mod workload_kinds;
 mod world;
+
+// Other crates' tests include `world` too, so it takes these from its parent.
+use crate::{
+    Reply, Response, RuleLevel, Settings, State, UnsignedDecision, apply, check_invariants,
+};

@@ -219,27 +219,37 @@ pub(crate) fn begin_undo_on_request(state: &mut State, id: &EntryId, shown: u64)
     }
 }
 
-/// Applies an operator's decision on an action whose result is unknown or whose undo failed.
+/// Returns true if the entry waits for this decision.
+pub(crate) fn can_resolve(state: &State, entry: &Entry, resolution: Resolution) -> bool {
+    match entry.view.state {
+        EntryState::Indeterminate | EntryState::UndoFailed => true,
+        // It has not failed, and its undo is a command of its own.
+        EntryState::Inconclusive => {
+            state.rule_level() >= RuleLevel::TUNING && resolution == Resolution::Settled
+        }
+        EntryState::Settled => state.rule_level() >= RuleLevel::FOURTH && entry.view.paging,
+        _ => false,
+    }
+}
+
+/// Applies an operator's decision on an action whose result is unclear or whose undo failed.
 pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
-    match state.entries.get(id).map(|e| e.view.state) {
-        None => {
-            return Reply::Refused {
-                violations: vec![authority::unknown_entry_violation(state, id)],
-            };
-        }
-        Some(EntryState::Indeterminate | EntryState::UndoFailed) => {}
-        Some(EntryState::Settled)
-            if state.rule_level() >= RuleLevel::FOURTH
-                && state.entries.get(id).is_some_and(|e| e.view.paging) =>
-        {
-            return resolve_completed_action(state, id, resolution);
-        }
-        Some(other) => {
-            return Reply::refused(
-                LimitRule::NotAllowed,
-                state.wording().nothing_to_resolve(id, other),
-            );
-        }
+    let Some(entry) = state.entries.get(id) else {
+        return Reply::Refused {
+            violations: vec![authority::unknown_entry_violation(state, id)],
+        };
+    };
+    let (at, wording) = (entry.view.state, state.wording());
+    if !can_resolve(state, entry, resolution) {
+        let why = if can_resolve(state, entry, Resolution::Settled) {
+            wording.keep_or_undo(id)
+        } else {
+            wording.nothing_to_resolve(id, at)
+        };
+        return Reply::refused(LimitRule::NotAllowed, why);
+    }
+    if at == EntryState::Settled {
+        return resolve_completed_action(state, id, resolution);
     }
     let event = match resolution {
         Resolution::Settled => LedgerEvent::ResolveSettled,

@@ -24,7 +24,9 @@ use picket_core::proposal::{Proposal, Work};
 use picket_core::requests::{CHANGES_MAX, are_well_formed};
 use picket_core::restore::JournaledAct;
 use picket_core::revert::REVERT_BYTES_MAX;
-use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, REASON_CHARS_MAX, SteeringStep};
+use picket_core::steering::{
+    IncidentRef, NOTE_CHARS_MAX, REASON_CHARS_MAX, SettingChange, SteeringStep,
+};
 use picket_core::suggested::MODEL_REASON_CHARS_MAX;
 use picket_core::time::Timestamp;
 use serde::Serialize;
@@ -119,6 +121,14 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         }
         _ if level < RuleLevel::APPROVAL_REASONS && offer::is_named_by(command) => {
             let why = Wording::Current.approval_reasons_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::Steer { step } if level < RuleLevel::TUNING && step.is_tuning() => {
+            let why = Wording::Current.page_settings_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::ChangePhase { .. } if level < RuleLevel::TUNING => {
+            let why = Wording::Current.phase_change_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
         Command::Suggest { suggestion, .. } => {
@@ -222,6 +232,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::Deny { why, .. }
         | Command::Withdraw { why, .. }
         | Command::SetPhase { why, .. }
+        | Command::ChangePhase { why, .. }
         | Command::RestartEvidence { why, .. }
         | Command::WaiveJournal { why, .. }
         | Command::RetireCluster { why, .. }
@@ -315,7 +326,27 @@ fn check_steering_step(step: &SteeringStep) -> Result<(), Violation> {
             )?;
             check_text("the reason", &request.why, REASON_CHARS_MAX)
         }
-        SteeringStep::Unmute { id } => check_id("the id", id),
+        SteeringStep::Unmute { id } | SteeringStep::EndPageSetting { id } => check_id("the id", id),
+        SteeringStep::JudgePage {
+            incident,
+            change,
+            why,
+            ..
+        } => {
+            check_incident(incident)?;
+            check_characters("the reason", why, REASON_CHARS_MAX)?;
+            match change {
+                Some(SettingChange::Save(rule)) if rule.is_valid() => {
+                    let sentence = rule.sentence(&incident.service);
+                    check_length("the setting", &sentence, MUTED_NAMES_BYTES_MAX)
+                }
+                Some(SettingChange::Save(_)) => {
+                    Err(malformed_request(Wording::Current.invalid_page_rule()))
+                }
+                Some(SettingChange::End(id)) => check_id("the id", id),
+                None => Ok(()),
+            }
+        }
     }
 }
 

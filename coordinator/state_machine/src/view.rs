@@ -2,7 +2,7 @@
 
 use crate::data::leases::{Lease, LeaseHolder};
 use crate::state::{State, fault_hooks};
-use crate::{cluster_cap, phase, restore_gate, sample, stop};
+use crate::{choices, cluster_cap, phase, restore_gate, sample, stop};
 use picket_core::access::{Access, CallerKind, NameMask, Target};
 use picket_core::approval::ApprovalReason;
 use picket_core::coordination::{
@@ -57,6 +57,8 @@ impl State {
             (
                 agent,
                 PhaseView {
+                    promotions: choices::promotions(self, agent, &gate),
+                    demotions: choices::demotions(&state),
                     state,
                     gate,
                     judgements_due: sample::judgements_due(self, agent),
@@ -107,7 +109,6 @@ impl State {
                 are_allowed: self.settings.allow_suggestions,
                 ..self.suggestions.view.clone()
             },
-            approval_refusals: BTreeMap::new(),
         }
     }
 

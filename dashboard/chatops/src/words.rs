@@ -24,9 +24,10 @@ pub enum TitlePrefix {
 /// Returns the first words of the title for a ledger entry: whether the action helped, if that is
 /// known, and otherwise the entry's state.
 #[must_use]
-pub const fn state_label(entry: &LedgerEntry) -> TitlePrefix {
+pub fn state_label(entry: &LedgerEntry) -> TitlePrefix {
     match entry.helped() {
         Some(true) => TitlePrefix::Status("Repaired"),
+        Some(false) if entry.is_done_as_requested() => TitlePrefix::Status("Done"),
         Some(false) => TitlePrefix::Status("No effect"),
         None => title_prefix_for_state(entry.state),
     }

@@ -163,6 +163,7 @@ fn applied_entry(
         suggestion: None,
         playbook: None,
         standing_approval_by: None,
+        choices: None,
         obstacle: None,
         by_others: None,
         preview: None,

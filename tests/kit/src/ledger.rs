@@ -66,7 +66,6 @@ impl Ledger {
             steering: Default::default(),
             playbooks: Default::default(),
             suggestions: Default::default(),
-            approval_refusals: BTreeMap::new(),
         };
         Self {
             status,

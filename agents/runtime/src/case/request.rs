@@ -26,6 +26,7 @@ pub(crate) struct FollowedRequest {
 pub(crate) fn describe_request(entry: &LedgerEntry) -> String {
     let result = match entry.helped() {
         Some(true) => "it helped",
+        Some(false) if entry.is_done_as_requested() => "done",
         Some(false) => "it had no effect",
         None if entry.merged_request().is_some() && !entry.is_over() => "merged",
         None if entry.pull_request().is_some() && !entry.is_over() => "waits for a merge",

@@ -170,6 +170,7 @@ fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
         suggestion: None,
         playbook: None,
         standing_approval_by: None,
+        choices: None,
         obstacle: None,
         tokens: BTreeMap::new(),
         actuator_epoch: None,

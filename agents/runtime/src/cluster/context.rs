@@ -200,6 +200,7 @@ fn merge_telemetry_and_api_readings(
     Readings {
         memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
         cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
+        cpu_limit_cores: known.cpu_limit_cores.or(seen.cpu_limit_cores),
         memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
         replicas_desired: known.replicas_desired.or(seen.replicas_desired),
         replicas_before_zero: known.replicas_before_zero,

@@ -1,7 +1,7 @@
 //! Commands with which an agent earns autonomy and gets it back. The random tests use them too.
 
+use super::Reply;
 use super::world::{World, human};
-use crate::Reply;
 use picket_core::access::AccessChange;
 use picket_core::coordination::Command;
 use picket_core::ids::AgentKind;

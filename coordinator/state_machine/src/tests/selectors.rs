@@ -142,7 +142,7 @@ fn limits_of_a_place_apply_and_count_only_there() {
 }
 
 #[test]
-fn foresees_the_limit_that_would_deny_an_approved_entry() {
+fn approval_that_a_limit_would_void_is_refused_and_the_entry_waits_on() {
     for (limits, other, expected) in [
         (json!({}), 2, None),
         (json!({}), 1, Some(L::Cooldown)),
@@ -168,15 +168,18 @@ fn foresees_the_limit_that_would_deny_an_approved_entry() {
         assert_eq!(save(&mut w, policy_with("agents", own)), Reply::Done);
         // The evidence and the facts are then both old, which denies nothing.
         w.advance_ms(180_000);
-        let foreseen = w.state.approval_refusals().remove(&id);
-        assert_eq!(foreseen.map(|one| one.rule), expected);
-        assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
+        let reply = approve(&mut w, &human(), &id);
+        if let Some(rule) = expected {
+            assert_eq!(refusal_rules(reply), [rule]);
+            assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+            continue;
+        }
         let refresh = Command::Refresh {
             entry: id.clone(),
             digest: w.entry(&id).digest,
             evidence_echo: w.state.now(),
         };
         w.send(&Principal::Agent(AgentKind::Sre), refresh);
-        assert_eq!(w.entry_state(&id) == S::Denied, expected.is_some());
+        assert_eq!(w.entry_state(&id), S::Queued);
     }
 }

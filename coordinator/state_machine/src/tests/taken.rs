@@ -63,13 +63,19 @@ fn what_stop_took_comes_back_once_after_its_release() {
 }
 
 #[test]
-fn later_stop_offers_only_what_it_took_itself() {
+fn later_stop_keeps_what_could_still_have_been_restored() {
     let mut w = stopped_world();
     w.resume();
-    grant_to_cache(&mut w);
-    assert_eq!(taken(&w), "sre's phase Autonomous");
+    w.set_phase(AgentKind::Sre, Phase::Assist);
     w.stop(false);
-    assert_eq!(taken(&w), "cache's grant of Assist in east");
+    assert_eq!(taken(&w), HELD);
+    w.resume();
+    w.set_phase(CACHE_AGENT, Phase::Observe);
+    w.set_phase(AgentKind::Sre, Phase::Assist);
+    w.stop(false);
+    w.resume();
+    assert_eq!(taken(&w), "sre's phase Assist", "a demotion stays in force");
+    assert_eq!(restore(&mut w), Reply::Done);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! Every command goes to two replicas, of which one may have been loaded from a snapshot. All
 //! invariants that are visible in the state are checked afterwards.
 
-use crate::{
+use super::{
     Reply, Response, RuleLevel, Settings, State, UnsignedDecision, apply, check_invariants,
 };
 use picket_core::action::{Action, Digest, Remediation, RemediationKind};

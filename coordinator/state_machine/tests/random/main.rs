@@ -20,5 +20,5 @@ mod suggestion_samples;
 #[allow(dead_code, reason = "the crate's own tests use more of it")]
 mod world;
 
-// `world` is shared with the unit tests, so it finds the state machine's items under `crate`.
+// `world` is shared with the unit tests, so it finds the state machine's items in its parent.
 use picket_state_machine::*;

@@ -485,6 +485,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::APPROVAL_REASONS, 57),
         (RuleLevel::INVESTIGATOR, 57),
         (RuleLevel::CHECKED_OFFERS, 57),
+        (RuleLevel::TUNING, 58),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -59,6 +59,7 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
         suggestion: None,
         playbook: None,
         standing_approval_by: None,
+        choices: None,
         obstacle: None,
         by_others: None,
         preview: None,

@@ -134,6 +134,7 @@ fn permitted_entry(permit: &Permit) -> LedgerEntry {
         suggestion: None,
         playbook: None,
         standing_approval_by: None,
+        choices: None,
         obstacle: None,
         by_others: None,
         preview: None,

@@ -144,6 +144,15 @@ impl Outcome {
     /// their ledgers would differ. This text is thus part of the protocol, and never changes.
     pub const HELPED_PARTLY: &'static str = "it helped, but not enough";
 
+    /// The reason of a `NoEffect` whose action had nothing to repair. It never changes either.
+    pub const NO_FAULT: &'static str = "no measurement showed a fault before it, or harm after it";
+
+    /// Returns true if a person asked for the action while all measurements were good.
+    #[must_use]
+    pub fn had_no_fault(&self) -> bool {
+        matches!(self, Self::NoEffect { why } if why == Self::NO_FAULT)
+    }
+
     /// Returns true if the action improved the service without repairing it.
     #[must_use]
     pub fn has_helped_partly(&self) -> bool {
@@ -178,6 +187,7 @@ impl Outcome {
     pub fn describe(&self) -> String {
         match self.containment() {
             Some(_) => self.why().to_owned(),
+            None if self.had_no_fault() => format!("done as requested: {}", self.why()),
             None => format!("{}: {}", self.as_str().replace('_', " "), self.why()),
         }
     }
@@ -221,5 +231,29 @@ impl Adjudication {
     #[must_use]
     pub fn cause(&self) -> &str {
         self.episode.rsplit('|').next().unwrap_or_default()
+    }
+
+    /// Returns what a further judgement of the same incident sends to the coordinator.
+    ///
+    /// # Errors
+    /// Returns the refusal if it disagrees, because the agent's record has counted this one.
+    pub fn repeat(
+        &self,
+        correct: bool,
+        cause: Option<crate::cause::Cause>,
+    ) -> Result<Self, String> {
+        if correct == self.correct && cause.is_none_or(|cause| cause.as_str() == self.cause()) {
+            return Ok(Self {
+                by: String::new(),
+                at: Timestamp::default(),
+                ..self.clone()
+            });
+        }
+        let verdict = if self.correct { "right" } else { "wrong" };
+        Err(format!(
+            "{} has judged this diagnosis {verdict} already, and that judgement counts. If you \
+             disagree, add a note to the incident.",
+            self.by
+        ))
     }
 }

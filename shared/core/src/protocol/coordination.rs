@@ -17,7 +17,7 @@ use crate::fleet::FleetChange;
 use crate::foreign::ForeignEvidence;
 use crate::ids::{AgentKind, ClusterName, EntryId, RequestId, ServiceId};
 use crate::invariants::Invariant;
-pub use crate::ledger_entry::LedgerEntry;
+pub use crate::ledger_entry::{Choice, Choices, LedgerEntry};
 use crate::limits::Violation;
 use crate::manifest::AgentManifest;
 use crate::membership::MemberChange;
@@ -47,7 +47,7 @@ pub struct Request {
     pub command: Command,
 }
 
-/// An operator's decision on an action whose result is unknown.
+/// An operator's decision on an action whose result is unknown or inconclusive.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Resolution {
@@ -161,7 +161,7 @@ pub enum Command {
         /// since.
         stop_epoch: u64,
     },
-    /// Human: resolves an entry whose result is unknown or whose undo failed.
+    /// Human: resolves an entry whose result is unknown or inconclusive, or whose undo failed.
     Resolve {
         entry: EntryId,
         resolution: Resolution,
@@ -397,6 +397,16 @@ pub enum Command {
         /// The values at the group's first start.
         first: Box<Safeguards>,
         current: Box<Safeguards>,
+    },
+    /// Human: `set_phase`, unless the agent has left the phase that the sender saw. Like STOP, a
+    /// return to Observe is never refused for that.
+    ChangePhase {
+        agent: AgentKind,
+        /// The phase that the sender saw.
+        from: Phase,
+        phase: Phase,
+        stop_epoch: u64,
+        why: String,
     },
 }
 

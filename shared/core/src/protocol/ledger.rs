@@ -29,8 +29,8 @@ pub enum EntryState {
     Claimed,
     /// The action was applied, and the observer monitors the result.
     Observing,
-    /// The result could not be graded. Pages an operator, who may undo the action, until its fault
-    /// has ended.
+    /// The result could not be graded. Pages an operator, who may keep or undo the action, until its
+    /// fault has ended.
     Inconclusive,
     /// A separate ledger entry is undoing the action.
     Undoing,
@@ -263,7 +263,7 @@ pub const fn next_state(
         }
         (S::Undoing, E::ChildApplied) => S::RolledBack,
         (S::Undoing, E::ChildEndedOtherwise) => S::UndoFailed,
-        (S::Indeterminate | S::UndoFailed, E::ResolveSettled) => S::Settled,
+        (S::Inconclusive | S::Indeterminate | S::UndoFailed, E::ResolveSettled) => S::Settled,
         (S::Indeterminate | S::UndoFailed, E::ResolveFailed) => S::Failed,
         _ => return Err(ForbiddenTransition { from, event }),
     })

@@ -91,6 +91,32 @@ pub struct LedgerEntry {
     pub history: Vec<(Timestamp, EntryState)>,
     /// When the current state expires.
     pub deadline: Option<Timestamp>,
+    /// Only the dashboard gets this, because it takes a check of all limits. It is never stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub choices: Option<Box<Choices>>,
+}
+
+/// A person's decision about an entry.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Choice {
+    Approve,
+    Deny,
+    /// Resolves it as settled.
+    Keep,
+    Undo,
+    /// Resolves it as failed.
+    Fail,
+}
+
+/// What the coordinator would accept for an entry now, from a person whose role allows it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Choices {
+    pub accepted: Vec<Choice>,
+    /// What rules out an approval or an undo for the time being.
+    pub obstacle: Option<Violation>,
+    /// Who has given the first of two approvals, and so cannot give the second.
+    pub first_approver: Option<String>,
 }
 
 impl LedgerEntry {
@@ -144,6 +170,13 @@ impl LedgerEntry {
             (EntryState::Settled, Some(Outcome::NoEffect { .. })) => Some(false),
             _ => None,
         }
+    }
+
+    /// Returns true if a person asked for the action while nothing was wrong, and it did no harm.
+    #[must_use]
+    pub fn is_done_as_requested(&self) -> bool {
+        self.state == EntryState::Settled
+            && self.outcome.as_ref().is_some_and(Outcome::had_no_fault)
     }
 
     /// Returns true if the entry needs a person only while its fault lasts. A containment, a

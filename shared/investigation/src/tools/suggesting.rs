@@ -2,7 +2,7 @@
 
 use super::review::{parse, review};
 use super::services::Services;
-use super::{Call, workload};
+use super::{Call, POLL_INTERVAL, workload};
 use crate::{Brief, Ledger, Scope, Sources, ToolError, ToolOutput};
 use picket_core::action_query::{ActionReview, WantedAction};
 use picket_core::change::WayBack;
@@ -18,9 +18,12 @@ use picket_core::suggested::{MODEL_REASON_CHARS_MAX, SuggestionRequest};
 use picket_core::words::describe_state;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const NO_TOKEN: &str =
     "suggestions need sign-in, and a token from `picket token create NAME --suggest`";
+/// The actuator checks a suggestion within a second, unless it must render files in git.
+const CHECK_TIME: Duration = Duration::from_secs(5);
 const REASON_IS_ELSEWHERE: &str = "The incident's page has the model's conclusion.";
 
 fn ledger<'a>(call: &Call<'a>) -> Result<&'a dyn Ledger, ToolError> {
@@ -175,6 +178,19 @@ async fn send(
     }
 }
 
+/// Waits for the actuator's check of a suggestion, and returns why it has ended, if it has.
+async fn await_check(call: &Call<'_>, ledger: &dyn Ledger, id: &EntryId) -> Option<String> {
+    loop {
+        let entries = ledger.entries().await.ok()?;
+        let mut entry = entries.into_iter().find(|entry| entry.id == *id)?;
+        if !entry.awaits_preview() {
+            call.scope.access().filter_entry(&mut entry);
+            return entry.why_not_done();
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 pub(super) async fn suggest(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     let (ledger, found) = (ledger(call)?, review_named(call).await?);
     let heading = format!("You have suggested to {}", found.action.sentence());
@@ -190,6 +206,9 @@ pub(super) async fn suggest(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
         "assistant",
     )
     .await?;
+    if let Ok(Some(why)) = tokio::time::timeout(CHECK_TIME, await_check(call, ledger, &id)).await {
+        return Err(ToolError::Refused(why));
+    }
     let next = format!(
         "Its id is {id}. Nothing changes until a person approves it, in Picket's dashboard or in chat. \
          The tool `suggestion` shows its progress."

@@ -145,7 +145,7 @@ impl WatchedAction {
             return Some(match self.symptoms.is_empty() {
                 // Nobody claimed a fault, so this is no reason to page.
                 true if self.is_requested => Outcome::NoEffect {
-                    why: "no measurement showed a fault before it, or harm after it".to_owned(),
+                    why: Outcome::NO_FAULT.to_owned(),
                 },
                 true => Outcome::Inconclusive {
                     why: "no measurement showed the fault, so none shows that it has ended"

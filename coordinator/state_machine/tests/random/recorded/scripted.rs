@@ -6,7 +6,7 @@ use crate::world::*;
 use picket_core::access::AccessChange;
 use picket_core::action::{Action, Remediation};
 use picket_core::approval::ApprovalReason;
-use picket_core::coordination::Command;
+use picket_core::coordination::{Command, Resolution};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::manifest::PriorityClass;
 use picket_core::mitigation::MITIGATION;
@@ -19,7 +19,7 @@ use picket_core::steering::SteeringStep;
 use picket_state_machine::Reply;
 use serde_json::{from_value, json};
 
-pub fn play_all() -> [World; 8] {
+pub fn play_all() -> [World; 9] {
     [
         play_rare_commands(),
         play_team(),
@@ -29,6 +29,7 @@ pub fn play_all() -> [World; 8] {
         play_late_approvals(),
         play_suggestions(),
         play_checked_offers(),
+        play_two_people(),
     ]
 }
 
@@ -242,6 +243,45 @@ fn play_suggestions() -> World {
         },
     );
     w.approve_as(&human(), &in_git);
+    w
+}
+
+/// Tunes a page, keeps an inconclusive action, approves and demotes too late, and sets STOP twice.
+fn play_two_people() -> World {
+    let mut w = World::new();
+    let signs = json!([{ "symptom": "crash_loop" }, { "alert": "Slow" }]);
+    let step = json!({
+        "step": "judge_page", "is_needed": false, "why": "known",
+        "incident": { "id": "inc-s9", "service": "east/shop/s9", "agent": "sre" },
+        "change": { "save": { "signs": signs, "stake": "fault", "pages": { "after_ms": 300_000 } } },
+    });
+    let step = from_value(step).unwrap();
+    carry_out(&mut w, &human(), Command::Steer { step });
+    let id = w.state.status().steering.page_settings.remove(0).id;
+    let step = Box::new(SteeringStep::EndPageSetting { id });
+    carry_out(&mut w, &human(), Command::Steer { step });
+    let id = w.propose_and_apply(restart_proposal(service("shop", 0)));
+    w.grade(&id, Outcome::Inconclusive { why: String::new() });
+    w.resolve(&id, Resolution::Failed);
+    assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
+    for (from, phase) in [("autonomous", "assist"), ("observe", "assist")] {
+        let change = json!({
+            "command": "change_phase", "agent": "sre", "from": from, "phase": phase,
+            "stop_epoch": 0, "why": "",
+        });
+        w.send(&human(), from_value(change).unwrap());
+    }
+    w.advance_and_post_facts();
+    let (offered, _) = w.propose(memory_limit_proposal(service("pay", 1)));
+    w.facts.services.remove(&service("pay", 1));
+    w.advance_and_post_facts();
+    assert_ne!(w.approve_as(&human(), &offered), Reply::Done);
+    for _ in 0..2 {
+        w.stop(false);
+        w.resume();
+    }
+    let restore = crate::autonomy_samples::restore_autonomy_command(w.stop_epoch());
+    carry_out(&mut w, &human(), restore);
     w
 }
 

@@ -2,6 +2,7 @@
 //! sets and lifts holds and STOP. Some decisions are based on an outdated status.
 
 use crate::client::Client;
+use picket_core::action::Reversibility;
 use picket_core::coordination::{Command, LedgerEntry, Resolution};
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
@@ -81,14 +82,27 @@ async fn set_random_autonomy_phases(client: &mut Client, stop_epoch: u64) {
             1 | 2 => Phase::Assist,
             _ => Phase::Autonomous,
         };
-        client
-            .submit(Command::SetPhase {
+        let why = "simulated".into();
+        let command = match phase {
+            // It is stale unless the agent is Autonomous.
+            Phase::Assist if agent == AgentKind::FinOps => {
+                let from = Phase::Autonomous;
+                Command::ChangePhase {
+                    agent,
+                    from,
+                    phase,
+                    stop_epoch,
+                    why,
+                }
+            }
+            _ => Command::SetPhase {
                 agent,
                 phase,
                 stop_epoch,
-                why: "simulated".into(),
-            })
-            .await;
+                why,
+            },
+        };
+        client.submit(command).await;
     }
 }
 
@@ -112,6 +126,14 @@ async fn handle_entry(client: &mut Client, entry: LedgerEntry, stop_epoch: u64) 
             entry: id,
             stop_epoch,
         },
+        EntryState::Inconclusive
+            if entry.work.action().kind().reversibility() == Reversibility::None =>
+        {
+            Command::Resolve {
+                entry: id,
+                resolution: Resolution::Settled,
+            }
+        }
         EntryState::Indeterminate | EntryState::UndoFailed => {
             let resolution = [
                 Resolution::Settled,

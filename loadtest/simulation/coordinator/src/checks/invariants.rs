@@ -113,6 +113,12 @@ fn authorizing_stop_epoch(state: &State, command: &Command) -> Option<u64> {
             phase,
             stop_epoch,
             ..
+        }
+        | Command::ChangePhase {
+            agent,
+            phase,
+            stop_epoch,
+            ..
         } => {
             let current = state
                 .status()

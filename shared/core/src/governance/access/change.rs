@@ -106,6 +106,9 @@ impl AdminRequest {
         match &self.command {
             Command::SetPhase {
                 agent, phase, why, ..
+            }
+            | Command::ChangePhase {
+                agent, phase, why, ..
             } => format!("promote {agent} to {phase}: {why}"),
             Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
                 format!("loosen the policy with version {}", policy.version)

@@ -154,6 +154,14 @@ messages! {
         current: "Picket needs a current view of {cluster}, but the observer's reports are late",
     }
     changed_while_waiting(service) { current: "{service} was changed while the action waited" }
+    keep_or_undo(id) { current: "{id} was applied: resolve it as settled, or run `picket undo`" }
+    already_merged(id) { current: "the pull request of {id} is merged: revert it in git instead" }
+    phase_has_changed(agent, shown, phase) {
+        current: "the phase of {agent} has changed from {shown} to {phase} since you saw it",
+    }
+    phase_change_not_in_force() {
+        current: "this works once all coordinator nodes are upgraded; until then, use `picket phase`",
+    }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }

@@ -2,10 +2,9 @@
 
 use crate::fleet::Fleet;
 use crate::hold::Hold;
-use crate::ids::{AgentKind, ClusterName, EntryId, ServiceId};
+use crate::ids::{AgentKind, ClusterName, ServiceId};
 use crate::invariants::Invariant;
-use crate::limits::Violation;
-use crate::phase::{GateReading, HeldAutonomy, JudgementDue, PhaseState};
+use crate::phase::{GateReading, HeldAutonomy, JudgementDue, Phase, PhaseState};
 use crate::playbook::Playbooks;
 use crate::restore::RestoreView;
 use crate::scope::{FencingToken, Scope};
@@ -65,7 +64,7 @@ pub struct StopView {
     /// Who released the last STOP.
     #[serde(default)]
     pub released_by: String,
-    /// The phases and grants that the last STOP took, as far as the agents still lack them.
+    /// The phases and grants that STOP took, as far as the agents still lack them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taken: Vec<HeldAutonomy>,
     /// What has happened since, if `taken` can no longer be restored in one step.
@@ -83,6 +82,12 @@ pub struct PhaseView {
     /// Diagnoses that await human review, the most urgent first; at most a hundred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub judgements_due: Vec<JudgementDue>,
+    /// The phases to which the coordinator would promote the agent now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub promotions: Vec<Phase>,
+    /// The phases that would take something from the agent, if only a grant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub demotions: Vec<Phase>,
 }
 
 /// An open circuit breaker. It blocks actions in a cluster until an operator sends
@@ -159,8 +164,4 @@ pub struct CoordinatorStatus {
     /// Whether models may suggest actions, and their track records.
     #[serde(default, skip_serializing_if = "Suggestions::is_empty")]
     pub suggestions: Suggestions,
-    /// The waiting entries that a limit would deny if someone approved them now. Only the dashboard
-    /// gets them, because each takes a check of all limits.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub approval_refusals: BTreeMap<EntryId, Violation>,
 }
