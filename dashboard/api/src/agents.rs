@@ -125,6 +125,8 @@ pub struct PhaseRequest {
     pub request_id: String,
     /// `observe`, `assist` or `autonomous`.
     pub phase: String,
+    /// The phase that the sender saw. Unless it is empty, a change from another one is refused.
+    pub from: String,
     pub stop_epoch: u64,
     pub why: String,
 }

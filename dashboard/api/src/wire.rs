@@ -1,5 +1,8 @@
 //! The snapshot with its parts, which the other routes reuse, and the commands on entries.
 
+mod commands;
+
+pub use commands::{CommandRequest, CommandResult};
 use serde::{Deserialize, Serialize};
 
 /// Everything that the page shows.
@@ -196,7 +199,7 @@ pub struct Stop {
     pub fences_missing: Vec<String>,
     /// The phases and grants that a STOP would end now; empty if there are none.
     pub would_end: String,
-    /// Those that the last STOP took, unless they are back.
+    /// Those that STOP took, unless they are back.
     pub taken: String,
     /// Why they cannot be restored; empty if nothing speaks against it.
     pub not_restorable: String,
@@ -220,6 +223,12 @@ pub struct Agent {
     pub by_fiat: bool,
     /// The clusters in which an admin has granted Assist without a track record.
     pub assist_in: Vec<String>,
+    /// The clusters in which another phase is in force, each with that phase.
+    pub differs_in: Vec<(String, String)>,
+    /// The phases to which the coordinator would promote it now.
+    pub promotions: Vec<String>,
+    /// The phases to which it can be demoted.
+    pub demotions: Vec<String>,
     /// Number of diagnoses that count as wrong unless someone judges them.
     pub judgements_due: u32,
     /// True if it earned Autonomous under a lowered gate, which covers only reversible actions.
@@ -474,6 +483,8 @@ pub struct Entry {
     /// The digest of the action. An approval includes the digest, so it applies only to this exact
     /// action.
     pub digest: String,
+    /// Changes with the state of the entry and of its undo.
+    pub version: String,
     /// The effective severity: the more severe of the agent's and the coordinator's assessments.
     pub severity: u8,
     /// The severity that the agent proposed.
@@ -531,12 +542,12 @@ pub struct Entry {
     pub pull_request: Option<String>,
     /// Who else must agree, as a sentence; empty if one approval is enough.
     pub who_else: String,
-    /// Why the action would be refused if someone approved it now; empty if no reason is known.
+    /// Why the action cannot be approved or undone at present; empty if nothing is in the way.
     pub obstacle: String,
     /// Expected saving per month.
     pub saving_usd: Option<f64>,
-    /// The commands that an operator can currently send for this entry: `approve`, `deny`,
-    /// `undo` or `resolve`.
+    /// What the coordinator would accept from the caller now: `approve`, `deny`, `undo`, `keep`
+    /// (to resolve it as settled) or `resolve` (as failed, too).
     pub can: Vec<String>,
 }
 
@@ -563,36 +574,4 @@ pub struct Change {
     pub field: String,
     pub before: String,
     pub after: String,
-}
-
-/// The body of the POST request for an operator command: stop, resume, approve, deny or undo.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct CommandRequest {
-    /// The coordinator carries out each id only once; a retry uses the same id.
-    pub request_id: String,
-    /// The digest of the action that the operator saw. Used by approve, deny and undo.
-    pub digest: String,
-    /// The stop epoch that the operator saw. Used by approve, undo and resume.
-    pub stop_epoch: u64,
-    /// The operator's reason. Used by deny, and by the commands on agents and clusters.
-    pub why: String,
-    /// True if undo actions may continue while STOP is set. Used only by stop.
-    pub keep_undos: bool,
-    /// What became of the action: `settled`, `failed` or `undo`. Used only by resolve.
-    pub resolution: String,
-}
-
-/// The response to every command, and the body of every error.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct CommandResult {
-    /// True if the command was carried out.
-    pub done: bool,
-    /// If the command failed: the reason, and what the operator should do next. If it is done but
-    /// waits for a second person, this says so.
-    pub message: String,
-    /// Set if the user must prove again who they are: the path to which the browser goes for that.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub confirm_at: Option<String>,
 }

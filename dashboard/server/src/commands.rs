@@ -8,7 +8,7 @@ use crate::wire::{CommandRequest, CommandResult};
 use axum::Json;
 use axum::http::StatusCode;
 use picket_core::access::{AccessChange, Permission, Target};
-use picket_core::coordination::{Answer, Command};
+use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::ids::RequestId;
 use picket_core::limits::LimitRule;
 use picket_dashboard_api::routes::encode;
@@ -16,19 +16,35 @@ use std::time::Duration;
 
 /// How long to wait for the coordinator's answer. After a timeout the outcome is unknown, and the
 /// user can safely click the same button again.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum length of the reason that an operator gives.
 const REASON_CHARS_MAX: usize = 500;
 
 pub async fn stop(caller: Caller, Json(act): Json<CommandRequest>) -> Reply<CommandResult> {
     let keep_undos = act.keep_undos;
-    submit(
+    let reply = submit(
         &caller,
         "stop",
         &act.request_id,
         Command::Stop { keep_undos },
     )
-    .await
+    .await?;
+    if keep_undos {
+        let status = with_timeout(
+            "the coordinator",
+            COMMAND_TIMEOUT,
+            caller.server.mesh.status(),
+        );
+        if status
+            .await
+            .is_ok_and(|status| status.stop.set && !status.stop.keep_undos)
+        {
+            return Ok(done(
+                "STOP was set already, so undos stay blocked until its release.",
+            ));
+        }
+    }
+    Ok(saying("STOP is set.")(reply))
 }
 
 /// Releases STOP, unless it was set again after the page showed it.
@@ -104,6 +120,17 @@ pub fn done(message: &str) -> Json<CommandResult> {
     })
 }
 
+/// Says what a command has done, unless its answer says that it still waits.
+pub fn saying(message: &str) -> impl FnOnce(Json<CommandResult>) -> Json<CommandResult> {
+    move |reply| {
+        if reply.message.is_empty() {
+            done(message)
+        } else {
+            reply
+        }
+    }
+}
+
 /// Returns the page of the sign-in process on which a second person confirms this command.
 fn confirmation_path(command: &Command) -> Option<String> {
     let (kind, id, digest) = match command {
@@ -130,6 +157,20 @@ fn to_reply(answer: Answer, confirm_at: Option<String>) -> Reply<CommandResult> 
                 "This takes effect once a second admin has approved it under Approvals.",
             ));
         }
+        Answer::Decided { decision, .. } => match decision {
+            Decision::Denied { violations } => violations,
+            Decision::AwaitingApproval => {
+                return Ok(done(
+                    "This is recorded. The action runs once a second person approves.",
+                ));
+            }
+            Decision::Queued { .. } => {
+                return Ok(done(
+                    "This is recorded. The action waits, and its card says for what.",
+                ));
+            }
+            _ => return Ok(done("")),
+        },
         _ => return Ok(done("")),
     };
     let breaks = |rule: LimitRule| violations.iter().any(|one| one.rule == rule);

@@ -2,8 +2,7 @@
 
 use crate::wire::{Change, Entry, Rule, State, Tone};
 use crate::{patch_diff, words};
-use picket_core::action::Reversibility;
-use picket_core::coordination::LedgerEntry;
+use picket_core::coordination::{Choice, LedgerEntry};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::outcome::{Containment, Outcome, Receipt, Report};
@@ -42,6 +41,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         parent: entry.parent.as_ref().map(ToString::to_string),
         child: entry.child.as_ref().map(ToString::to_string),
         digest: entry.digest.to_string(),
+        version: version_of(entry),
         severity: entry.severity.number(),
         severity_proposed: entry.proposal.severity.number(),
         cost_pods: entry.cost_pods,
@@ -115,8 +115,14 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         who_else: String::new(),
         obstacle: String::new(),
         saving_usd: entry.proposal.monthly_saving_usd,
-        can: allowed_commands(entry, reversibility, undo),
+        can: accepted_commands(entry),
     }
+}
+
+/// An undo of a settled entry changes only its child, and its page if the undo fails.
+pub(crate) fn version_of(entry: &LedgerEntry) -> String {
+    let child = entry.child.as_ref().map_or("", |child| child.as_str());
+    format!("{}/{child}/{}", entry.history.len(), entry.paging)
 }
 
 /// The ledger keeps a merged pull request in its old state until it has a grade.
@@ -134,7 +140,8 @@ pub(crate) fn present_state(entry: &LedgerEntry) -> State {
 /// A step of a containment fixes nothing, so its result replaces the usual words.
 fn state_view(entry: &LedgerEntry, of: EntryState) -> State {
     // An undo is meant to restore a state, not to help.
-    let mut state = words::entry_state_view(of, entry.helped().filter(|_| entry.parent.is_none()));
+    let is_repair = entry.parent.is_none() && !entry.is_done_as_requested();
+    let mut state = words::entry_state_view(of, entry.helped().filter(|_| is_repair));
     if of == EntryState::AwaitingApproval && entry.pull_request().is_some() {
         "needs a merge".clone_into(&mut state.words);
     }
@@ -160,29 +167,26 @@ fn describe_outcome(entry: &LedgerEntry) -> String {
     }
 }
 
-fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: bool) -> Vec<String> {
-    let commands: &[&str] = match entry.state {
-        EntryState::AwaitingApproval if entry.merged_request().is_some() => &[],
-        EntryState::AwaitingApproval if entry.pull_request().is_some() => &["deny"],
-        EntryState::AwaitingApproval => &["approve", "deny"],
-        EntryState::Indeterminate | EntryState::UndoFailed => &["resolve"],
-        EntryState::Observing | EntryState::Inconclusive
-            if reversibility != Reversibility::None && !undo =>
-        {
-            &["undo"]
-        }
-        // An undo is recorded as a child entry, so an entry with a child cannot be undone again.
-        EntryState::Settled
-            if reversibility != Reversibility::None
-                && !undo
-                && entry.report.is_some()
-                && entry.child.is_none() =>
-        {
-            &["undo"]
-        }
-        _ => &[],
-    };
-    commands.iter().map(|act| (*act).to_owned()).collect()
+fn accepted_commands(entry: &LedgerEntry) -> Vec<String> {
+    let accepted = entry.choices.iter().flat_map(|all| &all.accepted);
+    let names = accepted.map(|choice| match choice {
+        Choice::Approve => "approve",
+        Choice::Deny => "deny",
+        Choice::Keep => "keep",
+        Choice::Undo => "undo",
+        Choice::Fail => "resolve",
+    });
+    names.map(str::to_owned).collect()
+}
+
+/// Says what has become of the action's undo, unless the action's own state does.
+pub(crate) fn describe_undo(entry: &LedgerEntry, undo: &LedgerEntry) -> Option<String> {
+    match undo.why_not_done() {
+        Some(why) => Some(format!("the undo was not done: {why}")),
+        None if entry.state != EntryState::Settled => None,
+        None if undo.was_applied() => Some("it has been undone since".to_owned()),
+        None => Some(format!("its undo: {}", present_state(undo).words)),
+    }
 }
 
 /// Explains why the entry needs an approval. The reasons and their order are those in

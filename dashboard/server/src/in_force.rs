@@ -1,12 +1,14 @@
 //! The freezes and caps that concern a caller, and what they mean for a cluster or an approval.
 
 use crate::view::View;
+use crate::wire::Agent;
 use crate::words::agent_label;
 use picket_core::access::{Access, Target};
-use picket_core::coordination::LedgerEntry;
+use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::freeze::FreezeTime;
 use picket_core::ids::{AgentKind, ClusterName};
-use picket_core::limits::LimitRule;
+use picket_core::invariants::Invariant;
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::policy::{PolicyView, Restriction, RestrictionRule};
 use picket_core::selector::Selector;
@@ -70,7 +72,7 @@ pub fn count<'a>(active: impl IntoIterator<Item = &'a Restriction>) -> Restricti
 }
 
 /// Returns the phase of a cap that covers all of the agent's actions in the cluster.
-pub fn cap_on_cluster(one: &Restriction, agent: AgentKind, cluster: &ClusterName) -> Option<Phase> {
+fn cap_on_cluster(one: &Restriction, agent: AgentKind, cluster: &ClusterName) -> Option<Phase> {
     let RestrictionRule::Cap(cap) = &one.rule else {
         return None;
     };
@@ -82,6 +84,49 @@ pub fn cap_on_cluster(one: &Restriction, agent: AgentKind, cluster: &ClusterName
         && place.workloads.is_empty()
         && (one.by.is_none() || one.owners.iter().any(|owner| owner.scope.covers(&whole)));
     covers.then_some(cap.at_most)
+}
+
+/// Returns the phase in force for an agent in a cluster, under the `active` caps.
+pub fn phase_in(
+    status: &CoordinatorStatus,
+    active: &[Restriction],
+    agent: AgentKind,
+    cluster: &ClusterName,
+) -> Phase {
+    let known = status.phases.get(&agent);
+    let Some(known) = known.filter(|_| !status.is_read_only(cluster)) else {
+        return Phase::Observe;
+    };
+    let own = known
+        .state
+        .phase_under_cap(cluster, status.fleet.cap_of(cluster));
+    let caps = active
+        .iter()
+        .filter_map(|one| cap_on_cluster(one, agent, cluster));
+    caps.fold(own, Phase::min)
+}
+
+/// Adds where each agent has another phase than its own, and to which phases it can be moved.
+pub fn add_phases(view: &View, agents: &mut [Agent]) {
+    let Some(status) = view.status() else {
+        return;
+    };
+    let (active, clusters) = (active(view, ""), view.clusters());
+    let names = |phases: &[Phase]| Vec::from_iter(phases.iter().map(ToString::to_string));
+    for (agent, (kind, known)) in agents.iter_mut().zip(&status.phases) {
+        (agent.promotions, agent.demotions) = (names(&known.promotions), names(&known.demotions));
+        for cluster in &clusters {
+            let phase = phase_in(status, &active, *kind, cluster);
+            if phase != known.state.phase {
+                agent
+                    .differs_in
+                    .push((cluster.to_string(), phase.to_string()));
+            }
+            if phase == Phase::Observe {
+                agent.assist_in.retain(|name| name != cluster.as_str());
+            }
+        }
+    }
 }
 
 /// The dashboard does not change a policy that comes from a file.
@@ -142,26 +187,15 @@ pub fn describe(view: &View, policy: &PolicyView, one: &Restriction) -> api::Res
     shown
 }
 
-/// Says why the coordinator would refuse the action if someone approved it now.
-pub fn obstacle_to_approval(view: &View, entry: &LedgerEntry) -> Option<String> {
-    let (status, agent, action) = (view.status()?, entry.proposal.agent, entry.work.action());
-    if status.stop.set {
-        return Some("STOP is set. An operator must release it first.".to_owned());
-    }
-    // The other obstacles do not apply to an undo.
-    if entry.parent.is_some() {
-        return None;
-    }
-    let cluster = &action.service.cluster;
-    if status.breakers.contains_key(cluster) {
-        return Some(format!(
-            "All actions in {cluster} are paused. An operator must reset its circuit breaker first."
-        ));
-    }
-    let policy = view.polled.policy.as_deref()?;
-    if let Some(one) = policy.obstacle_to_approval(agent, action, view.now) {
+/// Words the coordinator's reason against an approval or an undo.
+pub fn describe_obstacle(view: &View, entry: &LedgerEntry, limit: &Violation) -> String {
+    let (agent, action) = (entry.proposal.agent, entry.work.action());
+    let is_restricted =
+        limit.rule == LimitRule::ChangeFreeze || limit.invariant == Some(Invariant::I7);
+    let policy = view.polled.policy.as_deref().filter(|_| is_restricted);
+    if let Some(one) = policy.and_then(|all| all.obstacle_to_approval(agent, action, view.now)) {
         let by = one.by.as_deref().unwrap_or("The policy");
-        return Some(match &one.rule {
+        return match &one.rule {
             RestrictionRule::Freeze(freeze) => {
                 let why = match freeze.why.trim() {
                     "" => String::new(),
@@ -172,10 +206,13 @@ pub fn obstacle_to_approval(view: &View, entry: &LedgerEntry) -> Option<String> 
             RestrictionRule::Cap(_) => {
                 format!("{by} allows at most Observe here. The cap must end first.")
             }
-        });
+        };
     }
-    let limit = status.approval_refusals.get(&entry.id)?;
     let why = match limit.rule {
+        LimitRule::Stopped => "STOP is set. An operator must release it first",
+        LimitRule::BreakerOpen => {
+            "all actions in its cluster are paused. An operator must reset the circuit breaker first"
+        }
         // Its reason counts the seconds, and each new text reloads the page's data.
         LimitRule::Cooldown => "the cooldown after the last such action has not ended",
         // These reasons can name the workloads and clusters of other teams.
@@ -183,5 +220,5 @@ pub fn obstacle_to_approval(view: &View, entry: &LedgerEntry) -> Option<String> 
         LimitRule::OtherCluster => "the same action has no good grade in another cluster",
         _ => limit.reason.as_str(),
     };
-    Some(format!("{why}."))
+    format!("{why}.")
 }

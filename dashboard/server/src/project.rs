@@ -147,11 +147,12 @@ pub fn build_status_with(view: &View, settings: &ViewSettings, entries: &[Entry]
         ..Incident::default()
     });
     let open: Vec<_> = open.collect();
-    let safety = Safety {
+    let mut safety = Safety {
         parts: outage::to_component_views(&polled.parts),
         outage: outage::describe_outage(polled, view.now),
         ..build_safety_view(polled, &settings.gate)
     };
+    in_force::add_phases(view, &mut safety.agents);
     let breaker = status.and_then(|status| status.breakers.first_key_value());
     let (counts, versions) = count(view, &safety, &open, entries);
     let lags = view.inventory.lags.values();
@@ -226,6 +227,7 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
             as u32,
         judgements_due: safety.agents.iter().map(|agent| agent.judgements_due).sum(),
         restrictions: in_force::count(&active),
+        clusters: crate::pages::overview::count_by_cluster(view, entries, requests.len(), &active),
         ..Counts::default()
     };
     let mut findings = Vec::new();
@@ -271,7 +273,7 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
             one.history.len(),
             &one.approved_by,
             one.paging,
-            &one.obstacle,
+            (&one.obstacle, &one.can),
         )
     });
     let entries = version_of((entries.collect::<Vec<_>>(), requests));
@@ -387,6 +389,7 @@ pub fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
                         episodes_min: rule.episodes_min,
                         missing: gate.missing.clone(),
                     },
+                    ..Agent::default()
                 }
             })
             .collect(),

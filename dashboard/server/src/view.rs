@@ -268,21 +268,25 @@ impl View {
         shown.who_else = self.who_else(&entry);
         shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);
-        let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
+        let undo = entry.child.as_ref().and_then(|id| self.live_entry(id));
+        if let Some(result) = undo.and_then(|undo| entry_view::describe_undo(&entry, undo)) {
+            let separator = if shown.outcome.is_empty() { "" } else { "; " };
+            shown.outcome.extend([separator, result.as_str()]);
+        }
+        let may = |permission| self.access.may(permission, &Target::entry(&entry));
+        let choices = entry.choices.as_deref();
+        let obstacle = choices.and_then(|all| all.obstacle.as_ref());
+        let waits = entry.state == EntryState::AwaitingApproval;
+        if let Some(limit) = obstacle.filter(|_| waits || may(Permission::Undo)) {
+            shown.obstacle = in_force::describe_obstacle(self, &entry, limit);
+        }
+        let first = choices.and_then(|all| all.first_approver.as_deref());
         let has_approved = first.is_some_and(|first| is_same_person(first, &self.access.who));
-        if shown.can.iter().any(|command| command == "approve") {
-            shown.obstacle = in_force::obstacle_to_approval(self, &entry).unwrap_or_default();
-        }
-        let is_approvable = !has_approved && shown.obstacle.is_empty();
         shown.can.retain(|command| match command.as_str() {
-            "approve" => is_approvable && self.access.may(Permission::Approve, &target),
-            "deny" => self.access.may(Permission::Approve, &target),
-            _ => self.access.may(Permission::Undo, &target),
+            "approve" => !has_approved && may(Permission::Approve),
+            "deny" => may(Permission::Approve),
+            _ => may(Permission::Undo),
         });
-        if entry.digest.0.is_empty() {
-            // It comes from the store, and a command must name the digest in the ledger.
-            shown.can.clear();
-        }
         if self.access.sees(&Target::mesh()) {
             return shown;
         }

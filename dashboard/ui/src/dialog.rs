@@ -2,6 +2,7 @@
 
 use crate::app::app;
 use crate::controls::{Options, button, checkbox, copy_button, editor, input, select};
+use crate::drafts;
 use crate::http::{self, Request, parse};
 use crate::widgets::{
     block, bullets, code_lines, diff, facts, live, nothing, paragraph, patch, problem,
@@ -255,6 +256,11 @@ fn form(question: Question) -> AnyView {
         }
         let (request, answer) = ((question.compose)(&answers), question.answer);
         let next = question.next;
+        let kept = question.fields.iter().filter_map(|field| match field {
+            Field::LongText(label) => Some(drafts::on_this_page(label)),
+            _ => None,
+        });
+        let kept: Vec<String> = kept.collect();
         is_sending.set(true);
         error.set(String::new());
         spawn_local(async move {
@@ -266,6 +272,9 @@ fn form(question: Question) -> AnyView {
             let is_open = is_sending.try_set(false).is_none();
             match result {
                 Ok(text) => {
+                    for key in &kept {
+                        drafts::keep(key, "");
+                    }
                     if let Some(answer) = answer {
                         answer.set(text.clone());
                     }
@@ -293,9 +302,8 @@ fn initial_answer(field: &Field) -> String {
     match field {
         Field::Day(_, value) | Field::Filled(_, value) => value.clone(),
         Field::Selection(_, options) => options.first().cloned().unwrap_or_default().0,
-        Field::Text(_) | Field::RequiredText(_) | Field::LongText(_) | Field::Checkbox(_) => {
-            String::new()
-        }
+        Field::LongText(label) => drafts::read(&drafts::on_this_page(label)),
+        Field::Text(_) | Field::RequiredText(_) | Field::Checkbox(_) => String::new(),
     }
 }
 
@@ -324,7 +332,14 @@ fn control(field: &Field, index: usize, answers: StoredValue<Vec<String>>) -> An
         Field::Text(label) | Field::RequiredText(label) | Field::Filled(label, _) => {
             input("text", label, "", &initial, set)
         }
-        Field::LongText(label) => editor(label, "", &initial, Box::new(set)),
+        Field::LongText(label) => {
+            let key = drafts::on_this_page(label);
+            let keep = move |text: String| {
+                drafts::keep(&key, &text);
+                set(text);
+            };
+            editor(label, "", &initial, Box::new(keep))
+        }
         Field::Day(label, _) => input("date", label, "", &initial, set),
         Field::Selection(label, options) => select(label, options.clone(), &initial, set),
         Field::Checkbox(label) => checkbox(label, false, move |is_checked| {

@@ -2,8 +2,8 @@
 
 use crate::app::{allows, app};
 use crate::chart::{chart, time_scale};
-use crate::controls::{button, button_with_key, options};
-use crate::dialog::{Field, Question, command_body, with_reason};
+use crate::controls::{button, button_with_key};
+use crate::dialog::{Field, Question, command_body};
 use crate::http::Request;
 use crate::widgets::{
     block, capitalized, card, details, diff, facts, gravity_badge, item, link, list, live, nothing,
@@ -16,7 +16,7 @@ use picket_dashboard_api::playbooks::PlaybookDraft;
 use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_api::wire::{CommandRequest, Entry, Incident, Rule};
 use picket_dashboard_presentation::address::{AgentTab, Page};
-use picket_dashboard_presentation::figures::{count, duration, monthly, percent};
+use picket_dashboard_presentation::figures::{count, duration, monthly};
 
 /// A command on an entry.
 struct Verb {
@@ -29,7 +29,7 @@ struct Verb {
     explanation: &'static str,
 }
 
-static VERBS: [Verb; 3] = [
+static VERBS: [Verb; 5] = [
     Verb {
         id: "approve",
         label: "Approve",
@@ -50,6 +50,15 @@ static VERBS: [Verb; 3] = [
                       proposed.",
     },
     Verb {
+        id: "keep",
+        label: "Keep it",
+        key: None,
+        route: routes::RESOLVE,
+        field: None,
+        explanation: "Look at the workload first. Picket records that this change is in effect and \
+                      should stay, and stops paging for it.",
+    },
+    Verb {
         id: "undo",
         label: "Undo",
         key: None,
@@ -57,6 +66,15 @@ static VERBS: [Verb; 3] = [
         field: None,
         explanation: "Picket restores the previous value of each field, unless the field has \
                       changed since.",
+    },
+    Verb {
+        id: "resolve",
+        label: "Not in effect",
+        key: None,
+        route: routes::RESOLVE,
+        field: None,
+        explanation: "Look at the workload first. Picket records that this change is not in effect, \
+                      and stops paging for it.",
     },
 ];
 
@@ -79,7 +97,20 @@ pub fn reversibility(entry: &Entry) -> &'static str {
 
 fn ask(verb: &Verb, entry: &Entry) {
     let title = format!("{}: {}", verb.label, entry.title);
-    let compose = with_reason(verb.route.of(&entry.id), &entry.digest);
+    let (url, mut body) = (verb.route.of(&entry.id), command_body(&entry.digest));
+    body.seen.clone_from(&entry.version);
+    body.resolution.push_str(match verb.id {
+        "keep" => "settled",
+        "resolve" => "failed",
+        _ => "",
+    });
+    let compose = move |answers: &[String]| {
+        let body = CommandRequest {
+            why: answers.concat(),
+            ..body.clone()
+        };
+        Request::post(&url, &body)
+    };
     let mut question = Question::new(&title, verb.label, verb.explanation, compose);
     question.diff = entry.diff.clone();
     if verb.id == "undo" {
@@ -97,7 +128,7 @@ fn ask(verb: &Verb, entry: &Entry) {
                 (requester_label(entry), by.clone())
             }
             (None, Some(name)) => ("Playbook", name.clone()),
-            (None, None) => ("Confidence", percent(entry.confidence)),
+            (None, None) => ("", String::new()),
         };
         question.facts.extend([
             ("Reason", entry.sentence.clone()),
@@ -157,10 +188,6 @@ pub fn buttons(entry: &Entry) -> AnyView {
             button_with_key(class, label, verb.key, Box::new(move || ask(verb, &entry)))
         })
         .collect();
-    if allows(&entry.can, "resolve") {
-        let entry = entry.clone();
-        buttons.push(button("", "Resolve…", move || ask_to_resolve(&entry)));
-    }
     if let Some(draft) = entry.playbook_draft.clone() {
         buttons.push(button("", "Do this next time", move || open_draft(&draft)));
     }
@@ -173,7 +200,8 @@ pub fn buttons(entry: &Entry) -> AnyView {
         buttons.insert(0, link(class, url, "Open the pull request"));
     }
     if !entry.obstacle.is_empty() {
-        let reason = format!("Cannot be approved now: {}", entry.obstacle);
+        let verb = if waits(entry) { "approved" } else { "undone" };
+        let reason = format!("Cannot be {verb} now: {}", entry.obstacle);
         buttons.insert(0, span("note mark asks obstacle", &reason));
     } else if waits(entry) && entry.pull_request.is_none() {
         let class = if entry.reversibility == "none" {
@@ -201,38 +229,6 @@ fn open_draft(draft: &PlaybookDraft) {
     question.snippet.clone_from(&draft.yaml);
     question.warning.clone_from(&draft.instruction);
     question.ask();
-}
-
-fn ask_to_resolve(entry: &Entry) {
-    let (url, body) = (routes::RESOLVE.of(&entry.id), command_body(&entry.digest));
-    let explanation = "Picket cannot tell what became of this action. Look at the workload, and record what you find.";
-    let mut question = Question::new(
-        "Resolve this action?",
-        "Resolve",
-        explanation,
-        move |answers| {
-            let resolution = answers[0].clone();
-            Request::post(
-                &url,
-                &CommandRequest {
-                    resolution,
-                    ..body.clone()
-                },
-            )
-        },
-    );
-    question.diff = entry.diff.clone();
-    question.facts = vec![
-        ("Action", entry.action.clone()),
-        ("State", entry.state.words.clone()),
-    ];
-    let outcomes = options(&[
-        ("", "choose"),
-        ("settled", "It took effect; keep it"),
-        ("failed", "It did not take effect"),
-        ("undo", "Undo it"),
-    ]);
-    question.field(Field::Selection("Outcome", outcomes)).ask();
 }
 
 /// Counts down to a deadline: "expires in 12 min".

@@ -82,12 +82,12 @@ fn ask_to_resume() {
     Question::new("Resume?", "Resume", explanation, compose).ask();
 }
 
-/// Offers to give back what the last STOP took. `explains` also says why that is not possible.
+/// Offers to give back what STOP took. `explains` also says why that is not possible.
 pub fn restoration(stop: &Stop, explains: bool) -> AnyView {
     if stop.set || stop.taken.is_empty() {
         return nothing();
     }
-    let text = format!("The last STOP ended {}.", stop.taken);
+    let text = format!("STOP ended {}.", stop.taken);
     if !stop.not_restorable.is_empty() {
         let text = format!("{text} It cannot be restored: {}.", stop.not_restorable);
         return paragraph("note", if explains { &text } else { "" });

@@ -4,11 +4,11 @@ use super::incidents;
 use super::lists::{self, LIST_TIME, StoredList};
 use super::overview::allowed;
 use crate::caller::Caller;
-use crate::commands::{reason_or, submit};
+use crate::commands::{reason_or, saying, submit};
 use crate::failure::{Failure, Reply};
 use crate::view::View;
 use crate::wire::CommandResult;
-use crate::{project, words};
+use crate::{in_force, project, words};
 use axum::Json;
 use axum::extract::{Path, Query};
 use axum::response::Response;
@@ -111,7 +111,8 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<AgentDetail
     }
     points.retain(|point| point.at < view.now);
     points.extend(TrackRecordPoint::from_phase(agent, phase, view.now));
-    let safety = project::build_safety_view(&view.polled, &caller.server.settings.gate);
+    let mut safety = project::build_safety_view(&view.polled, &caller.server.settings.gate);
+    in_force::add_phases(&view, &mut safety.agents);
     let shown = safety
         .agents
         .into_iter()
@@ -128,11 +129,11 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<AgentDetail
             ("judge", view.access.may_somewhere(Permission::Judge)),
             (
                 "promote",
-                phase.state.phase < Phase::Autonomous && may(Permission::Promote),
+                !phase.promotions.is_empty() && may(Permission::Promote),
             ),
             (
                 "demote",
-                phase.state.phase > Phase::Observe && may(Permission::Demote),
+                !phase.demotions.is_empty() && may(Permission::Demote),
             ),
         ]),
         notice,
@@ -145,22 +146,44 @@ pub async fn set_phase(
     Json(act): Json<PhaseRequest>,
 ) -> Reply<CommandResult> {
     let agent = caller.agent(&name)?;
-    let phase = parse_phase(&act.phase)
-        .ok_or_else(|| lists::unknown_value("phase", "observe, assist or autonomous"))?;
-    let is_promotion = phase > phase_of(&caller.view(), agent)?.state.phase;
+    let parse = |key, name: &str| {
+        parse_phase(name).ok_or_else(|| lists::unknown_value(key, "observe, assist or autonomous"))
+    };
+    let phase = parse("phase", &act.phase)?;
+    let from = (!act.from.is_empty())
+        .then(|| parse("from", &act.from))
+        .transpose()?;
+    let current = phase_of(&caller.view(), agent)?.state.phase;
+    let is_promotion = phase == Phase::Autonomous || phase > from.unwrap_or(current);
     let (permission, verb) = if is_promotion {
         (Permission::Promote, "promoted on the dashboard")
     } else {
         (Permission::Demote, "demoted on the dashboard")
     };
     caller.require(permission, &Target::mesh().of_agent(agent))?;
-    let command = Command::SetPhase {
-        agent,
-        phase,
-        stop_epoch: act.stop_epoch,
-        why: reason_or(&act.why, verb),
+    let (stop_epoch, why) = (act.stop_epoch, reason_or(&act.why, verb));
+    // Observe is safe from any phase, and must work during an upgrade too.
+    let command = match from.filter(|_| phase != Phase::Observe) {
+        Some(from) => Command::ChangePhase {
+            agent,
+            from,
+            phase,
+            stop_epoch,
+            why,
+        },
+        None => Command::SetPhase {
+            agent,
+            phase,
+            stop_epoch,
+            why,
+        },
     };
-    submit(&caller, "phase", &act.request_id, command).await
+    let result = format!(
+        "The phase of {} is now {phase}.",
+        words::agent_label(&agent)
+    );
+    let reply = submit(&caller, "phase", &act.request_id, command).await;
+    reply.map(saying(&result))
 }
 
 fn shadow_query(caller: &Caller, name: &str, list: &ListQuery) -> Result<PageQuery, Failure> {

@@ -3,7 +3,7 @@
 use super::measured::{gap, is_running};
 use super::overview::allowed;
 use crate::caller::Caller;
-use crate::commands::{reason_or, submit};
+use crate::commands::{reason_or, saying, submit};
 use crate::failure::{Failure, Reply};
 use crate::view::View;
 use crate::wire::{ClusterFreshness, CommandRequest, CommandResult, Freshness, Tone};
@@ -28,7 +28,6 @@ use std::collections::{BTreeMap, BTreeSet};
 const COVERAGE_AGE_MAX_MS: i64 = 3 * 60_000;
 /// A restart of the observer leaves a shorter gap.
 pub const GAP_MIN_MS: i64 = 30_000;
-const MISSING_NAMES_MAX: usize = 20;
 
 pub fn workloads<'a>(view: &'a View, cluster: &ClusterName) -> Vec<&'a PublishedService> {
     // The list of clusters calls this for each, so it must not read the workloads of the others.
@@ -80,7 +79,7 @@ impl<'a> Nodes<'a> {
         Self { view, incidents }
     }
 
-    fn node(&self, service: &ServiceId) -> Node {
+    pub fn node(&self, service: &ServiceId) -> Node {
         let known = self.view.inventory.workloads.get(service);
         let pods = known
             .and_then(|one| one.facts.as_ref())
@@ -177,23 +176,29 @@ fn describe_call(call: &CallEdge) -> Edge {
     }
 }
 
-pub async fn services(caller: Caller, Path(name): Path<String>) -> Reply<Graph> {
-    let (cluster, view) = (caller.cluster(&name)?, caller.view());
-    let mut services: BTreeSet<_> = workloads(&view, &cluster)
+/// Returns the services of a cluster that the caller sees.
+pub fn services_seen<'a>(view: &'a View, cluster: &ClusterName) -> BTreeSet<&'a ServiceId> {
+    let mut services: BTreeSet<_> = workloads(view, cluster)
         .into_iter()
         .map(|one| &one.service)
         .collect();
-    let graph = view.inventory.graphs.get(&graph_topic(&cluster));
+    let graph = view.inventory.graphs.get(&graph_topic(cluster));
     let in_telemetry = graph.into_iter().flat_map(|graph| &graph.services);
     services.extend(in_telemetry.filter(|one| sees_service(&view.access, one)));
     // A host outside the cluster belongs to no team, but only those who call it need to know it.
-    if !view.access.sees(&Target::cluster(&cluster)) {
-        let own = calls(&view, &cluster)
+    if !view.access.sees(&Target::cluster(cluster)) {
+        let own = calls(view, cluster)
             .iter()
             .filter(|call| view.access.sees(&Target::service(&call.caller)));
         let called: BTreeSet<_> = own.map(|call| &call.callee).collect();
         services.retain(|one| !one.namespace.is_empty() || called.contains(one));
     }
+    services
+}
+
+pub async fn services(caller: Caller, Path(name): Path<String>) -> Reply<Graph> {
+    let (cluster, view) = (caller.cluster(&name)?, caller.view());
+    let services = services_seen(&view, &cluster);
     if services.is_empty() && !view.clusters().contains(&cluster) {
         return Err(Failure::not_found("cluster"));
     }
@@ -218,11 +223,7 @@ fn coverage(view: &View, cluster: &ClusterName, workloads: &[&PublishedService])
             covered: (workloads.len() - missing.len()) as u32,
             of: workloads.len() as u32,
             without: without.to_owned(),
-            missing: missing
-                .into_iter()
-                .take(MISSING_NAMES_MAX)
-                .map(name)
-                .collect(),
+            missing: missing.into_iter().map(name).collect(),
         }
     };
     vec![
@@ -302,6 +303,7 @@ fn describe(
     name: &ClusterName,
     freshness: &Freshness,
     active: &[Restriction],
+    is_from_up: bool,
 ) -> Cluster {
     let (workloads, target) = (workloads(view, name), Target::cluster(name));
     let degraded = workloads.iter().filter_map(|one| one.facts.as_ref());
@@ -329,6 +331,7 @@ fn describe(
         project::unattributed_senders(&view.polled).filter(|one| one.cluster == name.as_str());
     let incidents = view.open_incidents().into_iter();
     let may = |permission| view.access.may(permission, &target);
+    let is_stopped = view.status().is_some_and(|status| status.stop.set);
     let graph = view.inventory.graphs.get(&graph_topic(name));
     let mut cluster = Cluster {
         name: name.to_string(),
@@ -354,7 +357,10 @@ fn describe(
         restrictions: in_force::count(active.iter().filter(|one| in_force::reaches(one, name))),
         assist_grant: grants.join(" "),
         can: allowed([
-            ("grant-assist", observes && may(Permission::Promote)),
+            (
+                "grant-assist",
+                observes && !is_stopped && may(Permission::Promote),
+            ),
             (
                 "revoke-assist",
                 !grants.is_empty() && may(Permission::Demote),
@@ -378,19 +384,12 @@ fn describe(
     let member = fleet.and_then(|fleet| fleet.members.get(name));
     let is_read_only = view.status().map(|status| status.is_read_only(name));
     cluster.may_write = is_read_only.map(|is_read_only| !is_read_only);
-    for (agent, phase) in view.status().into_iter().flat_map(|status| &status.phases) {
-        let cap = fleet.map_or(Phase::Observe, |fleet| fleet.cap_of(name));
-        let phase = if is_read_only == Some(true) {
-            Phase::Observe
-        } else {
-            let caps = active
-                .iter()
-                .filter_map(|one| in_force::cap_on_cluster(one, *agent, name));
-            caps.fold(phase.state.phase_under_cap(name, cap), Phase::min)
-        };
-        cluster
-            .modes
-            .push((words::agent_label(agent).to_owned(), phase.to_string()));
+    if let Some(status) = view.status() {
+        for agent in status.phases.keys() {
+            let phase = in_force::phase_in(status, active, *agent, name);
+            let title = words::agent_label(agent).to_owned();
+            cluster.modes.push((title, phase.to_string()));
+        }
     }
     let mut versions = parts.iter().map(|one| &one.version);
     cluster.version = versions
@@ -409,10 +408,11 @@ fn describe(
             cluster.risks_high += totals.risks_high;
         }
     }
+    cluster.savings = super::savings::found_in(view, name);
     let is_checked = |kind| gap(view, name, "", kind).is_none();
     cluster.is_saving_measured = cluster.is_connected
         && is_running(view, AgentKind::FinOps)
-        && (cluster.monthly_saving_usd > 0.0 || is_checked(AgentKind::FinOps));
+        && (!cluster.savings.is_empty() || is_checked(AgentKind::FinOps));
     cluster.are_risks_measured = cluster.is_connected
         && (cluster.risks_high > 0
             || (is_checked(AgentKind::Sre) && is_checked(AgentKind::SecOps)));
@@ -420,7 +420,11 @@ fn describe(
         "waiting to join".clone_into(&mut cluster.connection);
         "Waiting to join. If that takes minutes, read the log of the Job for the keys in that cluster.".clone_into(&mut cluster.sentence);
     } else if is_read_only == Some(true) {
-        let advice = picket_core::cluster_status::ALLOW_REPAIRS;
+        let advice = if is_from_up {
+            "`picket up` never writes. To allow repairs, install Picket with Helm"
+        } else {
+            picket_core::cluster_status::ALLOW_REPAIRS
+        };
         cluster.sentence +=
             &format!(" This cluster is read-only, so Picket only observes. {advice}.");
     } else if let Some(cap) = fleet.and_then(|fleet| fleet.caps.get(name)) {
@@ -439,7 +443,7 @@ pub async fn list(caller: Caller) -> Reply<Vec<Cluster>> {
     let (names, active) = (view.clusters().into_iter(), in_force::active(&view, ""));
     Ok(Json(
         names
-            .map(|name| describe(&view, name, &freshness, &active))
+            .map(|name| describe(&view, name, &freshness, &active, caller.server.is_from_up))
             .collect(),
     ))
 }
@@ -455,13 +459,23 @@ pub async fn grant_assist(
     Path(name): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
+    let (cluster, view) = (require(&caller, &name, Permission::Promote)?, caller.view());
+    let result = if view
+        .status()
+        .is_some_and(|status| status.is_read_only(&cluster))
+    {
+        "Assist is granted, but this cluster is read-only, so the agents stay in Observe."
+    } else {
+        "Assist is granted."
+    };
     let change = AccessChange::GrantAssist {
-        cluster: require(&caller, &name, Permission::Promote)?,
+        cluster,
         agent: None,
         stop_epoch: act.stop_epoch,
         why: reason_or(&act.why, "granted on the dashboard"),
     };
-    submit(&caller, "grant-assist", &act.request_id, change.into()).await
+    let reply = submit(&caller, "grant-assist", &act.request_id, change.into()).await;
+    reply.map(saying(result))
 }
 
 pub async fn revoke_assist(

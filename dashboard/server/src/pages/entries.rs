@@ -1,9 +1,12 @@
 //! The list of actions, and the commands on one of them.
 
 use super::lists::{self, StoredList};
+use super::search::words_of_entry;
 use crate::caller::Caller;
-use crate::commands::{reason_or, submit};
+use crate::commands::{COMMAND_TIMEOUT, reason_or, saying, submit};
+use crate::entry_view::{present_state, version_of};
 use crate::failure::{Failure, Reply};
+use crate::mesh::with_timeout;
 use crate::wire::{CommandRequest, CommandResult, Entry};
 use axum::Json;
 use axum::extract::{Path, Query};
@@ -22,9 +25,16 @@ use std::collections::BTreeMap;
 
 /// More than the number of ended entries that the ledger keeps.
 pub const WHOLE_LEDGER: usize = 10_000;
+/// Most commands name an open entry, or one of these that ended last.
+const RECENT_ENTRIES_MAX: usize = 40;
 
 pub const DECISIONS: StoredList<Decision> =
     StoredList(|caller, query| Box::pin(caller.decision_page(query)));
+const SEARCHED: StoredList<Decision> = StoredList(|caller, query| {
+    let view = caller.view();
+    let words = move |one: &Decision| words_of_entry(&view.entry(&from_decision(one.clone())));
+    Box::pin(DECISIONS.page_by_words(caller, query, words))
+});
 
 /// Returns what the store knows of an entry. It has no digest, so no command can name it.
 pub fn from_decision(decision: Decision) -> LedgerEntry {
@@ -65,6 +75,7 @@ pub fn from_decision(decision: Decision) -> LedgerEntry {
         preview: None,
         history: decision.history,
         deadline: None,
+        choices: None,
     }
 }
 
@@ -85,14 +96,15 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Page<E
         ));
     }
     query.state = list.state;
-    let (RecordPage { items, next }, notice) = DECISIONS.read_or_explain(&caller, &query).await;
+    let (RecordPage { items, next }, notice) = SEARCHED.read_or_explain(&caller, &query).await;
     let items = items.into_iter().map(from_decision).collect();
     let view = caller.view();
     let live = view.polled.entries.iter().filter(|entry| {
         query.fits(&Target::entry(entry))
             && made_at(entry) >= query.since
             && (query.state.is_empty() || state_id(entry.state) == query.state)
-            && query.is_mentioned_in(&format!("{} {}", entry.work.action().service, entry.id))
+            && (query.search.is_empty()
+                || query.is_mentioned_in(&words_of_entry(&view.entry(entry))))
     });
     let key = |entry: &LedgerEntry| (made_at(entry), entry.id.to_string());
     let page = lists::merge_live(
@@ -105,22 +117,25 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Page<E
     Ok(Json(lists::to_page(page, notice, show)))
 }
 
-/// Returns an entry that is still in the ledger, if the caller sees it.
-async fn find_in_ledger(caller: &Caller, id: &EntryId) -> Result<Option<LedgerEntry>, Failure> {
-    let polled = caller.view().live_entry(id).cloned();
-    if polled.is_some() {
-        return Ok(polled);
+/// Asks the coordinator for an entry that the caller sees.
+async fn read_from_ledger(caller: &Caller, id: &EntryId) -> Result<Option<LedgerEntry>, Failure> {
+    for ended_max in [RECENT_ENTRIES_MAX, WHOLE_LEDGER] {
+        let call = caller.server.mesh.entries(ended_max);
+        let all = with_timeout("the coordinator", COMMAND_TIMEOUT, call).await?;
+        if let Some(entry) = all.into_iter().find(|entry| entry.id == *id) {
+            return Ok(Some(entry).filter(|entry| caller.access.sees_entry(entry)));
+        }
     }
-    let all = caller.server.mesh.entries(WHOLE_LEDGER).await?;
-    Ok(all
-        .into_iter()
-        .find(|entry| entry.id == *id && caller.access.sees_entry(entry)))
+    Ok(None)
 }
 
 pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<Entry> {
     let id = EntryId(id);
-    // The store may have it while the coordinator is down.
-    let mut entry = find_in_ledger(&caller, &id).await.unwrap_or_default();
+    let mut entry = caller.view().live_entry(&id).cloned();
+    if entry.is_none() {
+        // The store may have it while the coordinator is down.
+        entry = read_from_ledger(&caller, &id).await.unwrap_or_default();
+    }
     if entry.is_none() {
         let mut page = caller.decision(id).await?;
         entry = page.items.pop().map(from_decision);
@@ -130,21 +145,24 @@ pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<Entry> {
     Ok(Json(caller.view().entry(&entry)))
 }
 
-/// Checks that the caller may send the command, and that the page showed this very action.
+/// Checks that the caller may send the command, and that the page showed the action as it is now.
 async fn check(
     caller: &Caller,
     id: String,
     permission: Permission,
     act: &CommandRequest,
-) -> Result<EntryId, Failure> {
-    let entry = find_in_ledger(caller, &EntryId(id)).await?;
+) -> Result<LedgerEntry, Failure> {
+    let entry = read_from_ledger(caller, &EntryId(id)).await?;
     let entry = entry.ok_or_else(|| Failure::not_found("entry in the ledger"))?;
     caller.require(permission, &Target::entry(&entry))?;
-    if entry.digest.0 != act.digest {
-        let message = "This entry has changed since the page showed it. Review it again.";
+    if entry.digest.0 != act.digest || !(act.seen.is_empty() || act.seen == version_of(&entry)) {
+        let message = format!(
+            "This action has changed since the page showed it. Its state is \"{}\". Review it again.",
+            present_state(&entry).words
+        );
         return Err(Failure::new(StatusCode::CONFLICT, message));
     }
-    Ok(entry.id)
+    Ok(entry)
 }
 
 pub async fn approve(
@@ -152,13 +170,16 @@ pub async fn approve(
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let entry = check(&caller, id, Permission::Approve, &act).await?;
+    let entry = check(&caller, id, Permission::Approve, &act).await?.id;
     let command = Command::Approve {
         entry,
         digest: Digest(act.digest),
         stop_epoch: act.stop_epoch,
     };
-    submit(&caller, "approve", &act.request_id, command).await
+    let reply = submit(&caller, "approve", &act.request_id, command).await;
+    reply.map(saying(
+        "Approved. Picket checks the action once more before it runs.",
+    ))
 }
 
 pub async fn deny(
@@ -166,31 +187,36 @@ pub async fn deny(
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let entry = check(&caller, id, Permission::Approve, &act).await?;
+    let entry = check(&caller, id, Permission::Approve, &act).await?.id;
     let why = reason_or(&act.why, "denied on the dashboard, no reason given");
-    submit(
+    let reply = submit(
         &caller,
         "deny",
         &act.request_id,
         Command::Deny { entry, why },
     )
-    .await
+    .await;
+    reply.map(saying("Denied."))
 }
+
+const UNDO_BEGINS: &str = "Picket begins the undo. The action's card shows its result.";
 
 pub async fn undo(
     caller: Caller,
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let entry = check(&caller, id, Permission::Undo, &act).await?;
-    let stop_epoch = act.stop_epoch;
-    submit(
-        &caller,
-        "undo",
-        &act.request_id,
-        Command::Undo { entry, stop_epoch },
-    )
-    .await
+    let found = check(&caller, id, Permission::Undo, &act).await?;
+    let (entry, stop_epoch) = (found.id, act.stop_epoch);
+    let command = match found.state {
+        EntryState::Indeterminate | EntryState::UndoFailed => {
+            let resolution = Resolution::Undo { stop_epoch };
+            Command::Resolve { entry, resolution }
+        }
+        _ => Command::Undo { entry, stop_epoch },
+    };
+    let reply = submit(&caller, "undo", &act.request_id, command).await;
+    reply.map(saying(UNDO_BEGINS))
 }
 
 pub async fn resolve(
@@ -198,13 +224,18 @@ pub async fn resolve(
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let entry = check(&caller, id, Permission::Undo, &act).await?;
-    let resolution = match act.resolution.as_str() {
-        "settled" => Resolution::Settled,
-        "failed" => Resolution::Failed,
-        "undo" => Resolution::Undo {
-            stop_epoch: act.stop_epoch,
-        },
+    let entry = check(&caller, id, Permission::Undo, &act).await?.id;
+    let stop_epoch = act.stop_epoch;
+    let (resolution, result) = match act.resolution.as_str() {
+        "settled" => (
+            Resolution::Settled,
+            "The action is kept, and no longer pages.",
+        ),
+        "failed" => (
+            Resolution::Failed,
+            "The action is closed, and no longer pages.",
+        ),
+        "undo" => (Resolution::Undo { stop_epoch }, UNDO_BEGINS),
         _ => {
             return Err(lists::unknown_value(
                 "resolution",
@@ -212,11 +243,7 @@ pub async fn resolve(
             ));
         }
     };
-    submit(
-        &caller,
-        "resolve",
-        &act.request_id,
-        Command::Resolve { entry, resolution },
-    )
-    .await
+    let command = Command::Resolve { entry, resolution };
+    let reply = submit(&caller, "resolve", &act.request_id, command).await;
+    reply.map(saying(result))
 }

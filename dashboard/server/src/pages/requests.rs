@@ -2,7 +2,7 @@
 
 use super::{incidents, lists};
 use crate::caller::Caller;
-use crate::commands::{done, reason_or, submit};
+use crate::commands::{reason_or, saying, submit};
 use crate::diff;
 use crate::failure::{Failure, Reply};
 use crate::mesh::{Mesh, with_timeout};
@@ -219,5 +219,7 @@ pub async fn send(caller: Caller, Json(act): Json<api::ActionRequest>) -> Reply<
     };
     let command = request.into_command(act.stop_epoch);
     let reply = submit(&caller, "request-action", &act.request_id, command).await;
-    reply.map(|_| done("Picket has your request. The action's card shows its progress."))
+    reply.map(saying(
+        "Picket starts the action. Its card shows the progress.",
+    ))
 }

@@ -1,5 +1,6 @@
 //! The dashboard's surroundings. The real state machine keeps roles and the policy, and the store is
-//! real. The ledger is a fake, so that a test can put entries into any state.
+//! real. The ledger is a fake, so that a test can put entries into any state, unless a test brings
+//! a whole state of the coordinator.
 
 use super::{now, samples, scripted_coordinator};
 use axum::extract::Request;
@@ -10,9 +11,14 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::access::{RolesView, User, UserKind};
 use picket_core::action_query::{ActionAnswer, ActionQuery};
 use picket_core::config::StoreSettings;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
+use picket_core::coordination::{
+    Answer, AttributedRequest, Choice, Choices, Command, CoordinatorStatus, LedgerEntry,
+    Request as CommandWithId,
+};
 use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{Principal, RequestId};
+use picket_core::ledger::EntryState;
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::AgentManifest;
 use picket_core::parts::PartState;
 use picket_core::policy::{PolicyVersion, PolicyView};
@@ -24,14 +30,14 @@ use picket_core::topics;
 use picket_dashboard_server::{Call, Mesh};
 use picket_sign_in::api::Session;
 use picket_sign_in::client::{SessionError, SignIn};
-use picket_state_machine::{InMemoryCoordinator, Settings};
+use picket_state_machine::{InMemoryCoordinator, Settings, State, apply, sign_answer};
 use picket_store::{
     BatchJournal, LedgerAndBusReader, Retention, SqliteStore, StoreRequest, StoreResponse,
     StoreService,
 };
 use picket_test_kit::ScriptedCoordinator;
 use std::future::ready;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub struct FakeMesh {
@@ -44,6 +50,10 @@ pub struct FakeMesh {
     pub is_store_down: AtomicBool,
     /// Every command that the dashboard has sent, with its sender.
     pub sent: Mutex<Vec<(Principal, Command)>>,
+    /// How often the dashboard has read the status.
+    pub polls: AtomicU32,
+    /// If set, it replaces `ledger` and `rules`. Its clock stands still.
+    real: Mutex<Option<State>>,
     follower: tokio::sync::Mutex<LedgerAndBusReader>,
     _folder: tempfile::TempDir,
 }
@@ -86,6 +96,8 @@ impl FakeMesh {
             is_store_down: AtomicBool::new(false),
             sent: Mutex::default(),
             parts: Mutex::default(),
+            polls: AtomicU32::new(0),
+            real: Mutex::default(),
             follower: tokio::sync::Mutex::default(),
             _folder: folder,
         })
@@ -108,6 +120,36 @@ impl FakeMesh {
         self.rules.clone_state().policy().allow_requests
     }
 
+    pub fn use_state(&self, state: State) {
+        *self.real.lock().unwrap() = Some(state);
+    }
+
+    pub fn real_state(&self) -> Option<State> {
+        self.real.lock().unwrap().clone()
+    }
+
+    fn state(&self) -> State {
+        self.real_state()
+            .unwrap_or_else(|| self.rules.clone_state())
+    }
+
+    /// The scripted ledger takes only approvals and denials.
+    fn script_choices(&self, entry: &mut LedgerEntry) {
+        if entry.state != EntryState::AwaitingApproval || entry.merged_request().is_some() {
+            return;
+        }
+        let state = self.state();
+        let policy = state.policy_view(&state.access_of(&Principal::Dashboard));
+        let freeze = policy.obstacle_to_approval(entry.proposal.agent, entry.work.action(), now());
+        let is_approvable = freeze.is_none() && entry.pull_request().is_none();
+        let approve = is_approvable.then_some(Choice::Approve);
+        entry.choices = Some(Box::new(Choices {
+            accepted: approve.into_iter().chain([Choice::Deny]).collect(),
+            obstacle: freeze.map(|_| Violation::new(LimitRule::ChangeFreeze, None, "frozen")),
+            first_approver: entry.first_approved_by.clone(),
+        }));
+    }
+
     pub fn take_sent(&self) -> Vec<(Principal, Command)> {
         std::mem::take(&mut *self.sent.lock().unwrap())
     }
@@ -115,6 +157,10 @@ impl FakeMesh {
 
 impl Mesh for FakeMesh {
     fn status(&self) -> Call<'_, CoordinatorStatus> {
+        self.polls.fetch_add(1, Ordering::SeqCst);
+        if let Some(state) = self.real_state() {
+            return Box::pin(ready(Ok(state.status())));
+        }
         let rules = self.rules.clone_state().status();
         Box::pin(async move {
             let mut status = self.ledger.status().await?;
@@ -126,15 +172,26 @@ impl Mesh for FakeMesh {
     }
 
     fn entries(&self, ended_max: usize) -> Call<'_, Vec<LedgerEntry>> {
-        Box::pin(self.ledger.entries(ended_max))
+        Box::pin(async move {
+            if let Some(state) = self.real_state() {
+                let mut entries = state.entries(ended_max);
+                state.add_choices(&mut entries);
+                return Ok(entries);
+            }
+            let mut entries = self.ledger.entries(ended_max).await?;
+            for entry in &mut entries {
+                self.script_choices(entry);
+            }
+            Ok(entries)
+        })
     }
 
     fn roles(&self) -> Call<'_, RolesView> {
-        Box::pin(ready(Ok(self.rules.clone_state().roles())))
+        Box::pin(ready(Ok(self.state().roles())))
     }
 
     fn policy_view(&self) -> Call<'_, PolicyView> {
-        let state = self.rules.clone_state();
+        let state = self.state();
         let view = state.policy_view(&state.access_of(&Principal::Dashboard));
         Box::pin(ready(Ok(view)))
     }
@@ -153,6 +210,16 @@ impl Mesh for FakeMesh {
             .lock()
             .unwrap()
             .push((who.clone(), command.clone()));
+        if let Some(state) = &mut *self.real.lock().unwrap() {
+            let request = CommandWithId {
+                request_id: id,
+                command,
+            };
+            let at = state.now();
+            let reply = apply(state, &AttributedRequest::new(who, request), at).answer;
+            let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
+            return Box::pin(ready(Ok(sign_answer(state, &reply, &key))));
+        }
         Box::pin(async move {
             match command {
                 Command::Stop { .. }

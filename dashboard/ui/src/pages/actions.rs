@@ -21,15 +21,20 @@ use picket_dashboard_api::{list::Page as ListPage, routes};
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{monthly, percent};
 
-const STATES: [(&str, &str); 9] = [
+const STATES: [(&str, &str); 14] = [
     ("", "all"),
     ("awaiting_approval", "needs approval"),
-    ("observing", "applied, checking"),
-    ("settled", "settled"),
+    ("queued", "queued"),
+    ("observing", "checking the result"),
+    ("settled", "done, repaired or no effect"),
+    ("inconclusive", "inconclusive"),
+    ("indeterminate", "outcome unknown"),
     ("rolled_back", "undone"),
+    ("undo_failed", "undo failed"),
     ("failed", "not applied"),
     ("denied", "denied"),
-    ("shadowed", "recorded only"),
+    ("cancelled", "cancelled"),
+    ("shadowed", "only recorded"),
     ("expired", "expired"),
 ];
 

@@ -4,7 +4,7 @@ use crate::app::app;
 use crate::remote::{Refresh, remote};
 use crate::request;
 use crate::stop::restoration;
-use crate::strip::{PHASES, phase_in_force};
+use crate::strip::PHASES;
 use crate::table::table;
 use crate::widgets::{
     block, capitalized, details, link, live, nothing, panel, paragraph, span, title,
@@ -89,6 +89,24 @@ pub fn cards(agents: &[Agent], has_links: bool) -> AnyView {
         "columns",
         agents.iter().map(|agent| card(agent, has_links)).collect(),
     )
+}
+
+/// Returns the agent's phase in the selected cluster, or else the highest in any.
+pub fn phase_in_force(agent: &Agent) -> String {
+    let selected = app().cluster.get();
+    let mut all: Vec<&str> = Vec::new();
+    for (cluster, _) in app().clusters.get() {
+        if selected.is_empty() || selected == cluster {
+            let own = agent.differs_in.iter().find(|(name, _)| *name == cluster);
+            all.push(own.map_or(&agent.phase, |(_, phase)| phase));
+        }
+    }
+    let highest = PHASES.into_iter().rfind(|phase| all.contains(phase));
+    let highest = highest.unwrap_or(&agent.phase);
+    match all.iter().filter(|phase| **phase == highest).count() {
+        n if n == all.len() => capitalized(highest),
+        n => format!("{} in {}", capitalized(highest), count(n as u32, "cluster")),
+    }
 }
 
 fn card(agent: &Agent, has_links: bool) -> AnyView {
@@ -208,6 +226,7 @@ pub fn outlook(agent: &Agent) -> String {
         false => capitalized(next),
     };
     match (agent.gate.right_answers_needed, agent.gate.missing.first()) {
+        (_, None) if agent.promotions.is_empty() => format!("Has earned {goal}"),
         (_, None) => format!("Has earned {goal}; an admin can promote it"),
         (Some(needed @ 1..), _) => format!(
             "At least {} to earn {goal}",

@@ -115,7 +115,6 @@ fn accuracy_chart(detail: &AgentDetail) -> AnyView {
 fn phase_panel(detail: &AgentDetail) -> AnyView {
     let (agent, missing) = (&detail.agent, &detail.agent.gate.missing);
     let rank = |phase: &str| PHASES.iter().position(|known| *known == phase);
-    let current = rank(&agent.phase).unwrap_or(0);
     let highest = rank(&detail.highest_phase).unwrap_or(PHASES.len() - 1);
     let next = next_phase(agent).filter(|next| rank(next) <= Some(highest));
     let outlook = match next {
@@ -127,16 +126,12 @@ fn phase_panel(detail: &AgentDetail) -> AnyView {
     };
     let reversible = "It earned Autonomous with lowered requirements, so it asks before an action that cannot be undone.";
     let mut buttons = Vec::new();
-    if let Some(next) = next.filter(|_| missing.is_empty() && allows(&detail.can, "promote")) {
-        buttons.push(phase_button(agent, "Promote", next));
-    }
-    if allows(&detail.can, "demote") {
-        buttons.extend(
-            PHASES
-                .into_iter()
-                .take(current)
-                .map(|phase| phase_button(agent, "Demote", phase)),
-        );
+    for (id, verb, phases) in [
+        ("promote", "Promote", &agent.promotions),
+        ("demote", "Demote", &agent.demotions),
+    ] {
+        let allowed = phases.iter().filter(|_| allows(&detail.can, id));
+        buttons.extend(allowed.map(|phase| phase_button(agent, verb, phase)));
     }
     panel(
         "Phase",
@@ -161,7 +156,7 @@ fn phase_panel(detail: &AgentDetail) -> AnyView {
     )
 }
 
-fn phase_button(agent: &Agent, verb: &'static str, phase: &'static str) -> AnyView {
+fn phase_button(agent: &Agent, verb: &'static str, phase: &str) -> AnyView {
     let explanation = match phase {
         "observe" => "The agent only records what it would do.",
         "assist" => "The agent proposes actions, and a person approves each one.",
@@ -171,21 +166,22 @@ fn phase_button(agent: &Agent, verb: &'static str, phase: &'static str) -> AnyVi
     };
     let heading = format!("{verb} {} to {}?", agent.title, capitalized(phase));
     let url = routes::PHASE.of(&agent.id);
-    button(
-        "",
-        &format!("{verb} to {}…", capitalized(phase)),
-        move || {
-            let (url, request_id, stop_epoch) = (url.clone(), request_id(), app().stop_epoch());
-            let question = Question::new(&heading, verb, explanation, move |answers| {
-                let body = PhaseRequest {
-                    request_id: request_id.clone(),
-                    phase: phase.to_owned(),
-                    stop_epoch,
-                    why: answers[0].clone(),
-                };
-                Request::post(&url, &body)
-            });
-            question.field(Field::RequiredText("Reason")).ask();
-        },
-    )
+    let change = PhaseRequest {
+        phase: phase.to_owned(),
+        from: agent.phase.clone(),
+        ..PhaseRequest::default()
+    };
+    let label = format!("{verb} to {}…", capitalized(phase));
+    button("", &label, move || {
+        let (url, mut body) = (url.clone(), change.clone());
+        (body.request_id, body.stop_epoch) = (request_id(), app().stop_epoch());
+        let question = Question::new(&heading, verb, explanation, move |answers| {
+            let body = PhaseRequest {
+                why: answers.concat(),
+                ..body.clone()
+            };
+            Request::post(&url, &body)
+        });
+        question.field(Field::RequiredText("Reason")).ask();
+    })
 }
