@@ -1,6 +1,6 @@
 // node steering.mjs BASE_URL NAME
 //
-// Acknowledges the open incident, adds a note, mutes it, allows requests and scales its workload. It expects the answers of
+// Acknowledges the open incident, adds a note, mutes it, tunes its pages, allows requests and scales its workload. It expects the answers of
 // the fake agent in dashboard/server/tests. PICKET_PICTURES and NAME are as in pages.mjs.
 import { CheckFailed, confirm, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";
@@ -29,6 +29,13 @@ await run(async (page) => {
   await dialog.getByLabel("Reason").fill("We know");
   await confirm(page);
   await look("muted", main, "Muted until");
+  await button("This page was not needed…").click();
+  await look("not-needed", dialog, "paged, and would not");
+  await confirm(page);
+  await button("Take back").waitFor();
+  await button("Page me for this…").click();
+  await dialog.getByText("Take back the setting").waitFor();
+  await page.keyboard.press("Escape");
 
   if (await button("Restart…").isEnabled()) problems.push("Restart is offered while requests are off");
   await button("Allow requests…").click();
@@ -52,5 +59,7 @@ await run(async (page) => {
   await look("mutes", main, "We know");
   await button("Unmute").click();
   await main.getByText("Nothing is muted").waitFor();
+  await button("Take back").click();
+  await main.getByText("No workload has one").waitFor();
   if (problems.length > 0) throw new CheckFailed(`\n${problems.join("\n")}`);
 });

@@ -20,6 +20,7 @@ mod notifier;
 mod oidc;
 mod own_agent;
 mod own_telemetry;
+mod page_settings;
 #[path = "../postgres/server.rs"]
 mod postgres;
 mod prometheus;

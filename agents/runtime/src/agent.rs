@@ -14,7 +14,6 @@ use crate::denials::DenialHistory;
 use crate::experience::PostMortemStore;
 use crate::findings::is_episode_of_check;
 use crate::intrusion::EarlierEvents;
-use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
 use picket_core::case_decision::CaseDecision;
@@ -31,6 +30,7 @@ use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyP
 use picket_core::proposal::Proposal;
 use picket_core::revisions::with_rollback_changes;
 use picket_core::severity::Severity;
+use picket_core::steering::PageSetting;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::words::IncidentWords;
@@ -127,6 +127,8 @@ pub(crate) struct Agent<B, C, D, P> {
     /// pages.
     pub is_cut_off: bool,
     cut_off_since: Option<Timestamp>,
+    /// As the coordinator last gave them.
+    page_settings: Vec<PageSetting>,
     /// The suspensions of playbooks whose pages were queued.
     suspensions: BTreeSet<String>,
     /// The agent's autonomy phases when the coordinator's status was last read.
@@ -157,6 +159,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             outbox,
             is_cut_off: false,
             cut_off_since: None,
+            page_settings: Vec::new(),
             suspensions: BTreeSet::new(),
             phase: PhaseState::default(),
             nonce,
@@ -481,7 +484,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let readings = view.and_then(|v| v.readings(&action.service));
         let saving = view.zip(readings).and_then(|(view, now)| {
             (self.profile.priced_saving_usd)(&action, now, view.findings.supplied())
-                .or_else(|| (self.profile.monthly_saving_usd)(&action, now))
         });
         let is_playbook = diagnosis.details.playbook.is_some();
         // The approver needs the warnings even if the symptoms have paused.
@@ -501,7 +503,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             },
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
-            symptoms: retain_symptoms_known_to_old_nodes(cause, case.incident.symptoms()),
+            symptoms: case.incident.symptoms(),
             action: action.clone(),
             replay: self.settings.replay,
             monthly_saving_usd: saving,

@@ -226,6 +226,7 @@ mod tests {
                 entry: None,
                 needs_person_since: Some(Timestamp(5)),
                 quiet: None,
+                trouble: None,
                 worsened_at: None,
                 was_there_before: false,
                 suspects: Vec::new(),

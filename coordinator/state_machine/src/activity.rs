@@ -9,11 +9,12 @@ use picket_core::config::Span;
 use picket_core::coordination::{Command, LedgerEntry, Resolution};
 use picket_core::fleet::FleetChange;
 use picket_core::ids::Principal;
+use picket_core::limits::LimitRule;
 use picket_core::phase::HeldAutonomy;
 use picket_core::playbook::PlaybookStep;
 use picket_core::policy::Restriction;
 use picket_core::scope::FencingToken;
-use picket_core::steering::{Mute, NOTE_CHARS_MAX, SteeringStep};
+use picket_core::steering::{Mute, NOTE_CHARS_MAX, PAGE_NOT_NEEDED, SettingChange, SteeringStep};
 
 /// Maximum number of commands that are kept. The store keeps the older ones.
 const ACTIVITY_MAX: usize = 1000;
@@ -68,6 +69,9 @@ pub(crate) fn describe(
         Command::Resume { .. } => ("resume", none(), none()),
         Command::SetPhase {
             agent, phase, why, ..
+        }
+        | Command::ChangePhase {
+            agent, phase, why, ..
         } => ("set_phase", agent.to_string(), format!("{phase}: {why}")),
         Command::RestartEvidence { agent, why } => {
             ("restart_evidence", agent.to_string(), why.clone())
@@ -79,7 +83,7 @@ pub(crate) fn describe(
             invariant.as_str().to_owned(),
             detail.clone(),
         ),
-        Command::Steer { step } => describe_step(step, mute.as_ref()),
+        Command::Steer { step } => describe_step(state, who, step, mute.as_ref()),
         Command::RequestAction { request, .. } => (
             "request_action",
             request.action.service.to_string(),
@@ -173,8 +177,16 @@ pub(crate) fn describe(
     })
 }
 
-fn describe_step(step: &SteeringStep, mute: Option<&Mute>) -> (&'static str, String, String) {
+fn describe_step(
+    state: &State,
+    who: &Principal,
+    step: &SteeringStep,
+    mute: Option<&Mute>,
+) -> (&'static str, String, String) {
     let none = String::new;
+    let setting = |id: &str| {
+        steering::own_page_setting(state, who, id).map_or_else(none, ToString::to_string)
+    };
     match step {
         SteeringStep::Acknowledge { incident } => ("acknowledge", incident.id.to_string(), none()),
         SteeringStep::Note { incident, text } => ("note", incident.id.to_string(), text.clone()),
@@ -193,6 +205,26 @@ fn describe_step(step: &SteeringStep, mute: Option<&Mute>) -> (&'static str, Str
             id.clone(),
             mute.map_or_else(none, |one| one.pages.to_string()),
         ),
+        SteeringStep::JudgePage {
+            incident,
+            is_needed,
+            change,
+            why,
+        } => {
+            let kind = if *is_needed {
+                "page_wanted"
+            } else {
+                PAGE_NOT_NEEDED
+            };
+            let what = match change {
+                Some(SettingChange::Save(rule)) => rule.sentence(&incident.service),
+                Some(SettingChange::End(id)) => format!("Take back \"{}\"", setting(id)),
+                None => "No setting changes".to_owned(),
+            };
+            let comment = format!("{what}. {why}").trim_end().to_owned();
+            (kind, incident.id.to_string(), comment)
+        }
+        SteeringStep::EndPageSetting { id } => ("end_page_setting", id.clone(), setting(id)),
     }
 }
 
@@ -223,6 +255,12 @@ fn describe_access_change(state: &State, change: &AccessChange) -> (&'static str
 }
 
 pub(crate) fn record(state: &mut State, mut described: Activity, reply: &Reply) {
+    // The user goes on to prove who they are, and that approval is recorded.
+    let is_unconfirmed = matches!(reply, Reply::Refused { violations }
+        if violations.iter().any(|violation| violation.rule == LimitRule::Unconfirmed));
+    if is_unconfirmed && state.rule_level() >= RuleLevel::TUNING {
+        return;
+    }
     // A request has its entry only now.
     if let Reply::Decided { entry, .. } = reply {
         described.subject = entry.to_string();

@@ -2,7 +2,7 @@
 
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{requested, restrictions};
+use crate::{requested, restrictions, steering};
 use picket_core::access::{AccessChange, Permission, Target};
 use picket_core::coordination::Command;
 use picket_core::fleet::FleetChange;
@@ -64,11 +64,26 @@ pub(crate) fn needed_for(state: &State, who: &Principal, command: &Command) -> O
             SteeringStep::AskAgain { incident } => Need::new(P::Judge, [incident.target()]),
             // A mute checks the scope itself, as a restriction does.
             SteeringStep::Mute(_) | SteeringStep::Unmute { .. } => Need::new(P::Acknowledge, None),
+            SteeringStep::JudgePage { incident, .. } => {
+                Need::new(P::Acknowledge, [incident.target()])
+            }
+            SteeringStep::EndPageSetting { id } => {
+                let own = steering::own_page_setting(state, who, id);
+                Need::new(P::Acknowledge, own.map(|setting| setting.incident.target()))
+            }
         },
         Command::Adjudicate { adjudication } => need_of_verdict(state, adjudication),
         Command::Stop { .. } => Need::for_mesh(P::Stop),
         Command::Resume { .. } => Need::for_mesh(P::Resume),
         Command::ResetBreaker { cluster, .. } => Need::new(P::Resume, [Target::cluster(cluster)]),
+        // A stale demotion must be refused as stale, not as a promotion.
+        Command::ChangePhase {
+            agent, from, phase, ..
+        } => {
+            let is_current = *from == state.phases.phase_of(*agent);
+            let raises = is_current && state.phases.is_promotion(*agent, *phase);
+            for_agent(if raises { P::Promote } else { P::Demote }, *agent)
+        }
         Command::SetPhase { agent, phase, .. } if state.phases.is_promotion(*agent, *phase) => {
             for_agent(P::Promote, *agent)
         }

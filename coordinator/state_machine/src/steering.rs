@@ -1,5 +1,5 @@
 //! Keeps acknowledgements, notes, mutes and the wishes for a new proposal. They exist from
-//! [`crate::RuleLevel::STEERING`] on.
+//! [`crate::RuleLevel::STEERING`] on, and page settings from [`crate::RuleLevel::TUNING`] on.
 
 use crate::reply::Reply;
 use crate::state::State;
@@ -8,13 +8,18 @@ use picket_core::access::Access;
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
-use picket_core::steering::{IncidentRef, Mute, MuteRequest, Notes, Remark, SteeringStep};
+use picket_core::steering::{
+    IncidentRef, Mute, MuteRequest, Notes, PageSetting, Remark, SettingChange, SteeringStep,
+};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// Every status lists the mutes, and one user must not take the room of the others.
 const MUTES_MAX: usize = 1024;
 pub(crate) const MUTES_PER_USER_MAX: usize = 64;
+/// The same holds for page settings. They outlast their authors, so they count by namespace.
+const PAGE_SETTINGS_MAX: usize = 1024;
+pub(crate) const PAGE_SETTINGS_PER_NAMESPACE_MAX: usize = 64;
 /// Maximum length of each list of remarks. The audit keeps those that make room.
 pub(crate) const REMARKS_MAX: usize = 1024;
 
@@ -55,6 +60,22 @@ pub(crate) fn steer(state: &mut State, who: &Principal, step: &SteeringStep) -> 
         }
         SteeringStep::Mute(request) => return mute(state, who, request),
         SteeringStep::Unmute { id } => return unmute(state, who, id),
+        SteeringStep::JudgePage {
+            incident,
+            change: Some(SettingChange::Save(rule)),
+            why,
+            ..
+        } => {
+            let new = PageSetting::new(incident, rule, &who.to_string(), why, at);
+            return save_page_setting(state, new);
+        }
+        SteeringStep::JudgePage {
+            change: Some(SettingChange::End(id)),
+            ..
+        }
+        | SteeringStep::EndPageSetting { id } => return end_page_setting(state, who, id),
+        // Only the record of users' commands keeps it.
+        SteeringStep::JudgePage { change: None, .. } => {}
     }
     Reply::Done
 }
@@ -125,6 +146,48 @@ pub(crate) fn mute_named_by(state: &State, who: &Principal, command: &Command) -
         SteeringStep::Unmute { id } => find_mute(state, id).cloned(),
         _ => None,
     }
+}
+
+fn save_page_setting(state: &mut State, new: PageSetting) -> Reply {
+    let wording = state.wording();
+    let all = &mut state.steering.view.page_settings;
+    let others = all.iter().filter(|setting| setting.id != new.id);
+    let place = &new.incident.service;
+    let neighbours = others.clone().filter(|setting| {
+        let other = &setting.incident.service;
+        other.cluster == place.cluster && other.namespace == place.namespace
+    });
+    if neighbours.count() >= PAGE_SETTINGS_PER_NAMESPACE_MAX || others.count() >= PAGE_SETTINGS_MAX
+    {
+        return bounds::capacity_refusal(
+            wording.too_many_page_settings(PAGE_SETTINGS_PER_NAMESPACE_MAX, PAGE_SETTINGS_MAX),
+        );
+    }
+    all.retain(|setting| setting.id != new.id);
+    all.push(new);
+    Reply::Done
+}
+
+/// Returns the setting only if the user may end it, so that nothing tells of another team's.
+pub(crate) fn own_page_setting<'a>(
+    state: &'a State,
+    who: &Principal,
+    id: &str,
+) -> Option<&'a PageSetting> {
+    let mut all = state.steering.view.page_settings.iter();
+    all.find(|setting| setting.id == id && setting.may_end(&state.access_of(who)))
+}
+
+fn end_page_setting(state: &mut State, who: &Principal, id: &str) -> Reply {
+    if own_page_setting(state, who, id).is_none() {
+        return Reply::refused(
+            LimitRule::Role,
+            state.wording().not_own_page_setting(who, id),
+        );
+    }
+    let all = &mut state.steering.view.page_settings;
+    all.retain(|setting| setting.id != id);
+    Reply::Done
 }
 
 pub(crate) fn expire_mutes(state: &mut State) {

@@ -145,6 +145,7 @@ fn incident_record(incident: Incident, diagnosis: Option<Diagnosis>) -> Incident
         entry: None,
         needs_person_since: None,
         quiet: None,
+        trouble: None,
         worsened_at: None,
         was_there_before: false,
         suspects: Vec::new(),

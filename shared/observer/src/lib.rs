@@ -148,7 +148,6 @@ pub struct Observer<B, C, R> {
     /// The target services of open and recent actions, each with the last time at which it had an
     /// open action.
     targets: BTreeMap<ServiceId, Timestamp>,
-    idle_watches: rest::IdleWatches,
     facts_at: Option<Timestamp>,
     graph_at: Option<Timestamp>,
     tick_at: Option<Timestamp>,
@@ -220,7 +219,6 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             lookups: None,
             revision_health: RevisionHealthTracker::default(),
             targets: BTreeMap::new(),
-            idle_watches: rest::IdleWatches::default(),
             facts_at: None,
             graph_at: None,
             tick_at: None,
@@ -382,6 +380,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         if is_scan_due {
             self.listed_problems = self.spare_unused_routes(self.reader.problems(now).await);
             self.search_suspects(now).await;
+            self.read_page_settings(now).await;
         }
         if is_scan_due && let Some(listed) = &self.listed_problems {
             let cluster = &self.settings.cluster;

@@ -19,13 +19,14 @@ use picket_core::facts::ServiceFacts;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{ProblemPage, Quiet, why_quiet};
+use picket_core::pages::{ProblemPage, Quiet};
 use picket_core::ports::{Bus, PortResult};
+use picket_core::steering::{IncidentRef, PageSetting};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
 use record::{incident_for_problem, page_for_problem, severity_of};
-use situation::Circumstances;
+use situation::{Circumstances, trouble_of};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,6 +70,8 @@ pub(super) struct ProblemIncidents {
     cut_off: BTreeSet<ServiceId>,
     /// The CronJobs that have succeeded after a failure.
     succeeded: BTreeSet<ServiceId>,
+    /// As the coordinator last gave them.
+    pub page_settings: Vec<PageSetting>,
 }
 
 impl ProblemIncidents {
@@ -232,7 +235,11 @@ impl ProblemIncidents {
         let risks = problems
             .iter()
             .filter(|problem| problem.impact == Impact::AtRisk && !is_crash(problem));
-        let risks = BTreeSet::from_iter(risks.map(|problem| &problem.workload));
+        let mut risks = BTreeSet::from_iter(risks.map(|problem| &problem.workload));
+        // A team can ask to be paged for a risk.
+        for page in &due {
+            risks.remove(&page.workload);
+        }
         let is_over = |workload: &ServiceId| is_healthy(workload) || risks.contains(workload);
         self.paging.update(due, is_over, has_recovered, now);
         // The incidents go first, because the notifier routes a page by its incident.
@@ -316,7 +323,14 @@ impl ProblemIncidents {
             covering,
             has_paged: record.needs_person_since.is_some() || self.paging.is_open(workload),
         };
-        record.quiet = why_quiet(&self.situation(problem, circumstances, now), now);
+        let situation = self.situation(problem, circumstances, now);
+        // People judge a page on the incident that it names.
+        let shown = covering.or(lead);
+        let named = IncidentRef::from(&shown.unwrap_or(&record).incident);
+        let mut trouble = trouble_of(problem, &record, shown, situation.stake)
+            .following(known.and_then(|known| known.trouble.as_ref()));
+        record.quiet = trouble.why_quiet(&named, &situation, &self.page_settings, now);
+        record.trouble = Some(trouble);
         let pages = !record
             .quiet
             .as_ref()

@@ -20,6 +20,8 @@ use picket_detection::SignedAlerts;
 use std::collections::{BTreeMap, BTreeSet};
 
 const READ_INTERVAL_MS: i64 = 15_000;
+/// Most clusters have some risk at all times.
+const READ_INTERVAL_AMID_RISKS_MS: i64 = 60_000;
 /// Attested harm may pause this long, so that one good report does not cancel an offer.
 const PAUSE_MS_MAX: i64 = 30_000;
 /// An error belongs to harm if it was seen at most this long before it.
@@ -30,6 +32,7 @@ const LOGS_AGE_MS_MAX: i64 = 5 * 60_000;
 pub(super) struct TriggerInputs {
     playbooks: Playbooks,
     read_at: Option<Timestamp>,
+    page_settings_read_at: Option<Timestamp>,
     logs: BTreeMap<ServiceId, NewLogPatterns>,
     pub signed: SignedAlerts,
 }
@@ -57,12 +60,33 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
                 Ok(status) => {
                     self.suggestions.follow(&status);
                     self.triggers.playbooks.listed = status.playbooks.listed;
+                    self.problems.page_settings = status.steering.page_settings;
+                    self.triggers.page_settings_read_at = Some(now);
                 }
                 Err(error) => tracing::warn!(%error, "failed to read the playbooks; retrying"),
             }
         }
         self.detector.set_playbooks(&self.triggers.playbooks);
         self.triggers.signed.update(&self.triggers.playbooks, now);
+    }
+
+    /// A new problem may page at once, so this comes between the scan and the judgement.
+    pub(super) async fn read_page_settings(&mut self, now: Timestamp) {
+        let problems = self.listed_problems.iter().flatten();
+        let interval_ms = match problems.map(|problem| problem.impact).min() {
+            None => return,
+            Some(Impact::AtRisk) => READ_INTERVAL_AMID_RISKS_MS,
+            Some(_) => READ_INTERVAL_MS,
+        };
+        if self.epoch.is_some()
+            && self.coordinator_error.is_none()
+            && mark_if_due(&mut self.triggers.page_settings_read_at, now, interval_ms)
+        {
+            match self.coordinator.status().await {
+                Ok(status) => self.problems.page_settings = status.steering.page_settings,
+                Err(error) => tracing::warn!(%error, "failed to read the page settings; retrying"),
+            }
+        }
     }
 
     fn harmful_problems(&self) -> impl Iterator<Item = &ClusterProblem> {

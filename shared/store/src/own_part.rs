@@ -62,6 +62,7 @@ impl OwnPart {
             suspects: shown.suspects,
             needs_person_since: whole.needs_person_since,
             quiet: whole.quiet.clone(),
+            trouble: None,
             worsened_at: whole.worsened_at,
             was_there_before: whole.was_there_before,
             has_recovered: whole.has_recovered,

@@ -119,6 +119,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         case.needs_person_since = earlier.needs_person_since;
         case.worsened_at = earlier.worsened_at;
         case.paging.quiet = earlier.quiet;
+        case.paging.trouble = earlier.trouble;
         case.paged = page.is_some();
         case.paging.published = page;
         for request in requests

@@ -1,4 +1,4 @@
-//! Follows what keeps an agent from acting or paging: denials, blockers and mutes.
+//! Follows what keeps an agent from acting or paging: denials, blockers and page settings.
 
 use super::{Agent, StepInputs};
 use crate::case::has_blocker;
@@ -16,6 +16,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
     /// Applies to the open cases what people have allowed or asked for.
     pub(super) async fn follow_people(&mut self, round: StepInputs<'_>) -> PortResult<()> {
         let (status, now) = (round.status, round.now);
+        if self.page_settings != status.steering.page_settings {
+            self.page_settings
+                .clone_from(&status.steering.page_settings);
+        }
         let mut changed = Vec::new();
         for (id, case) in &mut self.cases {
             if !case.is_open() || self.settings.replay {

@@ -11,9 +11,10 @@ use picket_core::severity::has_impact;
 
 use picket_core::incident::Incident;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{Effort, ProblemPage, Quiet, Situation, Stake, why_quiet};
+use picket_core::pages::{Effort, ProblemPage, Quiet, Situation, Stake, Trouble, why_quiet};
 
 use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
+use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use std::cmp::Reverse;
@@ -57,11 +58,35 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
     ) {
         let is_new = |case: &&IncidentCase| case.paging.quiet.is_none() && !case.paged;
         let new = self.cases.get(id).filter(is_new);
-        let quiet =
-            new.and_then(|case| why_quiet(&self.situation(case, view, interval_ms, now).0, now));
-        if let Some(case) = self.cases.get_mut(id).filter(|_| quiet.is_some()) {
+        let judged =
+            new.map(|case| self.judge(case, &self.situation(case, view, interval_ms, now).0, now));
+        if let Some((quiet @ Some(_), trouble)) = judged
+            && let Some(case) = self.cases.get_mut(id)
+        {
             case.paging.quiet = quiet;
+            case.paging.trouble = trouble;
         }
+    }
+
+    fn can_page(&self, case: &IncidentCase) -> bool {
+        !(self.settings.replay || self.profile.patient || case.incident.is_episode())
+    }
+
+    fn judge(
+        &self,
+        case: &IncidentCase,
+        situation: &Situation,
+        now: Timestamp,
+    ) -> (Option<Quiet>, Option<Trouble>) {
+        if !self.can_page(case) {
+            return (why_quiet(situation, now), None);
+        }
+        let (named, mut trouble) = (
+            IncidentRef::from(&case.incident),
+            case.trouble(situation.stake),
+        );
+        let quiet = trouble.why_quiet(&named, situation, &self.page_settings, now);
+        (quiet, Some(trouble))
     }
 
     /// Judges every case, and publishes the reasons and the pages that have changed.
@@ -78,7 +103,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
         let with_new_victims = self.gather_victims_by_change();
         let (leads, mut intervals_ms) = (self.leading_pages(), BTreeMap::new());
-        let (mut due, mut waits) = (Vec::new(), Vec::new());
+        let (mut due, mut waits, mut troubles) = (Vec::new(), Vec::new(), Vec::new());
         for (id, case) in &self.cases {
             let cluster = &case.incident.service.cluster;
             // The harm of a cluster that this step has not read may have ended.
@@ -93,7 +118,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 .or_insert_with(|| view.report_interval_ms());
             let (mut situation, rule) = self.situation(case, view, interval_ms, now);
             situation.same_fault = leads.get(id).cloned();
-            let quiet = why_quiet(&situation, now);
+            let (quiet, trouble) = self.judge(case, &situation, now);
+            let has_new_trouble = case.paging.has_new_trouble || trouble != case.paging.trouble;
+            if has_new_trouble {
+                troubles.push((id.clone(), trouble));
+            }
             if case.paging.waited_for != Some(rule) && waits_for_agent(&situation, now) {
                 waits.push((id.clone(), rule));
             }
@@ -109,13 +138,19 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 Some(page) => !page.context.is_handled && case.has_need_lapsed(now),
             };
             let is_old = pages && now.since_ms(case.paging.renewed_at) >= self.settings.again_ms;
-            if is_news || is_old || quiet != case.paging.quiet {
+            if is_news || is_old || has_new_trouble || quiet != case.paging.quiet {
                 due.push((id.clone(), quiet, is_news));
             }
         }
         for (id, rule) in waits {
             if let Some(case) = self.cases.get_mut(&id) {
                 case.paging.waited_for = Some(rule);
+            }
+        }
+        for (id, trouble) in troubles {
+            if let Some(case) = self.cases.get_mut(&id) {
+                case.paging.trouble = trouble;
+                case.paging.has_new_trouble = true;
             }
         }
         due.sort_by_key(|(id, quiet, is_news)| {
@@ -200,7 +235,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         now: Timestamp,
     ) -> (Situation, &'static str) {
         let (mut situation, rule) = case.situation(now, self.settings.page_after_ms, interval_ms);
-        if self.settings.replay || self.profile.patient || case.incident.is_episode() {
+        if !self.can_page(case) {
             situation.stake = Stake::Information;
         } else if has_only_crashes(&case.incident) {
             let known = view.readings(&case.incident.service);
@@ -241,7 +276,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             case.paging.needed_at = now;
         }
         // The case goes first, because the notifier routes a page by its incident.
-        if is_new_need || (case.is_open() && quiet != case.paging.quiet) {
+        let has_changed = case.paging.has_new_trouble || quiet != case.paging.quiet;
+        if is_new_need || (case.is_open() && has_changed) {
             let record = IncidentRecord {
                 quiet,
                 ..case.record()
@@ -251,6 +287,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 .put(&self.ports.bus, &record)
                 .await?;
             case.paging.quiet = record.quiet;
+            case.paging.has_new_trouble = false;
         }
         match page {
             Some(page) => self.put_page(page, now).await,

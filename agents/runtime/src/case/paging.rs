@@ -6,7 +6,7 @@ use picket_core::anomaly::Anomaly;
 use picket_core::cluster_problem::{ClusterProblem, Impact, is_about_unreached_pods};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ledger::EntryState;
-use picket_core::pages::{PageContext, ProblemPage, Quiet, cause_of_harm, is_later_fault};
+use picket_core::pages::{PageContext, ProblemPage, Quiet, Trouble, cause_of_harm, is_later_fault};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::words::PageLines;
@@ -31,6 +31,9 @@ pub(crate) struct PageState {
     pub also_broken: Vec<String>,
     /// Why it does not page, as its record on the bus says.
     pub quiet: Option<Quiet>,
+    pub trouble: Option<Trouble>,
+    /// True while its record on the bus has an older `trouble`.
+    pub has_new_trouble: bool,
     /// The last rule that made its page wait.
     pub waited_for: Option<&'static str>,
     /// Set while a repair runs. It is the start of one that followed a page.
@@ -88,8 +91,15 @@ impl IncidentCase {
     /// Returns what is broken and what Picket has done about it, and the next step.
     fn lines(&self, now: Timestamp) -> (PageLines, Option<String>) {
         let mut record = self.record();
-        // The facts that rest on these go with them.
-        record.incident.anomalies.retain(|a| !a.is_harmless_now());
+        // The facts that rest on these go with them. A team can ask for a page that has no others.
+        if !record
+            .incident
+            .anomalies
+            .iter()
+            .all(Anomaly::is_harmless_now)
+        {
+            record.incident.anomalies.retain(|a| !a.is_harmless_now());
+        }
         let (mut lines, mut next) = PageLines::of(&record);
         if let Some(update) = &self.update {
             record.diagnosis = Some(update.clone());

@@ -49,6 +49,7 @@ impl IncidentCase {
             entry: self.entry.clone(),
             needs_person_since: self.needs_person_since.filter(|_| self.is_open()),
             quiet: self.paging.quiet.clone().filter(|_| self.is_open()),
+            trouble: self.paging.trouble.clone(),
             worsened_at: self.worsened_at,
             was_there_before: false,
             has_recovered: self.has_recovered && !self.is_open(),

@@ -19,6 +19,9 @@ impl IncidentCase {
         self.since = now;
         self.undiagnosed_since = Some(now);
         self.flapped_at = (self.paged || self.flapped_at.is_some()).then_some(now);
+        if let Some(trouble) = &mut self.paging.trouble {
+            trouble.since = now;
+        }
         self.forget_deny_rules();
         self.hide_request();
         // The symptoms had gone, so these are no remains of the fault that a request repaired.

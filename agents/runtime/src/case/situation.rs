@@ -7,12 +7,14 @@ use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
 use picket_core::cluster_problem::is_about_unreached_pods;
-use picket_core::diagnosis::Verdict;
+use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
+use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
-use picket_core::pages::{Effort, Situation, Stake};
+use picket_core::pages::{Effort, Sign, Situation, Stake, Trouble};
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// Even an overdue page waits at most this long for the reports that confirm its harm.
 const CONFIRMATION_MS_MAX: i64 = 2 * 60_000;
@@ -76,6 +78,30 @@ impl IncidentCase {
             same_fault: None,
         };
         (situation, rule)
+    }
+
+    /// Describes the case to its team's page settings.
+    pub(crate) fn trouble(&self, stake: Stake) -> Trouble {
+        let incident = &self.incident;
+        let is_own = |workload: &ServiceId| workload.namespace == incident.service.namespace;
+        let is_fault = |a: &Anomaly| !is_context(a) && !is_hint(a) && !a.is_harmless();
+        let signs_of = |counts: &dyn Fn(&Anomaly) -> bool| {
+            let anomalies = incident.anomalies.iter();
+            let counted = anomalies.filter(|a| is_own(&a.service) && counts(a));
+            Some(BTreeSet::from_iter(counted.map(Sign::of))).filter(|signs| !signs.is_empty())
+        };
+        let signs = signs_of(&is_fault)
+            .or_else(|| signs_of(&|a| !is_context(a)))
+            .or_else(|| signs_of(&|_| true));
+        let faults = incident.anomalies.iter().filter(|a| is_fault(a));
+        let place = self.diagnosis.as_ref().and_then(Diagnosis::place);
+        let stake = incident.outage().map_or(stake, |_| Stake::Outage);
+        let trouble = Trouble {
+            is_shared: !faults.map(|a| &a.service).chain(place).all(is_own),
+            has_asked: self.has_action_gone_wrong(),
+            ..Trouble::new(stake, signs.unwrap_or_default(), incident.opened_at)
+        };
+        trouble.following(self.paging.trouble.as_ref())
     }
 
     /// Gives a repair that begins after a page its own time, however long the fault has lasted.

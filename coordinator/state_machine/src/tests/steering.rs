@@ -3,7 +3,7 @@
 use super::requested::approve;
 use super::teams::{member, world_with_teams};
 use super::world::*;
-use crate::steering::{MUTES_PER_USER_MAX, REMARKS_MAX, steer};
+use crate::steering::{MUTES_PER_USER_MAX, PAGE_SETTINGS_PER_NAMESPACE_MAX, REMARKS_MAX, steer};
 use crate::{Reply, UnsignedDecision};
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
@@ -102,6 +102,76 @@ fn mute_needs_a_reason_an_expiry_the_role_and_room() {
     ] {
         assert_eq!(refusal_rules(w.send(&member(name), command)), [rule]);
     }
+}
+
+fn not_needed(namespace: &str, alert: &str, stake: &str) -> Command {
+    let rule = json!({ "signs": [{ "alert": alert }], "stake": stake, "pages": "never" });
+    Step::JudgePage {
+        incident: incident("a", namespace),
+        is_needed: false,
+        change: from_value(json!({ "save": rule })).unwrap(),
+        why: "known".into(),
+    }
+    .into()
+}
+
+#[test]
+fn page_setting_belongs_to_its_namespace_outlasts_the_policy_and_is_audited() {
+    let mut w = world_with_teams();
+    for (name, stake, rule) in [
+        ("pay", "fault", L::Role),
+        ("reader", "fault", L::Role),
+        ("shop", "outage", L::Malformed),
+    ] {
+        let reply = w.send(&member(name), not_needed("shop", "Slow", stake));
+        assert_eq!(refusal_rules(reply), [rule], "{name}");
+    }
+    let mut policy = w.state.policy();
+    let saving = not_needed("shop", "Slow", "fault");
+    assert_eq!(w.send(&member("shop"), saving), Reply::Done);
+    assert_eq!(w.state.policy(), policy);
+    policy.version += 1;
+    policy.file = Some("values.yaml".into());
+    let policy = Box::new(policy);
+    assert_eq!(w.send(&human(), Command::SetPolicy { policy }), Reply::Done);
+    w.reload_second_replica_from_snapshot();
+    assert!(shown_to(&w, "pay").is_empty());
+
+    let setting = shown_to(&w, "shop").page_settings.remove(0);
+    let end = Command::from(Step::EndPageSetting {
+        id: setting.id.clone(),
+    });
+    assert_eq!(
+        refusal_rules(w.send(&member("pay"), end.clone())),
+        [L::Role]
+    );
+    assert_eq!(w.send(&member("shop"), end), Reply::Done);
+    assert!(shown_to(&w, "shop").is_empty());
+    let mut audit = w.state.activity(0, &w.state.access_of(&member("shop")));
+    audit.retain(|record| record.result == "done" && record.kind.contains("page"));
+    let audit = Vec::from_iter(
+        audit
+            .into_iter()
+            .map(|record| (record.kind, record.comment)),
+    );
+    let expected = [
+        ("page_not_needed".to_owned(), format!("{setting}. known")),
+        ("end_page_setting".to_owned(), setting.to_string()),
+    ];
+    assert_eq!(audit, expected);
+}
+
+#[test]
+fn full_namespace_leaves_room_for_the_page_settings_of_others() {
+    let mut w = world_with_teams();
+    for n in (0..PAGE_SETTINGS_PER_NAMESPACE_MAX).chain([0]) {
+        let saving = not_needed("shop", &format!("A{n}"), "fault");
+        assert_eq!(w.send(&member("shop"), saving), Reply::Done);
+    }
+    let reply = w.send(&member("shop"), not_needed("shop", "Slow", "fault"));
+    assert_eq!(refusal_rules(reply), [L::Capacity]);
+    let reply = w.send(&member("pay"), not_needed("pay", "Slow", "fault"));
+    assert_eq!(reply, Reply::Done);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::investigation::{Conclusion, Investigation, InvestigationEnd, InvestigationStep};
 use picket_core::ledger::EntryState;
+use picket_core::pages::{Sign, Stake, Trouble};
 use picket_core::ports::Bus as _;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::requested::ActionRequest;
@@ -124,6 +125,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         entry: None,
         needs_person_since: None,
         quiet: None,
+        trouble: None,
         worsened_at: None,
         was_there_before: false,
         suspects: Vec::new(),
@@ -248,6 +250,12 @@ pub fn incident_with_abstention(id: &str, name: &str) -> IncidentRecord {
         diagnosis.confidence = 0.31;
     }
     record.decision = Some("Abstained: nothing in the catalogue explains the evidence.".into());
+    let signs = [Sign::from(Symptom::LatencyHigh)].into();
+    record.trouble = Some(Trouble {
+        is_due: true,
+        has_paged: true,
+        ..Trouble::new(Stake::Harm, signs, record.incident.opened_at)
+    });
     record
 }
 
@@ -356,6 +364,7 @@ pub fn entry_for_incident(
         standing_approval_by: None,
         obstacle: None,
         by_others: None,
+        choices: None,
         preview: None,
         tokens: if waits {
             BTreeMap::new()

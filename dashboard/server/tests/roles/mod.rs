@@ -108,6 +108,21 @@ async fn add_mute(running: &RunningDashboard, name: &str) -> String {
     status.steering.mutes.pop().unwrap().id
 }
 
+/// The same for a page setting.
+async fn add_page_setting(running: &RunningDashboard, name: &str) -> String {
+    let incident = json!({ "id": "inc-1", "service": "east/shop/cart", "agent": "sre" });
+    let rule = json!({ "signs": [{ "alert": name }], "stake": "fault", "pages": "never" });
+    let step = json!({ "step": "judge_page", "incident": incident, "is_needed": false, "change": { "save": rule }, "why": "" });
+    let step = serde_json::from_value(step).unwrap();
+    let (id, command) = (format!("setting-for-{name}"), Command::Steer { step });
+    assert_eq!(
+        running.mesh.submit_as(user("operator"), &id, command).await,
+        Answer::Done
+    );
+    let mut status = running.mesh.rules.clone_state().status();
+    status.steering.page_settings.pop().unwrap().id
+}
+
 /// Sends a request that is valid for the route. Of a stream, it returns the first event.
 pub async fn call(
     running: &RunningDashboard,
@@ -119,6 +134,7 @@ pub async fn call(
     let path = match *route {
         routes::END_RESTRICTION => route.of(&add_cap(running, name).await),
         routes::UNMUTE => route.of(&add_mute(running, name).await),
+        routes::END_PAGE_SETTING => route.of(&add_page_setting(running, name).await),
         _ => path_of(route, team),
     };
     let path = format!("{path}?from={version}&to={version}&service=east/shop/cart");

@@ -6,7 +6,9 @@ use super::*;
 use fake::scenes;
 use picket_core::blocker::Blocker;
 use picket_core::ids::Principal;
+use picket_core::pages::{Sign, Stake, Trouble};
 use picket_dashboard_api::incidents::IncidentDetail;
+use picket_dashboard_api::page_settings::{PageSetting, PageTuning};
 use picket_dashboard_api::routes;
 use picket_dashboard_api::steering::{ActionReview, Mute, RequestSwitch};
 use picket_dashboard_api::wire::Entry;
@@ -17,6 +19,45 @@ async fn incident_with(running: &RunningDashboard, id: &str, wanted: &str) -> In
         200,
         wait_for(running, "clerk", &routes::INCIDENT.of(id), wanted).await,
     ))
+}
+
+#[tokio::test]
+async fn operator_previews_saves_and_takes_back_a_page_setting() {
+    let running = start_with_teams().await;
+    for (id, stake) in [("inc-8", Stake::Outage), ("inc-9", Stake::Fault)] {
+        let mut record = samples::undiagnosed_incident(id, "cart");
+        let signs = [Sign::Alert("CartSlow".into())].into();
+        record.trouble = Some(Trouble {
+            is_due: true,
+            has_paged: true,
+            ..Trouble::new(stake, signs, record.incident.opened_at)
+        });
+        samples::publish_incident(&running.bus, &record).await;
+    }
+    incident_with(&running, "inc-9", r#""tune""#).await;
+    let found: PageTuning =
+        parse(get_as(&running, "clerk", &routes::PAGE_TUNING.of("inc-9")).await);
+    let preview = Vec::from_iter(found.incidents.iter().map(|past| past.words.as_str()));
+    let expected = [
+        "inc-9 (the alert CartSlow) paged, and would not",
+        "inc-8 (an outage) paged, and still would",
+    ];
+    assert_eq!(preview, expected);
+
+    let body = json!({ "request_id": "tuning-001", "change": found.change });
+    let (status, text) = post_as(&running, "clerk", &routes::JUDGE_PAGE.of("inc-9"), &body).await;
+    assert_eq!(status, 200, "{text}");
+    let mut shown = incident_with(&running, "inc-8", "pages-").await.steering;
+    let setting = shown.page_settings.remove(0);
+    assert_eq!(format!("{}.", setting.title), found.sentence);
+    for (user, count) in [("clerk", 1), ("outsider", 0)] {
+        let all: Vec<PageSetting> = parse(get_as(&running, user, routes::PAGE_SETTINGS.path).await);
+        assert_eq!(all.len(), count, "{user}");
+    }
+    let path = routes::END_PAGE_SETTING.of(&setting.id);
+    assert_eq!(post_as(&running, "clerk", &path, &body).await.0, 200);
+    incident_with(&running, "inc-8", r#""page_settings":[]"#).await;
+    running.shut_down().await;
 }
 
 #[tokio::test]

@@ -23,7 +23,12 @@ pub fn page() -> Vec<AnyView> {
         |all: &Vec<Mute>| all.iter().map(|one| one.id.clone()).collect(),
         move |all: Vec<Mute>| block("panel", vec![rows(&all, empty)]),
     );
-    vec![title("", "Mutes"), paragraph("quiet", EFFECT), all]
+    vec![
+        title("", "Mutes"),
+        paragraph("quiet", EFFECT),
+        all,
+        super::page_settings::all(),
+    ]
 }
 
 fn entry(one: &Mute) -> AnyView {

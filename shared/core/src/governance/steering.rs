@@ -1,8 +1,10 @@
-//! How people steer an incident: they acknowledge it, add notes, mute pages and ask again.
+//! How people steer an incident: they acknowledge it, add notes, mute or tune pages and ask again.
 
 mod mute;
+mod page_setting;
 
 pub use mute::{MUTE_DAYS_MAX, Mute, MuteRequest, MutedPages};
+pub use page_setting::{PAGE_NOT_NEEDED, PageRule, PageSetting, PageTiming, SettingChange};
 
 use crate::access::{Access, Target};
 use crate::coordination::Command;
@@ -70,6 +72,23 @@ pub enum SteeringStep {
     Unmute {
         id: String,
     },
+    /// Says whether the sender wants a page for such an incident, and changes the settings to match.
+    JudgePage {
+        incident: IncidentRef,
+        is_needed: bool,
+        change: Option<SettingChange>,
+        why: String,
+    },
+    EndPageSetting {
+        id: String,
+    },
+}
+
+impl SteeringStep {
+    #[must_use]
+    pub const fn is_tuning(&self) -> bool {
+        matches!(self, Self::JudgePage { .. } | Self::EndPageSetting { .. })
+    }
 }
 
 impl From<SteeringStep> for Command {
@@ -117,6 +136,8 @@ pub struct Steering {
     pub asked_again: Vec<Remark>,
     /// Rises with every note. The notes are too long for the status.
     pub notes_version: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub page_settings: Vec<PageSetting>,
 }
 
 impl Steering {
@@ -166,6 +187,8 @@ impl Steering {
         } else {
             self.mutes.retain_mut(|one| one.show_to(access));
         }
+        self.page_settings
+            .retain(|setting| access.sees(&setting.incident.target()));
         for all in [&mut self.acknowledgements, &mut self.asked_again] {
             all.retain(|one| access.sees(&one.incident.target()));
         }

@@ -7,7 +7,7 @@ use crate::diagnosis::Diagnosis;
 use crate::ids::{EntryId, IncidentId};
 use crate::incident::{Incident, IncidentStatus};
 use crate::investigation::Investigation;
-use crate::pages::Quiet;
+use crate::pages::{Quiet, Trouble};
 use crate::steering::{IncidentRef, Mute, Steering};
 use crate::time::Timestamp;
 use crate::topics;
@@ -34,6 +34,9 @@ pub struct IncidentRecord {
     /// Why it does not page at present.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quiet: Option<Quiet>,
+    /// What page settings look at. `None` for an episode, and in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<Trouble>,
     /// When its severity last rose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worsened_at: Option<Timestamp>,

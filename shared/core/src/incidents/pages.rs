@@ -2,6 +2,7 @@
 //! a [`ProblemPage`]. [`due_steps`] compares those pages with what a receiver was told. The notifier
 //! calls it for each of its channels, and [`PageUrlSender`] for `mesh.page_url`.
 
+mod delivery;
 mod due;
 mod outbox;
 mod page_url;
@@ -10,13 +11,18 @@ mod quiet;
 mod same_change;
 #[cfg(test)]
 mod tests;
+mod trouble;
+mod tuning;
 
+pub use delivery::{PageDelivery, SentPage};
 pub use due::{Author, Medium, Mutes, Need, Recipient, Step, StepKind, Told, ToldState, due_steps};
 pub use outbox::{Notice, Outbox};
 pub use page_url::PageUrlSender;
 pub use published::PublishedPages;
 pub use quiet::{Effort, Quiet, Situation, Stake, why_quiet};
 pub use same_change::keys_of_write;
+pub use trouble::{Sign, Trouble};
+pub use tuning::{Replayed, Tuning};
 
 use crate::action::Digest;
 use crate::ids::{AgentKind, ClusterName, IncidentId, ServiceId};

@@ -198,6 +198,7 @@ pub(super) fn incident_for_problem(
         entry: None,
         needs_person_since: known.and_then(|known| known.needs_person_since),
         quiet: None,
+        trouble: None,
         worsened_at: known.and_then(|known| {
             let has_worsened = severity > known.incident.severity;
             has_worsened.then_some(now).or(known.worsened_at)

@@ -5,7 +5,7 @@ use super::{ProblemIncidents, is_crash};
 use picket_core::change::WayBack;
 use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::{Effort, Quiet, Situation, Stake};
+use picket_core::pages::{Effort, Quiet, Sign, Situation, Stake, Trouble};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
@@ -28,6 +28,37 @@ pub(super) struct Circumstances<'a> {
     pub has_telemetry: bool,
     pub covering: Option<&'a IncidentRecord>,
     pub has_paged: bool,
+}
+
+/// Describes a problem to its team's page settings. `own` is its incident, and `shown` another one
+/// that stands for it.
+pub(super) fn trouble_of(
+    problem: &ClusterProblem,
+    own: &IncidentRecord,
+    shown: Option<&IncidentRecord>,
+    stake: Stake,
+) -> Trouble {
+    let theirs = shown.and_then(|record| record.trouble.as_ref());
+    let reason = || Sign::Problem(problem.reason.clone());
+    // A setting names only the signs of the incident that is shown. An agent sees every crash, so a
+    // crash that it lacks is news.
+    let sign = Some(problem.symptom.map_or_else(reason, Sign::from));
+    let sign = sign.filter(|_| theirs.is_none() || is_crash(problem));
+    let signs = theirs
+        .into_iter()
+        .flat_map(|theirs| theirs.signs.iter().cloned());
+    let stake = if problem.impact == Impact::Down {
+        Stake::Outage
+    } else {
+        stake
+    };
+    let namespace = &shown.unwrap_or(own).incident.service.namespace;
+    let mut workloads = own.incident.services.iter();
+    let trouble = Trouble {
+        is_shared: workloads.any(|workload| workload.namespace != *namespace),
+        ..Trouble::new(stake, signs.chain(sign).collect(), own.incident.opened_at)
+    };
+    trouble.following(theirs)
 }
 
 impl ProblemIncidents {

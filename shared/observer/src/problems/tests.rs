@@ -1,3 +1,5 @@
+mod page_settings;
+
 use super::*;
 use crate::failures::tests::edited_service;
 use picket_adapters::in_memory::InMemoryBus;

@@ -319,6 +319,35 @@ async fn attests_an_error_pattern_only_with_harm_and_a_recent_line_of_that_workl
 }
 
 #[tokio::test]
+async fn new_observer_reads_the_page_settings_before_it_pages() {
+    let setting = serde_json::json!({
+        "id": "pages-1", "by": "kim", "why": "", "since": 0,
+        "incident": { "id": "api-1", "service": id("worker"), "agent": "sre" },
+        "rule": { "signs": [{ "problem": "JobFailed" }], "stake": "fault", "pages": "never" },
+    });
+    let failing = |name: &str| ClusterProblem {
+        affected: Vec::new(),
+        workload: id(name),
+        reason: "JobFailed".into(),
+        symptom: None,
+        impact: Impact::Degraded,
+        summary: String::new(),
+        evidence: Vec::new(),
+        next_step: String::new(),
+        since: at(-600),
+        was_there_before: false,
+        has_ended: false,
+        facts: None,
+    };
+    let mut observer = observer(vec![failing("worker"), failing("web")]);
+    let settings = vec![serde_json::from_value(setting).unwrap()];
+    observer.coordinator.lock().status.steering.page_settings = settings;
+    attested(&mut observer, 0).await;
+    let pages = topics::PAGE.all().read(&observer.bus).await.unwrap();
+    assert_eq!(Vec::from_iter(pages.map(|page| page.workload)), [id("web")]);
+}
+
+#[tokio::test]
 async fn one_observer_publishes_facts_without_the_coordinator() {
     let (mut first, mut second) = (observer(Vec::new()), observer(Vec::new()));
     (second.bus, second.coordinator) = (first.bus.clone(), first.coordinator.clone());

@@ -399,8 +399,11 @@ fn hinted_suspect_makes_sre_remedies_need_approval_and_clears_no_rollout() {
             ..edit_of("Service", &["spec"], false)
         };
         let readings = failing(vec![suspect], None);
-        let sent = serde_json::to_value(&readings).unwrap();
-        assert_eq!(sent.get("failure").is_none(), is_hinted, "for older agents");
+        let mut sent = serde_json::to_value(&readings).unwrap();
+        if is_hinted {
+            // As observers of 0.1.0 send it.
+            sent["hinted_failure"] = sent["failure"].take();
+        }
         let received: Readings = serde_json::from_value(sent).unwrap();
         assert_eq!(received.failure, readings.failure);
         let failure = readings.failure.unwrap();

@@ -21,6 +21,19 @@ messages! {
         current: "one user can have {each} mutes, and all users {all}: end one, or mute several \
             workloads with a pattern",
     }
+    page_settings_not_in_force() {
+        current: "teams can tune their pages once all coordinator nodes are upgraded",
+    }
+    invalid_page_rule() {
+        current: "a page setting must name a symptom, wait 1 second to 1 day, and hold back no outage",
+    }
+    not_own_page_setting(who, id) {
+        current: "there is no page setting {id} that {who} may take back: \
+            `picket incident page-settings` lists them",
+    }
+    too_many_page_settings(each, all) {
+        current: "one namespace can have {each} page settings, and all namespaces {all}: take one back",
+    }
     requests_not_allowed() {
         current: "the policy allows no actions on request: an admin can set `allow_requests: true`",
     }

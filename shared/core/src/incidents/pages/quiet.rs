@@ -1,8 +1,10 @@
 //! Decides whether an open incident pages. It does, unless one of a few reasons holds. The observer
-//! and the agents only describe their incidents, and both ask [`why_quiet`].
+//! and the agents only describe their incidents, and both ask [`why_quiet`] through the
+//! settings of the workload's team, in [`super::Trouble::why_quiet`].
 
 use crate::ids::IncidentId;
 use crate::time::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Harm that is not urgent may become so within seven minutes. What outlasts that is no blip.
@@ -15,6 +17,11 @@ pub enum Quiet {
     /// Each sender applies the mutes for its own receivers, so [`why_quiet`] never returns this.
     Muted {
         until: Timestamp,
+    },
+    /// A setting of the workload's team holds it back. Only [`super::Trouble::why_quiet`] returns this.
+    Tuned {
+        setting: String,
+        until: Option<Timestamp>,
     },
     Informational,
     Harmless,
@@ -43,7 +50,10 @@ impl Quiet {
 }
 
 /// What is wrong, the least first.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
 pub enum Stake {
     /// A risk, a finding, an informational alert or a deviation.
     Information,

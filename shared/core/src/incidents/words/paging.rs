@@ -75,6 +75,11 @@ impl Quiet {
                 "muted",
                 because(&format!("it is muted until {}", until.to_rfc3339())),
             ),
+            Self::Tuned { setting, until } => {
+                let why = format!("the page setting {setting} holds it back");
+                let text = until.map_or_else(|| because(&why), |until| waits(&why, &until));
+                ("page setting", text)
+            }
             Self::Informational => ("informational", because("it is only informational")),
             Self::Harmless => (
                 "harmless",

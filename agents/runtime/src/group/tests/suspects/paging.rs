@@ -1,8 +1,8 @@
 //! What `mesh.page_url` hears from an agent and from the observer.
 
 use super::*;
-use picket_core::pages::{Author, PageContext, PageUrlSender, ProblemPage};
-use picket_core::steering::{Mute, MutedPages, Steering};
+use picket_core::pages::{Author, PageContext, PageUrlSender, ProblemPage, Quiet, Tuning};
+use picket_core::steering::{IncidentRef, Mute, MutedPages, PageSetting, SettingChange, Steering};
 
 fn left_to_person() -> Readings {
     half_crashing(vec![Suspect {
@@ -52,6 +52,43 @@ async fn incident_that_worsens_pages_again_but_not_after_a_restart() {
     mesh.agents.start_over("second".into(), 1);
     mesh.run_until(500, &left_to_person()).await;
     assert_eq!(severities(&recorder).len(), 2);
+}
+
+#[tokio::test]
+async fn crash_whose_page_was_not_needed_pages_only_when_the_workload_is_down() {
+    let (first, second) = (Recorder::default(), Recorder::default());
+    let paged = Mesh::new(&first)
+        .run_until(200, &left_to_person())
+        .await
+        .unwrap();
+    let change = Tuning::propose(&paged, false, &[], &[]).unwrap().change;
+    let Some(SettingChange::Save(rule)) = change else {
+        panic!("{change:?} for {:?}", paged.trouble);
+    };
+    let setting = PageSetting::new(
+        &IncidentRef::from(&paged.incident),
+        &rule,
+        "",
+        "",
+        CHANGED_AT,
+    );
+    second.coordinator.lock().status.steering.page_settings = vec![setting];
+
+    let (mut mesh, mut readings) = (Mesh::new(&second), left_to_person());
+    let held = mesh.run_until(200, &readings).await.unwrap();
+    assert!(matches!(held.quiet, Some(Quiet::Tuned { .. })), "{held:?}");
+    assert_eq!(severities(&second).len(), 0);
+    readings.pods.as_mut().unwrap().current.ready = 0;
+    readings
+        .failure
+        .as_mut()
+        .unwrap()
+        .problem
+        .as_mut()
+        .unwrap()
+        .impact = Impact::Down;
+    mesh.run_until(280, &readings).await;
+    assert_eq!(severities(&second), ["Sev-2"]);
 }
 
 #[tokio::test]
