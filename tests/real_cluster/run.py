@@ -31,6 +31,7 @@ import rollback_order
 import secops
 import shelf.live
 import spare_nodes
+import tuning
 import workloads
 from faults import FAULTS, Fault
 from mesh import START_TIMEOUT_S, Mesh
@@ -160,6 +161,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
         shelf.live.NAME,
         gateway.faults.NAME,
         backends.NAME,
+        tuning.NAME,
     ]
     parser = argparse.ArgumentParser(description=__doc__)
     choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
@@ -206,6 +208,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     options.kept_data = kept_data.NAME in (options.names or names)
     options.rollback_order = rollback_order.NAME in (options.names or names)
     options.spare_nodes = spare_nodes.NAME in (options.names or names)
+    options.tuning = tuning.NAME in (options.names or names)
     options.passwords = passwords.NAME in (options.names or names)
     # It builds 3 GB of programs first, so it runs only by name.
     options.shelf = shelf.live.NAME in options.names
@@ -246,7 +249,7 @@ def main() -> bool:
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
         has_changes = options.chosen_faults or options.ordinary
         has_own_mesh = options.rightsizing or options.secops or options.passwords or options.gitops or options.nights
-        has_own_mesh = has_own_mesh or options.kept_data or options.rollback_order or options.backends
+        has_own_mesh = has_own_mesh or options.kept_data or options.rollback_order or options.backends or options.tuning
         if not (scenarios or has_changes or has_own_mesh or options.spare_nodes or options.shelf or options.gateway):
             return has_passed
         flux_crds = gitops.install(options.gitops)
@@ -280,6 +283,8 @@ def main() -> bool:
             has_passed = secops.run_tests(options.secops, node, copy, options.output) and has_passed
         if options.passwords:
             has_passed = passwords.run_test(node, copy, options.output) and has_passed
+        if options.tuning:
+            has_passed = tuning.run_test(node, copy, options.output) and has_passed
         if options.gitops:
             has_passed = gitops.Run(options.gitops, node, copy, options.output).run(flux_crds) and has_passed
         if options.rollback_order:
