@@ -5,12 +5,8 @@ use crate::store::ObjectKey;
 use serde_json::{Value, json};
 
 impl SimCluster {
-    /// Writes a service's `EndpointSlice`. Does nothing with the demo's telemetry, because the demo
-    /// does not read endpoints.
+    /// Writes a service's `EndpointSlice`.
     pub(super) fn write_endpoints(&mut self, at: usize) {
-        if self.parameters.emitter.is_none() {
-            return;
-        }
         self.endpoints.resize_with(self.services.len(), Vec::new);
         let service = &self.services[at];
         let pods: Vec<_> = service
