@@ -118,11 +118,7 @@ fn describe_for_reviewer(entry: &LedgerEntry, prepared: &Prepared) -> String {
         );
     } else {
         closing = " Picket closes it when the incident ends.";
-        text += &format!(
-            "- Symptoms: {}\n- Confidence: {:.0} %\n",
-            symptoms.join(", "),
-            100.0 * proposal.confidence
-        );
+        text += &format!("- Symptoms: {}\n", symptoms.join(", "));
     }
     for (pointer, new) in prepared
         .after
