@@ -58,11 +58,12 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         sandbox: crate::setup::sandbox::is_sandbox(wiring)?,
         is_simulated: !settings.clusters.is_empty()
             && settings.clusters.iter().all(|cluster| cluster.simulated),
+        is_from_up: settings.clusters.iter().any(|cluster| cluster.is_from_up),
         receivers: receivers(wiring),
         runbooks: picket_built_in_agents::built_in_documents(),
         ..DashboardConfig::default()
     };
-    let embedded = EmbeddedRoles::start(wiring).await?;
+    let embedded = EmbeddedRoles::start(wiring)?;
     let mut dashboard = Dashboard::bind(config).await?;
     tracing::info!(address = %dashboard.address(), "dashboard is up");
     let reader = wiring.coordinator_client(&Principal::Dashboard)?;
@@ -94,10 +95,10 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     });
     let page = dashboard
         .with_model(super::questions::model(&wiring.config, &bus))
-        .with_component_health(health.clone(), reporter.clone())
+        .with_component_health(health, reporter.clone())
         .run(mesh, wiring.clock_fn(), super::shutdown_signal());
     crate::process::metrics_endpoint::set_ready(true);
-    let embedded = embedded.run(wiring, bus, health, &*reporter);
+    let embedded = embedded.run(wiring, bus, &*reporter);
     let (page, embedded) = tokio::join!(page, embedded);
     page?;
     embedded

@@ -28,7 +28,7 @@ async function withPage(use) {
   const context = await chromium.launchPersistentContext(profile, {
     executablePath: executable(),
     args: FLAGS,
-    viewport: { width: 1440, height: 900 },
+    viewport: { width: 1280, height: 900 },
     colorScheme: "light",
     reducedMotion: "reduce",
   });
@@ -66,7 +66,7 @@ export async function confirm(page) {
 
 /**
  * Runs `check(page, context)` as the whole program. It fails if the check throws, or if the page reports an error other
- * than one that leads to a page of the sign-in process. If Chromium itself crashes while `mayRepeat()` is true, it starts once more.
+ * than a refused command or one that leads to a page of the sign-in process. If Chromium itself crashes while `mayRepeat()` is true, it starts once more.
  */
 export async function run(check, mayRepeat = () => false) {
   try {
@@ -76,7 +76,8 @@ export async function run(check, mayRepeat = () => false) {
       page.on("console", (message) => {
         const error = `${message.text()} (${message.location().url})`;
         const leadsToSignIn = message.text().includes("401") || /403.*\/approve\)$/.test(error);
-        if (message.type() === "error" && !leadsToSignIn) errors.push(error);
+        const isRefusal = message.text().includes("status of 409");
+        if (message.type() === "error" && !leadsToSignIn && !isRefusal) errors.push(error);
       });
       try {
         await check(page, context);

@@ -70,7 +70,7 @@ async function confirmAndFindPostMortem(page) {
   await editor.waitFor({ state: "detached" });
   await page.getByLabel("Search or ask").fill("was there a zeppelin?");
   await page.keyboard.press("Enter");
-  await page.locator(".passage", { hasText: "sale filled the cache" }).waitFor();
+  await page.getByRole("link", { name: "sale filled the cache" }).first().waitFor();
 }
 
 async function tightenPolicy(page) {

@@ -5,7 +5,7 @@ import { packageFile, until } from "./browser.mjs";
 
 const folder = process.env.PICKET_PICTURES;
 if (folder) mkdirSync(folder, { recursive: true });
-const DESKTOP = { width: 1440, height: 900 };
+const DESKTOP = { width: 1280, height: 900 };
 const PHONE = { width: 390, height: 844 };
 /** The first two cover both widths and both themes. The others are checked only together with screenshots. */
 const LOOKS = [[DESKTOP, "light"], [PHONE, "dark"], [DESKTOP, "dark"], [PHONE, "light"]].slice(0, folder ? 4 : 2);
@@ -29,6 +29,12 @@ function belowTheScreen() {
   return parts.filter(([, element]) => element && element.getBoundingClientRect().bottom + scrollY > innerHeight).map(([part]) => part);
 }
 
+/** Returns the texts of the top bar that are not shown whole. */
+function cutInTopBar() {
+  const parts = [...document.querySelectorAll("header :is(.tag, #stop-state)")];
+  return parts.filter((part) => part.scrollWidth > part.clientWidth + 1).map((part) => part.textContent);
+}
+
 /** Returns what is wrong with the page in each look. */
 export async function inspect(page, name, title) {
   if (await page.evaluate(() => !window.axe)) await page.evaluate(readFileSync(packageFile("axe-core", "axe.min.js"), "utf8"));
@@ -41,6 +47,7 @@ export async function inspect(page, name, title) {
     await page.emulateMedia({ colorScheme: theme });
     const { width, height } = await page.evaluate(() => ({ width: document.documentElement.scrollWidth, height: document.documentElement.scrollHeight }));
     if (width > size.width) problems.push(`${look} is ${width} px wide`);
+    problems.push(...(await page.evaluate(cutInTopBar)).map((text) => `${look} cuts "${text}"`));
     if (title === "overview" && size === DESKTOP && height > size.height) problems.push(`${look} is ${height} px high`);
     if (["overview", "incident"].includes(title)) {
       problems.push(...(await page.evaluate(belowTheScreen)).map((part) => `${look} shows ${part} only after scrolling`));

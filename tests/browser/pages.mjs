@@ -20,8 +20,9 @@ async function addresses(page) {
     const known = (await get("/api/clusters")).reduce((sum, cluster) => sum + cluster.workloads, 0);
     return workloads === 0 || (known >= workloads && (await get("/api/incidents")).items.length > 0);
   });
-  const lists = ["incidents", "approvals", "actions", "savings", "findings", "services", "ask", "agents", "freezes", "mutes", "clusters", "audit"];
+  const lists = ["incidents", "approvals", "actions", "savings", "findings", "report", "services", "ask", "agents", "freezes", "mutes", "clusters", "audit"];
   const pages = [["overview", "/"], ...lists.map((list) => [list, `/${list}`])];
+  pages.push(["report-records", "/report?figure=incidents%2Fincidents%2F"]);
   if ((await get("/api/me")).can.includes("access")) pages.push(["access", "/access"]);
 
   const { items: incidents } = await get("/api/incidents");

@@ -114,4 +114,7 @@ pub struct Step {
     /// The result or its start, or why there is none.
     pub text: String,
     pub is_error: bool,
+    /// The ids of the incidents that a search has found.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub incidents: Vec<String>,
 }

@@ -75,6 +75,12 @@ pub const LIVE: Route = get("/api/live");
 pub const OVERVIEW: Route = get("/api/overview");
 /// Returns [`crate::status::Results`].
 pub const RESULTS: Route = get("/api/results");
+/// Takes a [`crate::report::ReportRequest`] as its query, and returns a [`crate::report::ReportPage`].
+pub const REPORT: Route = get("/api/report");
+/// Downloads the same report, as do the next two.
+pub const REPORT_MARKDOWN: Route = get("/api/report.md");
+pub const REPORT_CSV: Route = get("/api/report.csv");
+pub const REPORT_JSON: Route = get("/api/report.json");
 /// Lists [`crate::wire::Incident`]s, newest first. Open ones (`state=open`, `state=needs_person`)
 /// are listed worst first.
 pub const INCIDENTS: Route = get("/api/incidents");
@@ -96,6 +102,13 @@ pub const MUTES: Route = get("/api/mutes");
 /// Takes a [`crate::steering::MuteRequest`].
 pub const MUTE: Route = post("/api/mute", Role::Operator);
 pub const UNMUTE: Route = post("/api/mutes/{id}/unmute", Role::Operator);
+/// Takes `?cluster=NAME` and returns an array of [`crate::page_settings::PageSetting`]s.
+pub const PAGE_SETTINGS: Route = get("/api/page-settings");
+/// Takes `?is_needed=BOOL` and returns a [`crate::page_settings::PageTuning`].
+pub const PAGE_TUNING: Route = get("/api/incidents/{id}/page-tuning");
+/// Takes a [`crate::page_settings::PageVerdict`].
+pub const JUDGE_PAGE: Route = post("/api/incidents/{id}/judge-page", Role::Operator);
+pub const END_PAGE_SETTING: Route = post("/api/page-settings/{id}/take-back", Role::Operator);
 /// Takes `?service=CLUSTER/NAMESPACE/NAME` and returns [`crate::steering::ServiceControls`].
 pub const SERVICE_CONTROLS: Route = get("/api/service-controls");
 /// Takes an [`crate::steering::ActionRequest`].
@@ -164,6 +177,10 @@ pub const ACCEPT_MANY: Route = post("/api/accept-findings", Role::Operator);
 pub const CLUSTERS: Route = get("/api/clusters");
 /// Returns the cluster's whole [`crate::services::Graph`].
 pub const SERVICES: Route = get("/api/clusters/{id}/services");
+/// Lists the [`crate::services::Node`]s of all clusters, worst first.
+pub const ALL_SERVICES: Route = get("/api/services");
+/// Takes a list's cluster and search, and returns an array of [`crate::search::Group`]s.
+pub const SEARCH: Route = get("/api/search");
 pub const GRANT_ASSIST: Route = post("/api/clusters/{id}/grant-assist", Role::Admin);
 pub const REVOKE_ASSIST: Route = post("/api/clusters/{id}/revoke-assist", Role::Operator);
 pub const RESET_BREAKER: Route = post("/api/clusters/{id}/reset-breaker", Role::Operator);
@@ -231,6 +248,10 @@ pub const ROUTES: &[Route] = &[
     LIVE,
     OVERVIEW,
     RESULTS,
+    REPORT,
+    REPORT_MARKDOWN,
+    REPORT_CSV,
+    REPORT_JSON,
     INCIDENTS,
     INCIDENT,
     JUDGE,
@@ -242,6 +263,10 @@ pub const ROUTES: &[Route] = &[
     MUTES,
     MUTE,
     UNMUTE,
+    PAGE_SETTINGS,
+    PAGE_TUNING,
+    JUDGE_PAGE,
+    END_PAGE_SETTING,
     SERVICE_CONTROLS,
     REQUEST_ACTION,
     REVIEW_ACTION,
@@ -278,6 +303,8 @@ pub const ROUTES: &[Route] = &[
     ACCEPT_MANY,
     CLUSTERS,
     SERVICES,
+    ALL_SERVICES,
+    SEARCH,
     GRANT_ASSIST,
     REVOKE_ASSIST,
     RESET_BREAKER,

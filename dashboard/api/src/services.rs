@@ -40,6 +40,21 @@ pub struct Node {
     pub hops: Option<u32>,
 }
 
+impl Node {
+    #[must_use]
+    pub fn cluster(&self) -> &str {
+        self.id.split('/').next().unwrap_or_default()
+    }
+
+    /// Returns true if its place, name or state has every word of `search`, in any case.
+    #[must_use]
+    pub fn matches(&self, search: &str) -> bool {
+        let text = format!("{} {}", self.id, self.state).to_lowercase();
+        let search = search.to_lowercase();
+        search.split_whitespace().all(|word| text.contains(word))
+    }
+}
+
 /// Calls from one node to another.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -86,6 +101,8 @@ pub struct Cluster {
     /// False if the cluster has no actuator; `None` if that is unknown.
     pub may_write: Option<bool>,
     pub monthly_saving_usd: f64,
+    /// The open savings, in each currency.
+    pub savings: Vec<crate::agents::Amounts>,
     /// False if that figure is out of date, or is 0 while a check for waste has no result.
     pub is_saving_measured: bool,
     /// Open findings of at least high severity that are not set apart.
@@ -123,6 +140,6 @@ pub struct Coverage {
     pub of: u32,
     /// What Picket cannot do without it.
     pub without: String,
-    /// The first twenty workloads that lack it.
+    /// The workloads that lack it.
     pub missing: Vec<String>,
 }

@@ -53,6 +53,34 @@ pub struct Counts {
     pub risks: u32,
     pub judgements_due: u32,
     pub restrictions: RestrictionCounts,
+    /// Every cluster that the caller sees.
+    pub clusters: Vec<ClusterCounts>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClusterCounts {
+    pub name: String,
+    pub incidents_open: u32,
+    /// With the requests of admins, which concern every cluster.
+    pub approvals: u32,
+    pub restrictions: RestrictionCounts,
+}
+
+impl Counts {
+    /// Returns the counts of a cluster, or those of all for an empty name.
+    #[must_use]
+    pub fn of(&self, cluster: &str) -> Option<ClusterCounts> {
+        if !cluster.is_empty() {
+            return self.clusters.iter().find(|of| of.name == cluster).cloned();
+        }
+        Some(ClusterCounts {
+            name: String::new(),
+            incidents_open: self.incidents_open,
+            approvals: self.approvals,
+            restrictions: self.restrictions.clone(),
+        })
+    }
 }
 
 /// Each number changes when the caller's data of that kind do. A page then loads them again. The
@@ -116,6 +144,8 @@ pub struct SetupStep {
     pub what: String,
     /// What the caller can do about it.
     pub next: String,
+    /// The path at which the dashboard serves the guide for this step; may be empty.
+    pub guide: String,
 }
 
 /// Something that Picket cannot see at present, because a source fails or a limit drops data.

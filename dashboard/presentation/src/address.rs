@@ -15,6 +15,7 @@ pub enum Page {
     Savings,
     /// The risks, and any finding that a search names.
     Findings,
+    Report,
     Services,
     Ask,
     Agents,
@@ -83,6 +84,7 @@ impl Page {
             ["actions", id] => Self::Action(id.to_owned()),
             ["savings"] => Self::Savings,
             ["findings" | "risks"] => Self::Findings,
+            ["report"] => Self::Report,
             ["services"] => Self::Services,
             ["ask"] => Self::Ask,
             ["agents"] => Self::Agents,
@@ -118,22 +120,18 @@ impl Page {
         Some(Self::from_path(&path))
     }
 
-    /// Returns true if the parameter `cluster` narrows what this page shows.
+    /// Returns true if this page shows stored records, which outlast their cluster.
     #[must_use]
-    pub const fn is_by_cluster(&self) -> bool {
-        match self {
-            Self::Agent(_, tab) => matches!(
-                tab,
-                AgentTab::Savings | AgentTab::Security | AgentTab::Playbooks
-            ),
-            Self::Incident(_)
-            | Self::Action(_)
-            | Self::Ask
-            | Self::Agents
-            | Self::Access
-            | Self::NotFound => false,
-            _ => true,
-        }
+    pub const fn is_history(&self) -> bool {
+        matches!(
+            self,
+            Self::Incidents
+                | Self::Incident(_)
+                | Self::Actions
+                | Self::Action(_)
+                | Self::Audit
+                | Self::Report
+        )
     }
 
     /// Returns the page of the navigation that this page belongs to.
@@ -158,6 +156,7 @@ impl Page {
             Self::Action(id) => format!("/actions/{}", encode(id)),
             Self::Savings => "/savings".to_owned(),
             Self::Findings => "/findings".to_owned(),
+            Self::Report => "/report".to_owned(),
             Self::Services => "/services".to_owned(),
             Self::Ask => "/ask".to_owned(),
             Self::Agents => "/agents".to_owned(),
@@ -228,6 +227,16 @@ impl Address {
         self
     }
 
+    /// Adds the selected cluster, unless the address names one itself.
+    #[must_use]
+    pub fn within(self, cluster: &str) -> Self {
+        if self.get("cluster").is_empty() {
+            self.with("cluster", cluster)
+        } else {
+            self
+        }
+    }
+
     /// Returns `?key=value&…`, or nothing if there is no parameter.
     fn query(&self) -> String {
         let mut text = String::new();
@@ -261,6 +270,7 @@ mod tests {
             Page::Action(odd()),
             Page::Savings,
             Page::Findings,
+            Page::Report,
             Page::Services,
             Page::Agents,
             Page::Freezes,

@@ -3,6 +3,7 @@
 use crate::compression::{accepts_gzip, gzip};
 use crate::failure::Failure;
 use axum::body::Bytes;
+use axum::extract::Path;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY,
 };
@@ -68,6 +69,17 @@ pub async fn serve_file(uri: Uri, headers: HeaderMap, sandbox: bool) -> Response
         }
     }
     (caching, kind, plain).into_response()
+}
+
+/// Serves the guides that the checklist links to, as text. They come with the program, so they fit
+/// its release.
+pub async fn serve_guide(Path(name): Path<String>) -> Result<&'static str, Failure> {
+    match name.as_str() {
+        "telemetry" => Ok(include_str!("../../../docs/guides/telemetry.md")),
+        "chatops" => Ok(include_str!("../../../docs/guides/chatops.md")),
+        "monitoring" => Ok(include_str!("../../../docs/guides/monitoring.md")),
+        _ => Err(Failure::not_found("guide")),
+    }
 }
 
 fn mark_as_sandbox(page: &str) -> String {

@@ -42,6 +42,13 @@ pub fn to_incident_view(
         .needs_person_since
         .filter(|_| open && !entry.is_some_and(|entry| needs_operator(&entry.state)));
     let told = plain::IncidentWords::of(record);
+    // The costs of a repair that has ended are no advice, unless a person must make it by hand.
+    let is_blocked = record
+        .diagnosis
+        .as_ref()
+        .is_some_and(|found| found.details.blocker.is_some());
+    let is_repair_ahead =
+        is_blocked || entry.is_none_or(|entry| !entry.state.over || entry.requested_by.is_some());
     Incident {
         id: incident.id.to_string(),
         agent: incident.agent.to_string(),
@@ -55,7 +62,7 @@ pub fn to_incident_view(
         onset_ms: incident.onset.0,
         updated_at_ms: incident.updated_at.0,
         sentence: told.text(),
-        words: to_words(told),
+        words: to_words(told, is_repair_ahead),
         symptoms,
         anomalies: incident
             .anomalies
@@ -112,12 +119,35 @@ pub fn to_part_view(part: &OwnPart, entry: Option<&Entry>, outcome: Option<&Outc
     shown
 }
 
+/// `shown` must hold only what the caller sees.
+pub fn rules_that_decided(shown: &IncidentRecord) -> Vec<[String; 4]> {
+    let rows = shown.decided().map(|decided| {
+        [
+            decided.question.as_str().to_owned(),
+            decided.rule.replace('_', " "),
+            decided.workload.to_string(),
+            decided
+                .step
+                .map_or("", |step| step.as_str())
+                .replace('_', " "),
+        ]
+    });
+    rows.collect()
+}
+
 /// Returns true if the ledger entry is unfinished and needs approval or investigation.
 pub const fn needs_operator(state: &State) -> bool {
     matches!(state.tone, Tone::Asks | Tone::Bad) && !state.over
 }
 
-fn to_words(words: plain::IncidentWords) -> IncidentWords {
+fn to_words(words: plain::IncidentWords, is_repair_ahead: bool) -> IncidentWords {
+    let mut notes = words.notes;
+    notes.retain(|note| !words.costs.contains(note) && !words.risks.contains(note));
+    for (label, texts) in [("Cost", &words.costs), ("Risk", &words.risks)] {
+        if is_repair_ahead && !texts.is_empty() {
+            notes.push(format!("{label}: {}", texts.join(" ")));
+        }
+    }
     IncidentWords {
         title: words.title,
         explanation: words.explanation,
@@ -127,7 +157,7 @@ fn to_words(words: plain::IncidentWords) -> IncidentWords {
         facts: words.facts,
         pods: words.pods.unwrap_or_default(),
         log_lines: words.log_lines,
-        notes: words.notes,
+        notes,
         next_step: words.next_step.unwrap_or_default(),
         next_command: words.next_command.unwrap_or_default(),
     }

@@ -100,6 +100,8 @@ pub struct DashboardConfig {
     pub sandbox: bool,
     /// True if all clusters are simulated. Only then may a model suggest without sign-in.
     pub is_simulated: bool,
+    /// True under `picket up`, which has no Helm release and cannot write.
+    pub is_from_up: bool,
     pub receivers: Receivers,
     /// The built-in runbooks, which questions search.
     pub runbooks: Vec<Document>,
@@ -121,6 +123,7 @@ impl Default for DashboardConfig {
             old_after_ms: 10_000,
             sandbox: false,
             is_simulated: false,
+            is_from_up: false,
             receivers: Receivers::default(),
             runbooks: Vec::new(),
         }
@@ -179,6 +182,7 @@ struct ServerState {
     settings: ViewSettings,
     sandbox: bool,
     is_simulated: bool,
+    is_from_up: bool,
     receivers: Receivers,
     clock: Clock,
     polled: watch::Sender<Arc<PolledState>>,
@@ -294,6 +298,7 @@ impl Dashboard {
             },
             sandbox: config.sandbox,
             is_simulated: config.is_simulated,
+            is_from_up: config.is_from_up,
             receivers: config.receivers,
             polled: watch::Sender::new(Arc::new(PolledState::before_first_answer())),
             inventory: watch::Sender::new(Arc::default()),

@@ -3,8 +3,8 @@
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
     access, agents, ask, audit, clusters, conclusions, entries, findings, incidents, mutes,
-    overview, playbooks, policy, post_mortem, request_options, requests, restrictions, savings,
-    security, service_policy, steering, suggesters,
+    overview, page_settings, playbooks, policy, post_mortem, report, request_options, requests,
+    restrictions, savings, search, security, service_policy, steering, suggesters,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -54,6 +54,10 @@ fn api_routes() -> Router {
         .serve(api::ME, overview::me)
         .serve(api::OVERVIEW, overview::show)
         .serve(api::RESULTS, overview::results)
+        .serve(api::REPORT, report::show)
+        .serve(api::REPORT_MARKDOWN, report::markdown)
+        .serve(api::REPORT_CSV, report::csv)
+        .serve(api::REPORT_JSON, report::json)
         .serve(api::RESTORE_AUTONOMY, commands::restore_autonomy)
         .serve(api::STOP, commands::stop)
         .serve(api::RESUME, commands::resume)
@@ -68,6 +72,10 @@ fn api_routes() -> Router {
         .serve(api::MUTES, mutes::list)
         .serve(api::MUTE, mutes::add)
         .serve(api::UNMUTE, mutes::end)
+        .serve(api::PAGE_SETTINGS, page_settings::list)
+        .serve(api::PAGE_TUNING, page_settings::propose)
+        .serve(api::JUDGE_PAGE, page_settings::judge)
+        .serve(api::END_PAGE_SETTING, page_settings::end)
         .serve(api::SERVICE_CONTROLS, steering::of_service)
         .serve(api::REQUEST_ACTION, requests::send)
         .serve(api::REVIEW_ACTION, requests::review)
@@ -101,6 +109,8 @@ fn api_routes() -> Router {
         .serve(api::ACCEPT_MANY, findings::accept_many)
         .serve(api::CLUSTERS, clusters::list)
         .serve(api::SERVICES, clusters::services)
+        .serve(api::ALL_SERVICES, search::services)
+        .serve(api::SEARCH, search::everything)
         .serve(api::GRANT_ASSIST, clusters::grant_assist)
         .serve(api::REVOKE_ASSIST, clusters::revoke_assist)
         .serve(api::RESET_BREAKER, clusters::reset_breaker)
@@ -150,6 +160,7 @@ pub fn router(server: &Arc<ServerState>, more: Router, hosts: AllowedHosts) -> R
         router = router.route(picket_sign_in::api::SIGN_IN, get(open));
     }
     router
+        .route("/manual/{name}", get(assets::serve_guide))
         .fallback(get(move |uri, headers| {
             assets::serve_file(uri, headers, sandbox)
         }))

@@ -3,13 +3,16 @@
 
 mod ask;
 mod blind_spots;
+mod choices;
 mod conclusions;
 mod episodes;
 mod fake;
 mod new_installation;
 mod pages;
 mod playbooks;
+mod report;
 mod roles;
+mod search;
 mod steering;
 mod teams;
 

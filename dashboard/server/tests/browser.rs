@@ -6,10 +6,13 @@
 mod cached_packages;
 mod fake;
 mod fleet;
+mod texts;
+mod whole_lists;
 
 use fake::{RunningDashboard, now, samples, scenes};
 use picket_core::access::{AccessChange, Role};
 use picket_core::blocker::Blocker;
+use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
 use picket_core::ports::Bus as _;
 use picket_core::severity::Severity;
@@ -158,6 +161,64 @@ async fn team_reads_its_part_and_admin_saves_a_drafted_playbook() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium, node"]
+async fn two_people_search_what_they_see_and_keep_the_cluster() {
+    let running = fake::start_dashboard_with_sign_in().await;
+    for binding in [
+        scenes::binding("user:viewer", Role::Viewer, &[]),
+        scenes::binding("user:clerk", Role::Operator, &["shop"]),
+    ] {
+        scenes::change_access(&running, AccessChange::GrantRole { binding }).await;
+    }
+    for (number, cluster, namespace, name) in [
+        (0, "east", "shop", "cart"),
+        (1, "west", "shop", "cart"),
+        (2, "east", "treasury", "vault"),
+    ] {
+        let workload = PublishedService {
+            service: ServiceId::new(cluster, namespace, name),
+            facts: Some(Default::default()),
+            readings: Default::default(),
+        };
+        let (topic, value) = (
+            service_topic(&workload.service),
+            serde_json::to_vec(&workload).unwrap(),
+        );
+        running.bus.put(&topic, value).await.unwrap();
+        // The first is the healthy twin of the second.
+        if number == 0 {
+            continue;
+        }
+        let mut record = samples::undiagnosed_incident(&format!("inc-{number}"), name);
+        let incident = &mut record.incident;
+        incident.anomalies.truncate(2);
+        for anomaly in &mut incident.anomalies {
+            anomaly.service = workload.service.clone();
+        }
+        incident.subgraph.clear();
+        incident.services = vec![workload.service.clone()];
+        incident.service = workload.service;
+        let record = samples::with_diagnosis(record, "");
+        let id = format!("act-{number}");
+        running.coordinator.put(samples::entry_for_incident(
+            &id,
+            &record,
+            EntryState::Cancelled,
+            Severity::Three,
+        ));
+        samples::publish_incident(&running.bus, &record).await;
+    }
+    run_script(
+        "search.mjs",
+        &running,
+        OsStr::new("search"),
+        ("PICKET_WORKLOADS", "3"),
+    )
+    .await;
+    running.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn every_page_is_usable_with_a_large_fleet() {
     let running = fake::start_dashboard().await;
     fleet::publish(&running).await;
@@ -281,5 +342,20 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
         .filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. }))
         .count();
     assert_eq!(stops, 1, "one click must send exactly one STOP command");
+    running.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
+async fn two_people_decide_about_the_same_actions_and_agents() {
+    let running = fake::start_dashboard_with_sign_in().await;
+    running.mesh.use_state(fake::ledger::for_two_people().state);
+    run_script(
+        "decisions.mjs",
+        &running,
+        OsStr::new("decided"),
+        ("PICKET_WORKLOADS", "0"),
+    )
+    .await;
     running.shut_down().await;
 }

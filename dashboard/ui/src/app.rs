@@ -5,7 +5,7 @@ use crate::dialog::Question;
 use crate::router;
 use leptos::prelude::*;
 use picket_dashboard_api::playbooks::PlaybookRow;
-use picket_dashboard_api::status::{Me, Status};
+use picket_dashboard_api::status::{ClusterCounts, Me, Status};
 use picket_dashboard_presentation::address::{Address, Page};
 
 /// The state of the stream of events from the server.
@@ -21,8 +21,8 @@ pub enum Connection {
 pub struct App {
     pub address: RwSignal<Address>,
     pub page: Memo<Page>,
-    /// The cluster that the top bar selects; empty for all. It outlasts pages that show no list.
-    pub cluster: RwSignal<String>,
+    /// The cluster that the top bar selects; empty for all. The address of every page has it.
+    pub cluster: Memo<String>,
     pub connection: RwSignal<Connection>,
     /// Changes with every event, because it contains the clock.
     pub status: RwSignal<Status>,
@@ -51,7 +51,7 @@ impl App {
         Self {
             address,
             page: Memo::new(move |_| address.with(|address| address.page.clone())),
-            cluster: RwSignal::new(String::new()),
+            cluster: Memo::new(move |_| address.with(|address| address.get("cluster").to_owned())),
             connection: RwSignal::new(Connection::Connecting),
             status,
             agents: Memo::new(move |_| status.with(agent_options)),
@@ -73,10 +73,13 @@ impl App {
 
     /// Returns the address of a page in the selected cluster.
     pub fn within(self, page: Page) -> Address {
-        match page.is_by_cluster() {
-            true => page.with("cluster", &self.cluster.get()),
-            false => page.into(),
-        }
+        page.with("cluster", &self.cluster.get())
+    }
+
+    /// Returns the counts of the selected cluster; `None` if there is no such cluster.
+    pub fn counts(self) -> Option<ClusterCounts> {
+        let cluster = self.cluster.get();
+        self.status.with(|status| status.counts.of(&cluster))
     }
 
     /// Returns the coordinator's time without subscribing to it.
@@ -104,10 +107,8 @@ fn agent_options(status: &Status) -> Options {
 }
 
 fn cluster_options(status: &Status) -> Options {
-    let clusters = status.freshness.clusters.iter();
-    clusters
-        .map(|c| (c.cluster.clone(), c.cluster.clone()))
-        .collect()
+    let clusters = status.counts.clusters.iter();
+    clusters.map(|c| (c.name.clone(), c.name.clone())).collect()
 }
 
 thread_local! {

@@ -1,6 +1,7 @@
 //! Draws services and their calls from left to right. The colour of a node is its state, and a halo
 //! marks the blast radius.
 
+use crate::app::app;
 use crate::chart::{svg_path, svg_text};
 use leptos::prelude::*;
 use picket_dashboard_api::services::{Graph, Node};
@@ -34,14 +35,18 @@ pub const fn urgency(tone: Tone) -> u8 {
 
 /// Returns the address of the graph in which the node's namespace is open.
 fn namespace_address(node: &Node) -> Address {
-    let cluster = node.id.split('/').next().unwrap_or_default();
     Page::Services
-        .with("cluster", cluster)
+        .with("cluster", node.cluster())
         .with("namespace", &node.namespace)
 }
 
+/// The id names the cluster, so a selection of all clusters can stay.
 pub fn service_href(node: &Node) -> String {
-    namespace_address(node).with("service", &node.id).href()
+    let mut address = namespace_address(node).with("service", &node.id);
+    if app().cluster.get().is_empty() {
+        address = address.with("cluster", "");
+    }
+    address.href()
 }
 
 /// Draws a graph. A large one shows only the services of the namespace `open`, and one node for each

@@ -26,7 +26,7 @@ pub fn listen() {
         } else if after_g.get_value() {
             after_g.set_value(false);
             if let Some((page, ..)) = SECTIONS.into_iter().find(|section| section.2 == key) {
-                router::go(untrack(|| app().within(page)));
+                router::go(page.into());
             }
         } else if key == "g" {
             after_g.set_value(true);

@@ -25,6 +25,15 @@ pub fn url_of(path: &str) -> String {
     }
 }
 
+/// Like [`url_of`] for a link, which keeps the selected cluster also in a new tab.
+pub fn href_of(path: &str) -> String {
+    let address = Address::parse(path);
+    if !path.starts_with('/') || address.page == Page::NotFound {
+        return url_of(path);
+    }
+    url_of(&address.within(&app().cluster.get()).href())
+}
+
 fn parse(href: &str) -> Address {
     let rest = BASE.with(|base| href.strip_prefix(base.as_str()));
     let rest = rest.filter(|rest| rest.is_empty() || rest.starts_with(['/', '?', '#']));
@@ -59,7 +68,7 @@ fn follow_browser() {
     if address.page == Page::NotFound {
         app().address.set(address);
     } else {
-        replace(address);
+        replace_exactly(address);
     }
 }
 
@@ -73,8 +82,17 @@ fn own_link(event: &MouseEvent) -> Option<String> {
     (href.starts_with('/') && parse(&href).page != Page::NotFound).then_some(href)
 }
 
-/// Shows `address` and adds it to the history.
+/// Shows `address` in the selected cluster, and adds it to the history.
 pub fn go(address: Address) {
+    go_exactly(address.within(&app().cluster.get_untracked()));
+}
+
+/// Shows the current page for another cluster, or for all.
+pub fn select_cluster(name: &str) {
+    go_exactly(untrack(|| filtered("cluster", name)).with("service", ""));
+}
+
+fn go_exactly(address: Address) {
     let before = app().address.get_untracked();
     if address == before {
         return;
@@ -82,7 +100,9 @@ pub fn go(address: Address) {
     if let Ok(history) = window().history() {
         _ = history.push_state_with_url(&JsValue::NULL, "", Some(&url_of(&address.href())));
     }
-    if address.page != before.page || address.get("after") != before.get("after") {
+    // Each of these shows something else at the top of the page.
+    let differs = |key| address.get(key) != before.get(key);
+    if address.page != before.page || differs("after") || differs("service") {
         keys::focus("main");
         window().scroll_to_with_x_and_y(0.0, 0.0);
     }
@@ -91,6 +111,10 @@ pub fn go(address: Address) {
 
 /// Shows `address` in place of the current entry of the history.
 pub fn replace(address: Address) {
+    replace_exactly(address.within(&app().cluster.get_untracked()));
+}
+
+fn replace_exactly(address: Address) {
     if let Ok(history) = window().history() {
         _ = history.replace_state_with_url(&JsValue::NULL, "", Some(&url_of(&address.href())));
     }

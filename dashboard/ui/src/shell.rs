@@ -6,19 +6,20 @@ use crate::dialog::{announce, dialog};
 use crate::http::{self, Request};
 use crate::strip::strip;
 use crate::time::moment;
-use crate::widgets::{block, link, live, nothing, paragraph, prose, span, term};
+use crate::widgets::{anchor, block, link, live, nothing, paragraph, problem, prose, span, term};
 use crate::{keys, pages, router};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use picket_dashboard_presentation::address::Page;
 
 /// The pages, each with its title and the key that opens it after `g`.
-pub const SECTIONS: [(Page, &str, &str); 14] = [
+pub const SECTIONS: [(Page, &str, &str); 15] = [
     (Page::Overview, "Overview", "o"),
     (Page::Incidents, "Incidents", "i"),
     (Page::Approvals, "Approvals", "p"),
     (Page::Savings, "Savings", "v"),
     (Page::Findings, "Risks", "f"),
+    (Page::Report, "Report", "r"),
     (Page::Ask, "Ask", "q"),
     (Page::Clusters, "Clusters", "c"),
     (Page::Services, "Services", "s"),
@@ -44,10 +45,6 @@ pub fn shell() -> AnyView {
         let address = app().address.get();
         document().set_title(&format!("{product} · {}", page_title(&address.page)));
         is_menu_open.set(false);
-        let cluster = address.get("cluster");
-        if address.page.is_by_cluster() && app().cluster.get_untracked() != cluster {
-            app().cluster.set(cluster.to_owned());
-        }
     });
     let skip = button("skip", "Skip to the content", || keys::focus("main"));
     let menu = button("menu", "Menu", move || {
@@ -61,11 +58,23 @@ pub fn shell() -> AnyView {
         };
         view! { <nav class=class aria-label="Pages">{navigation()}</nav> }.into_any()
     });
-    let page = live(|| {
-        let page = app().page.get();
-        untrack(|| pages::show(page))
+    let is_unknown = Memo::new(|_| is_cluster_unknown());
+    // Any other page would say that all is well in a cluster that does not exist.
+    let shown = Memo::new(move |_| {
+        Some(app().page.get()).filter(|page| page.is_history() || !is_unknown.get())
     });
-    let content = vec![live(warnings), page];
+    let page = live(move || {
+        let page = shown.get();
+        untrack(|| page.map_or_else(nothing, pages::show))
+    });
+    let unknown = live(move || {
+        if is_unknown.get() {
+            unknown_cluster()
+        } else {
+            nothing()
+        }
+    });
+    let content = vec![live(warnings), unknown, page];
     let notice = live(|| paragraph("", &app().notice.get()));
     view! {
         <div class="shell">
@@ -78,6 +87,22 @@ pub fn shell() -> AnyView {
         {dialog()}
     }
     .into_any()
+}
+
+fn is_cluster_unknown() -> bool {
+    let is_current = app()
+        .status
+        .with(|status| status.clock.now_ms > 0 && status.clock.fault.is_empty());
+    is_current && app().counts().is_none()
+}
+
+fn unknown_cluster() -> AnyView {
+    let text = format!(
+        "There is no cluster “{}”, or your role does not cover it.",
+        app().cluster.get()
+    );
+    let all = button("", "Show all clusters", || router::select_cluster(""));
+    block("stack", vec![problem(&text), block("answers", vec![all])])
 }
 
 fn page_title(page: &Page) -> String {
@@ -93,7 +118,7 @@ fn page_title(page: &Page) -> String {
 
 fn navigation() -> AnyView {
     let current = app().page.with(Page::section);
-    let counts = app().status.with(|status| status.counts.clone());
+    let counts = app().counts().unwrap_or_default();
     let is_admin = app().me.with(|me| allows(&me.can, "access"));
     let mut parts = vec![link("logo", "/", "Picket")];
     for (page, title, _) in SECTIONS {
@@ -110,9 +135,12 @@ fn navigation() -> AnyView {
             }
             _ => {}
         }
-        let is_current = (page == current).then_some("page");
-        let href = router::url_of(&app().within(page).href());
-        parts.push(view! { <a href=href aria-current=is_current>{title}{count}</a> }.into_any());
+        parts.push(anchor(
+            "",
+            page.href(),
+            page == current,
+            vec![title.into_any(), count],
+        ));
     }
     parts.push(account());
     block("", parts)
@@ -136,7 +164,10 @@ fn account() -> AnyView {
 fn sign_out() {
     spawn_local(async {
         match Request::post("/auth/sign-out", &()).send().await {
-            Ok(_) => http::leave_for(http::SIGN_IN),
+            Ok(_) => {
+                crate::drafts::clear();
+                http::leave_for(http::SIGN_IN);
+            }
             Err(why) => announce(why),
         }
     });

@@ -3,6 +3,7 @@
 
 use crate::app::{Connection, app};
 use crate::controls::{input, or_none, select};
+use crate::pages::agents::phase_in_force;
 use crate::stop::stop_button;
 use crate::time::moment;
 use crate::widgets::{block, capitalized, link, live, nothing, span};
@@ -20,17 +21,16 @@ pub fn strip() -> Vec<AnyView> {
     let state = live(|| {
         let status = app().status.get();
         let safety = &status.safety;
-        let parts = vec![
+        let standing = vec![
             block(
                 "phases",
                 safety.agents.iter().map(phase_indicator).collect(),
             ),
-            restriction::tag(&status.counts.restrictions, ""),
+            restriction::tag(&app().counts().unwrap_or_default().restrictions, ""),
             trouble(&status),
             violations(safety, app().connection.get()),
-            stop_button(&safety.stop),
         ];
-        parts.into_any()
+        vec![block("standing", standing), stop_button(&safety.stop)].into_any()
     });
     vec![live(cluster_selector), search(), state]
 }
@@ -38,10 +38,7 @@ pub fn strip() -> Vec<AnyView> {
 fn cluster_selector() -> AnyView {
     let clusters = or_none("All clusters", app().clusters.get());
     select("Selected cluster", clusters, &app().cluster.get(), |name| {
-        if app().page.with_untracked(Page::is_by_cluster) {
-            router::go(untrack(|| router::filtered("cluster", &name)));
-        }
-        app().cluster.set(name);
+        router::select_cluster(&name);
     })
 }
 
@@ -56,7 +53,7 @@ fn search() -> AnyView {
     );
     let ask = move || {
         app().asked.set(text.get_value());
-        router::go(Page::Ask.into());
+        router::go(Page::Ask.with("q", text.get_value().trim()));
     };
     view! { <form on:submit=move |event| { event.prevent_default(); ask(); }>{field}</form> }
         .into_any()
@@ -105,24 +102,6 @@ pub fn phase_sentence(agent: &Agent) -> String {
     sentence
 }
 
-/// Returns the agent's phase in the selected cluster, with its grants of Assist.
-pub fn phase_in_force(agent: &Agent) -> String {
-    let (selected, granted) = (app().cluster.get(), &agent.assist_in);
-    if agent.phase != PHASES[0] || granted.is_empty() {
-        capitalized(&agent.phase)
-    } else if granted.contains(&selected)
-        || app()
-            .clusters
-            .with(|all| all.iter().all(|(name, _)| granted.contains(name)))
-    {
-        "Assist".to_owned()
-    } else if selected.is_empty() {
-        format!("Assist in {}", count(granted.len() as u32, "cluster"))
-    } else {
-        "Observe".to_owned()
-    }
-}
-
 fn phase_indicator(agent: &Agent) -> AnyView {
     let content = vec![
         span("", &agent.title),
@@ -130,7 +109,7 @@ fn phase_indicator(agent: &Agent) -> AnyView {
     ];
     let href = Page::Agent(agent.id.clone(), AgentTab::Record).href();
     view! {
-        <a href=crate::router::url_of(&href) title=phase_sentence(agent) data-agent=agent.id.clone() data-phase=agent.phase.clone()>
+        <a href=router::href_of(&href) title=phase_sentence(agent) data-agent=agent.id.clone() data-phase=agent.phase.clone()>
             {content}
         </a>
     }

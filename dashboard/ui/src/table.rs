@@ -50,7 +50,7 @@ pub fn number_cell(number: Option<f64>, write: &dyn Fn(f64) -> String) -> Cell {
 }
 
 /// Shows a table, or `empty`.
-pub fn table(headers: &[&'static str], rows: Vec<Vec<AnyView>>, empty: &str) -> AnyView {
+pub fn table(headers: &[&str], rows: Vec<Vec<AnyView>>, empty: &str) -> AnyView {
     let head = headers
         .iter()
         .map(|header| table_header(span("", header), None));
@@ -93,7 +93,7 @@ pub fn sortable(headers: &[&'static str], mut rows: Vec<Row>, empty: &str) -> An
         table_header(link("", &href, header), (header == name).then_some(order))
     });
     let (head, mut more) = (head.collect(), nothing());
-    if rows.len() > ROWS_SHOWN_MAX && address.get("rows").is_empty() {
+    if !shows_all(rows.len()) {
         let href = address.clone().with("rows", "all").href();
         more = link("", &href, &format!("Show all {}", rows.len()));
         rows.truncate(ROWS_SHOWN_MAX);
@@ -108,6 +108,11 @@ pub fn sortable(headers: &[&'static str], mut rows: Vec<Row>, empty: &str) -> An
     block("stack", vec![frame(head, body.collect(), empty), more])
 }
 
+/// Returns true if [`sortable`] hides none of so many rows.
+pub fn shows_all(rows: usize) -> bool {
+    rows <= ROWS_SHOWN_MAX || !app().parameter("rows").is_empty()
+}
+
 fn frame(head: Vec<AnyView>, body: Vec<AnyView>, empty: &str) -> AnyView {
     if body.is_empty() {
         return paragraph("empty", empty);
@@ -119,8 +124,9 @@ fn table_header(content: AnyView, order: Option<&'static str>) -> AnyView {
     view! { <th scope="col" aria-sort=order>{content}</th> }.into_any()
 }
 
-fn table_row(headers: &[&'static str], id: String, cells: Vec<AnyView>) -> AnyView {
+fn table_row(headers: &[&str], id: String, cells: Vec<AnyView>) -> AnyView {
     let cells = headers.iter().copied().zip(cells);
-    let cells = cells.map(|(header, cell)| view! { <td data-label=header>{cell}</td> }.into_any());
+    let cells = cells
+        .map(|(header, cell)| view! { <td data-label=header.to_owned()>{cell}</td> }.into_any());
     view! { <tr tabindex="-1" data-row=id>{cells.collect::<Vec<AnyView>>()}</tr> }.into_any()
 }

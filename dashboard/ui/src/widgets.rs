@@ -75,7 +75,26 @@ pub fn term(class: &'static str, text: &str, explanation: &str) -> AnyView {
 }
 
 pub fn link(class: &'static str, href: &str, text: &str) -> AnyView {
-    view! { <a class=class href=crate::router::url_of(href)>{text.to_owned()}</a> }.into_any()
+    anchor(
+        class,
+        href.to_owned(),
+        false,
+        vec![text.to_owned().into_any()],
+    )
+}
+
+/// A link that follows the selected cluster.
+pub fn anchor(
+    class: &'static str,
+    path: String,
+    is_current: bool,
+    children: Vec<AnyView>,
+) -> AnyView {
+    let (href, current) = (
+        move || crate::router::href_of(&path),
+        is_current.then_some("page"),
+    );
+    view! { <a class=class href=href aria-current=current>{children}</a> }.into_any()
 }
 
 pub fn title(class: &'static str, text: &str) -> AnyView {
@@ -271,11 +290,7 @@ pub fn gravity_badge(incident: &Incident) -> AnyView {
 pub fn tabs(label: &'static str, links: Vec<(String, String, bool)>) -> AnyView {
     let links: Vec<AnyView> = links
         .into_iter()
-        .map(|(href, text, is_current)| {
-            let current = is_current.then_some("page");
-            view! { <a href=crate::router::url_of(&href) aria-current=current>{text}</a> }
-                .into_any()
-        })
+        .map(|(href, text, is_current)| anchor("", href, is_current, vec![text.into_any()]))
         .collect();
     view! { <nav class="tabs" aria-label=label>{links}</nav> }.into_any()
 }

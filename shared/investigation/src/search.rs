@@ -9,6 +9,7 @@ use picket_core::ids::ServiceId;
 use serde_json::{Value, json};
 
 const SERVICES_MAX: usize = 2;
+const DEFAULT_PERIOD: &str = "1d";
 
 /// A call of a tool, with its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,14 @@ pub struct ToolCall {
     pub result: Result<ToolOutput, ToolError>,
 }
 
+impl ToolCall {
+    /// Returns true for the list of recent incidents to which no word of the question points.
+    #[must_use]
+    pub fn is_unasked(&self) -> bool {
+        self.tool == "incidents" && self.arguments == json!({ "since": DEFAULT_PERIOD })
+    }
+}
+
 /// Looks up the incidents and services that a question names, in the time that it names or else in
 /// the last day, and searches the runbooks. Takes at most 20 seconds.
 pub async fn search(sources: &dyn Sources, scope: &Scope, question: &str) -> Vec<ToolCall> {
@@ -25,7 +34,7 @@ pub async fn search(sources: &dyn Sources, scope: &Scope, question: &str) -> Vec
     let lower = question.to_lowercase();
     let words = lower.split(|c: char| !c.is_alphanumeric() && !"-_/".contains(c));
     let words = Vec::from_iter(words.filter(|word| !word.is_empty()));
-    let since = period_in(&words).unwrap_or_else(|| "1d".to_owned());
+    let since = period_in(&words).unwrap_or_else(|| DEFAULT_PERIOD.to_owned());
     let call = Call {
         sources,
         scope,

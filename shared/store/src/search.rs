@@ -2,13 +2,21 @@
 
 use crate::sql::variant_name;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::words::{IncidentWords, describe_decision, describe_repair};
 
-/// Returns true if each word of `search` occurs in the incident's id, services, symptoms, cause,
-/// evidence or decision. Case does not matter, and no character has a special meaning.
+/// Returns true if each word of `search` occurs in the incident's words, id, services, symptoms,
+/// cause, evidence or decision. Case does not matter, and no character has a special meaning.
 #[must_use]
 pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
+    if search.is_empty() {
+        return true;
+    }
     let incident = &record.incident;
-    let mut texts = vec![incident.id.to_string(), incident.service.to_string()];
+    let words = IncidentWords::of(record);
+    let mut texts = vec![words.text(), words.pods.unwrap_or_default()];
+    texts.extend(words.facts);
+    texts.extend(describe_decision(record));
+    texts.extend([incident.id.to_string(), incident.service.to_string()]);
     texts.extend(incident.services.iter().map(ToString::to_string));
     for anomaly in &incident.anomalies {
         texts.extend(variant_name(&anomaly.symptom).text().map(str::to_owned));
@@ -29,6 +37,9 @@ pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
         texts.extend(output.map(ToString::to_string));
         if let Some((cause, _)) = diagnosis.verdict.cause() {
             texts.push(cause.to_string());
+        }
+        if let Some((_, action)) = diagnosis.verdict.remedy() {
+            texts.push(describe_repair(action, Some(record)));
         }
     }
     let (text, search) = (texts.join("\n").to_lowercase(), search.to_lowercase());

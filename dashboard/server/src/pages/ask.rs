@@ -183,13 +183,18 @@ pub async fn ask(caller: Caller, Json(asked): Json<Question>) -> Reply<Answer> {
         }
     };
     let search = picket_investigation::search(&caller, &scope, question);
-    for call in in_turn(server, search).await? {
+    let mut calls = in_turn(server, search).await?;
+    calls.sort_by_key(|call| call.is_unasked());
+    for call in calls {
+        let found = call.result.iter().flat_map(|output| &output.incidents);
+        let incidents = found.map(ToString::to_string).collect();
         let ToolResult { text, is_error } = to_result(call.result);
         answer.found.push(Step {
             tool: call.tool.to_owned(),
             arguments: call.arguments.to_string(),
             text,
             is_error,
+            incidents,
         });
     }
     answer.notice = if answer.found.is_empty() {
@@ -209,6 +214,7 @@ pub fn describe_investigation(record: &Investigation) -> api::Investigation {
         arguments: step.arguments.clone(),
         text: step.excerpt.clone(),
         is_error: step.failed,
+        incidents: Vec::new(),
     });
     let ending = Some(&record.end).filter(|end| **end != InvestigationEnd::Answered);
     let ending = record

@@ -3,6 +3,7 @@
 
 use super::clusters::{coverage_of, workloads};
 use super::measured::{clusters_of_caller, is_running};
+use crate::ServerState;
 use crate::own_objects::is_picket;
 use crate::view::View;
 use picket_core::access::{Permission, Target};
@@ -56,6 +57,13 @@ fn open(kind: SetupKind, cluster: Option<&ClusterName>, what: &str, next: &str) 
         cluster: cluster.map(ToString::to_string),
         what: what.to_owned(),
         next: next.to_owned(),
+        guide: match kind {
+            SetupKind::Metrics => "/manual/telemetry",
+            SetupKind::Receiver => "/manual/chatops",
+            SetupKind::Heartbeat => "/manual/monitoring",
+            SetupKind::Writes | SetupKind::Assist => "",
+        }
+        .to_owned(),
     }
 }
 
@@ -64,7 +72,7 @@ fn health_of(view: &View, part: &Part) -> Option<PartHealth> {
     state.map(|one| one.standing)
 }
 
-fn metrics(view: &View, clusters: &[&ClusterName]) -> Option<SetupStep> {
+fn metrics(view: &View, clusters: &[&ClusterName], is_from_up: bool) -> Option<SetupStep> {
     // This agent reports which workloads have metrics.
     if !is_running(view, AgentKind::Sre) {
         return None;
@@ -77,14 +85,20 @@ fn metrics(view: &View, clusters: &[&ClusterName]) -> Option<SetupStep> {
         requests |= coverage.requests;
         usage |= coverage.usage;
     }
-    let connect = "Name your Prometheus in the Helm value `cluster.prometheusUrl` or with `picket \
-                   up --prometheus URL`, or send OpenTelemetry (docs/guides/telemetry.md).";
+    let (connect, deploy) = if is_from_up {
+        (
+            "Run `picket up --prometheus URL`, or send OpenTelemetry.",
+            "Deploy one, or check the option `--namespace` of `picket up`.",
+        )
+    } else {
+        (
+            "Name your Prometheus in the Helm value `cluster.prometheusUrl`, or send OpenTelemetry.",
+            "Deploy one, or check the Helm value `cluster.namespaces`.",
+        )
+    };
     let (what, next) = match (requests, usage) {
         (true, true) => return Some(done(SetupKind::Metrics)),
-        _ if !has_workloads => (
-            "Picket sees none of your workloads yet.",
-            "Deploy one, or check the Helm value `cluster.namespaces`.",
-        ),
+        _ if !has_workloads => ("Picket sees none of your workloads yet.", deploy),
         (false, false) => (
             "No metrics of your workloads arrive, so Picket misses errors, latency and waste.",
             connect,
@@ -95,7 +109,7 @@ fn metrics(view: &View, clusters: &[&ClusterName]) -> Option<SetupStep> {
         ),
         (false, true) => (
             "Requests are not measured, so Picket misses errors and latency.",
-            "Export request metrics or spans from your services (docs/guides/telemetry.md).",
+            "Export request metrics or spans from your services.",
         ),
     };
     Some(open(
@@ -106,14 +120,18 @@ fn metrics(view: &View, clusters: &[&ClusterName]) -> Option<SetupStep> {
     ))
 }
 
-fn receiver(view: &View, receivers: Receivers) -> Option<SetupStep> {
+fn receiver(view: &View, receivers: Receivers, is_from_up: bool) -> Option<SetupStep> {
+    let add = if is_from_up {
+        "Write Slack, Teams or PagerDuty into a channels file, and name it as \
+         `orchestration.chatops.channels_file` in `~/.local/share/picket/up/CLUSTER/picket.yaml`. \
+         Then run `picket up` again."
+    } else {
+        "Add Slack, Teams or PagerDuty to the channels file, which is the Helm value \
+         `notifier.channels`."
+    };
     let (what, next) = match health_of(view, &Part::Chat) {
         _ if receivers.has_page_url => return Some(done(SetupKind::Receiver)),
-        _ if !receivers.has_channel => (
-            "Picket tells nobody about incidents or approvals.",
-            "Add Slack, Teams or PagerDuty to the channels file, which is the Helm value \
-             `notifier.channels` (docs/guides/chatops.md).",
-        ),
+        _ if !receivers.has_channel => ("Picket tells nobody about incidents or approvals.", add),
         Some(PartHealth::Working) => return Some(done(SetupKind::Receiver)),
         None | Some(PartHealth::Unknown) => return None,
         Some(_) => (
@@ -129,7 +147,7 @@ fn heartbeat(receivers: Receivers) -> SetupStep {
         return done(SetupKind::Heartbeat);
     }
     let next = "Put the address of a dead man's switch in the Helm value `heartbeatUrl`, or in \
-                `mesh.heartbeat_url` (docs/guides/monitoring.md).";
+                `mesh.heartbeat_url`.";
     let what = "Nobody is told if Picket itself stops.";
     open(SetupKind::Heartbeat, None, what, next)
 }
@@ -176,34 +194,37 @@ fn furthest(steps: impl Iterator<Item = SetupStep>) -> Option<SetupStep> {
 
 /// Returns the steps for the selected cluster, or for all if that is empty. Returns none if all are
 /// done, or during an outage of Picket, which the top bar reports.
-pub fn steps(view: &View, selected: &str, receivers: Receivers) -> Vec<SetupStep> {
+pub fn steps(view: &View, selected: &str, server: &ServerState) -> Vec<SetupStep> {
     let mut clusters = clusters_of_caller(view, selected);
     let is_current =
         view.inventory.is_loaded && !view.polled.bus.is_old && !view.polled.coordinator.is_old;
     let Some(status) = view.status().filter(|_| is_current && !clusters.is_empty()) else {
         return Vec::new();
     };
-    let mut steps = Vec::from_iter(metrics(view, &clusters));
-    steps.extend(receiver(view, receivers));
-    steps.push(heartbeat(receivers));
-    steps.extend(furthest(
-        clusters
-            .iter()
-            .filter_map(|name| writes(view, status, name)),
-    ));
-    // Assist in one cluster and an actuator in another repair nothing.
-    let has_actuator = |name: &&ClusterName| {
-        status
-            .actuator_epochs
-            .get(*name)
-            .is_some_and(|epoch| *epoch > 0)
-    };
-    if clusters.iter().any(has_actuator) {
-        clusters.retain(has_actuator);
+    let mut steps = Vec::from_iter(metrics(view, &clusters, server.is_from_up));
+    steps.extend(receiver(view, server.receivers, server.is_from_up));
+    // `picket up` only observes, and its user stops it at will.
+    if !server.is_from_up {
+        steps.push(heartbeat(server.receivers));
+        steps.extend(furthest(
+            clusters
+                .iter()
+                .filter_map(|name| writes(view, status, name)),
+        ));
+        // Assist in one cluster and an actuator in another repair nothing.
+        let has_actuator = |name: &&ClusterName| {
+            status
+                .actuator_epochs
+                .get(*name)
+                .is_some_and(|epoch| *epoch > 0)
+        };
+        if clusters.iter().any(has_actuator) {
+            clusters.retain(has_actuator);
+        }
+        steps.extend(furthest(
+            clusters.iter().filter_map(|name| assist(status, name)),
+        ));
     }
-    steps.extend(furthest(
-        clusters.iter().filter_map(|name| assist(status, name)),
-    ));
     if steps.iter().all(|step| step.is_done) {
         return Vec::new();
     }

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// A list stops asking the store for more after this time, and returns a short page.
 pub const LIST_TIME: Duration = Duration::from_millis(80);
+/// The same for a search, which must put each record into words.
+const SEARCH_TIME: Duration = Duration::from_secs(1);
 /// The same for exports, previews and verifications.
 pub const LONG_TIME: Duration = Duration::from_secs(25);
 const EXPORTED_RECORDS_MAX: u32 = 20_000;
@@ -84,6 +86,11 @@ impl<T> StoredList<T> {
         time: Duration,
     ) -> Result<RecordPage<T>, Failure> {
         let (started, mut items) = (Instant::now(), Vec::new());
+        let time = if query.search.is_empty() {
+            time
+        } else {
+            time.max(SEARCH_TIME)
+        };
         loop {
             let page = self.0(caller, query.clone()).await?;
             query.max = query.max.saturating_sub(page.items.len() as u32);
@@ -95,6 +102,40 @@ impl<T> StoredList<T> {
                 });
             }
             query.after = page.next;
+        }
+    }
+
+    /// Asks the store for one page, and searches the `words` that people see of each record, which
+    /// the store does not have.
+    pub async fn page_by_words(
+        self,
+        caller: &Caller,
+        query: PageQuery,
+        words: impl Fn(&T) -> String + Send,
+    ) -> Result<RecordPage<T>, Failure> {
+        if query.search.is_empty() {
+            return self.0(caller, query).await;
+        }
+        let mut all = PageQuery {
+            search: String::new(),
+            max: ITEMS_PER_PAGE_MAX,
+            ..query.clone()
+        };
+        loop {
+            let mut page = self.0(caller, all.clone()).await?;
+            let (mut position, mut matches) = (0, Vec::new());
+            page.items.retain(|item| {
+                let is_match = query.is_mentioned_in(&words(item));
+                matches.extend(is_match.then_some(position));
+                position += 1;
+                is_match
+            });
+            // Only the store knows where a page continues, so it must end before the first match
+            // that does not fit.
+            match matches.get(query.max as usize) {
+                Some(&surplus) if surplus < all.max => all.max = surplus,
+                _ => return Ok(page),
+            }
         }
     }
 

@@ -11,11 +11,12 @@ use crate::wire::{Entry, Incident, Tone};
 use axum::Json;
 use axum::extract::Query;
 use picket_core::access::{Permission, Target};
+use picket_core::policy::Restriction;
 use picket_core::saving::SavingsReport;
 use picket_core::usage_history::DAY_MS;
 use picket_dashboard_api::approvals::{Approvals, Story};
 use picket_dashboard_api::list::{ITEMS_PER_PAGE_MAX, ListQuery};
-use picket_dashboard_api::status::{BlindSpot, Me, Overview, Results};
+use picket_dashboard_api::status::{BlindSpot, ClusterCounts, Me, Overview, Results};
 use std::cmp::Reverse;
 
 const LISTED_MAX: usize = 10;
@@ -69,6 +70,32 @@ fn waiting_for_people(view: &View, entries: &[Entry]) -> (Vec<Entry>, Vec<Entry>
 
 fn is_in(cluster: &str, service: &str) -> bool {
     cluster.is_empty() || service.split('/').next() == Some(cluster)
+}
+
+/// `requests` is the number of admins' requests that wait.
+pub fn count_by_cluster(
+    view: &View,
+    entries: &[Entry],
+    requests: usize,
+    active: &[Restriction],
+) -> Vec<ClusterCounts> {
+    let open = view.open_incidents();
+    let waiting = Vec::from_iter(entries.iter().filter(|entry| awaits_approval(entry)));
+    let counts = view.clusters().into_iter().map(|name| {
+        let incidents = open
+            .iter()
+            .filter(|record| record.incident.service.cluster == *name);
+        let approvals = waiting
+            .iter()
+            .filter(|entry| is_in(name.as_str(), &entry.service));
+        ClusterCounts {
+            name: name.to_string(),
+            incidents_open: incidents.count() as u32,
+            approvals: (approvals.count() + requests) as u32,
+            restrictions: in_force::count(active.iter().filter(|one| in_force::reaches(one, name))),
+        }
+    });
+    counts.collect()
 }
 
 fn entries_in(view: &View, cluster: &str) -> Vec<Entry> {
@@ -151,7 +178,7 @@ pub async fn show(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Overvi
         restrictions: restrictions.collect(),
         status,
         blind_spots: blind_spots(&view, &list.cluster),
-        checklist: checklist::steps(&view, &list.cluster, caller.server.receivers),
+        checklist: checklist::steps(&view, &list.cluster, &caller.server),
         stories,
         to_judge: to_judge(&view, &recent),
         needs_you: approvals

@@ -1,6 +1,7 @@
 //! Runs the dashboard with a scripted coordinator and an in-memory bus.
 #![allow(dead_code, reason = "each test uses a part")]
 
+pub mod ledger;
 pub mod mesh;
 pub mod samples;
 pub mod scenes;
@@ -67,6 +68,8 @@ fn scripted_coordinator() -> ScriptedCoordinator {
         gate: evaluate_promotion_gate(&state, &GateRule::default()),
         state,
         judgements_due: vec![],
+        promotions: vec![],
+        demotions: vec![],
     };
     let coordinator = ScriptedCoordinator::default().before_status(refresh_status);
     let status = &mut coordinator.lock().status;
@@ -146,6 +149,12 @@ pub async fn start_dashboard_with_channel() -> RunningDashboard {
     let mut config = config_with_sign_in();
     config.receivers.has_channel = true;
     config.receivers.has_heartbeat_url = true;
+    start(config, None).await
+}
+
+pub async fn start_dashboard_of_picket_up() -> RunningDashboard {
+    let mut config = config_with_sign_in();
+    config.is_from_up = true;
     start(config, None).await
 }
 

@@ -80,6 +80,22 @@ async fn checklist_follows_what_each_caller_sees_until_it_is_done() {
 }
 
 #[tokio::test]
+async fn checklist_of_picket_up_needs_no_helm_and_links_to_its_guides() {
+    let running = add_teams(fake::start_dashboard_of_picket_up().await).await;
+    set_up(&running, PartHealth::Working, false, Phase::Observe);
+    let text = wait_for(&running, "admin", "/api/overview", "channels_file").await;
+    assert_eq!(steps_left(&text), [SetupKind::Metrics, SetupKind::Receiver]);
+    for step in serde_json::from_str::<Overview>(&text).unwrap().checklist {
+        assert!(!step.next.contains("Helm"), "{step:?}");
+        let (status, guide) = get_as(&running, "admin", &step.guide).await;
+        assert!(status == 200 && guide.starts_with("# "), "{step:?}");
+    }
+    let text = wait_for(&running, "admin", "/api/clusters", "read-only").await;
+    assert!(!text.contains("helm upgrade"), "{text}");
+    running.shut_down().await;
+}
+
+#[tokio::test]
 async fn another_teams_usage_does_not_measure_savings() {
     let running = start_with_teams().await;
     wait_for(&running, "admin", "/api/overview", "heartbeatUrl").await;

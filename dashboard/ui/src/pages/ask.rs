@@ -1,20 +1,31 @@
-//! The box for questions, and the steps with which a model or a search has answered.
+//! The box for questions, links to what has their words, and the steps
+//! with which a model or a search has answered.
 
 use crate::app::app;
 use crate::controls::input;
 use crate::http::{Request, parse};
+use crate::remote::{Refresh, remote};
+use crate::router;
 use crate::widgets::{
-    block, capitalized, details, item, list, live, nothing, panel, paragraph, problem, title,
+    block, capitalized, captioned, details, item, link, list, live, nothing, panel, paragraph,
+    problem, row, title,
 };
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use picket_dashboard_api::ask::{Answer, Investigation, Question, Step};
+use picket_dashboard_api::list::ListQuery;
 use picket_dashboard_api::routes;
+use picket_dashboard_api::search::Group;
+use picket_dashboard_presentation::address::Page;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The server refuses a longer search. A question may be longer.
+const SEARCH_BYTES_MAX: usize = 256;
+
 pub fn page() -> Vec<AnyView> {
-    let question = RwSignal::new(String::new());
+    let question = RwSignal::new(untrack(|| app().parameter("q")));
+    let has_hits = RwSignal::new(false);
     let (is_waiting, reply) = (RwSignal::new(false), RwSignal::new(None));
     let send = move || {
         let question = question.get_untracked();
@@ -22,6 +33,7 @@ pub fn page() -> Vec<AnyView> {
             return;
         }
         is_waiting.set(true);
+        router::replace(Page::Ask.with("q", question.trim()));
         let request = Request::post(routes::ASK.path, &Question { question });
         spawn_local(async move {
             // The user may have left the page meanwhile.
@@ -54,6 +66,9 @@ pub fn page() -> Vec<AnyView> {
             return paragraph("empty loading", "Looking… This can take a minute.");
         }
         let Some(reply) = reply.get() else {
+            if has_hits.get() {
+                return nothing();
+            }
             return paragraph(
                 "empty",
                 "Ask about a service or an incident. The answer comes from the measures, logs, \
@@ -61,28 +76,74 @@ pub fn page() -> Vec<AnyView> {
             );
         };
         match reply.and_then(|text: String| parse::<Answer>(&text)) {
-            Ok(parsed) => answer(&parsed),
+            Ok(parsed) => answer(&parsed, has_hits.get()),
             Err(why) => problem(&why),
         }
     });
     let result = view! { <div aria-live="polite">{result}</div> };
-    vec![title("", "Ask"), form.into_any(), result.into_any()]
+    let found = remote(search_url, Refresh::Never, move |groups: Vec<Group>| {
+        has_hits.set(groups.iter().any(|group| !group.hits.is_empty()));
+        block("columns", groups.iter().map(hits).collect())
+    });
+    vec![title("", "Ask"), form.into_any(), found, result.into_any()]
 }
 
-fn answer(answer: &Answer) -> AnyView {
-    let found = answer.found.iter().map(|step| {
-        let text = paragraph("passage", &step.text);
-        panel(&call(step), vec![text])
+fn search_url() -> String {
+    let search = Some(app().parameter("q")).filter(|text| text.len() <= SEARCH_BYTES_MAX);
+    let query = ListQuery {
+        q: search.unwrap_or_default(),
+        cluster: app().cluster.get(),
+        ..ListQuery::default()
+    };
+    query.to_url(routes::SEARCH.path)
+}
+
+fn hits(group: &Group) -> AnyView {
+    let rows = group.hits.iter().map(|hit| {
+        let name = link("strong", &hit.href, &hit.title);
+        row(&hit.href, vec![captioned(name, &hit.caption)])
     });
     let mut parts = vec![
-        answer
-            .investigation
-            .as_ref()
-            .map_or_else(nothing, investigation),
-        paragraph("quiet", &answer.notice),
+        list("rows", rows.collect(), ""),
+        paragraph("note asks", &group.notice),
     ];
-    parts.extend(found);
-    block("stack", parts)
+    if !group.more.is_empty() {
+        parts.push(link("small", &group.more, "Search further"));
+    }
+    panel(&group.title, parts)
+}
+
+/// The links come first, so with `has_hits` the tools' texts open on request.
+fn answer(answer: &Answer, has_hits: bool) -> AnyView {
+    let mut found = vec![paragraph("quiet", &answer.notice)];
+    found.extend(
+        answer
+            .found
+            .iter()
+            .map(|step| panel(&call(step), vec![lines(step)])),
+    );
+    let found = if has_hits && !answer.found.is_empty() {
+        details("Measures, changes and runbooks", found)
+    } else {
+        block("stack", found)
+    };
+    let concluded = answer
+        .investigation
+        .as_ref()
+        .map_or_else(nothing, investigation);
+    block("stack", vec![concluded, found])
+}
+
+/// Makes each line that names a found incident a link to it.
+fn lines(step: &Step) -> AnyView {
+    let lines = step.text.lines().map(|line| {
+        let mut ids = step.incidents.iter();
+        match ids.find(|id| line.split([' ', ':']).any(|word| word == *id)) {
+            Some(id) => link("", &Page::Incident(id.clone()).href(), line),
+            None => paragraph("", line),
+        }
+    });
+    block("tight passage", lines.collect())
 }
 
 fn call(step: &Step) -> String {

@@ -51,6 +51,9 @@ fn step_row(step: &SetupStep) -> AnyView {
         false => tag(Tone::Asks, "To do"),
     };
     let mut line = vec![state, span("strong", name), span("", &step.what)];
+    if !step.guide.is_empty() {
+        line.push(link("small", &step.guide, "Read the guide"));
+    }
     line.extend(step.cluster.as_deref().map(|cluster| {
         let href = Page::Clusters.with("cluster", cluster).href();
         link("small end", &href, &format!("Open {cluster}"))

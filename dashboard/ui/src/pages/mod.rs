@@ -3,7 +3,7 @@
 mod access;
 mod actions;
 mod agent;
-mod agents;
+pub mod agents;
 mod approvals;
 mod ask;
 mod audit;
@@ -14,8 +14,10 @@ mod incident;
 mod incidents;
 mod mutes;
 mod overview;
+mod page_settings;
 mod policy;
 mod post_mortem;
+mod report;
 mod savings;
 mod services;
 
@@ -34,6 +36,7 @@ pub fn show(page: Page) -> AnyView {
         Page::Action(id) => actions::entry_page(id),
         Page::Savings => savings::page(),
         Page::Findings => findings::page(),
+        Page::Report => report::page(),
         Page::Services => services::page(),
         Page::Agents => agents::page(),
         Page::Agent(name, tab) => agent::page(name, tab),

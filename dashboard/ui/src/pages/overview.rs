@@ -252,9 +252,9 @@ fn waiting(overview: &Overview) -> AnyView {
         .first()
         .map(|entry| approval_card(entry, &overview.stories));
     let shown = usize::from(overview.needs_you.first().is_some_and(waits));
+    let counts = overview.status.counts.of(&app().cluster.get());
     let has_more = overview.needs_you.len() > 1
-        || (app().parameter("cluster").is_empty()
-            && overview.status.counts.approvals as usize > shown);
+        || counts.is_some_and(|counts| counts.approvals as usize > shown);
     let more = has_more.then(|| {
         link(
             "small",

@@ -3,16 +3,17 @@
 use super::{mutes, policy};
 use crate::app::app;
 use crate::entry::action_card;
-use crate::filters::search_box;
+use crate::filters::{page_end, search_box};
 use crate::graph::{calls, picture, service_href, urgency};
 use crate::remote::{Refresh, remote};
 use crate::request;
 use crate::router::filtered;
 use crate::table::{by_number, by_text, number_cell, sortable, table, text_cell};
 use crate::widgets::{
-    block, facts, link, live, nothing, panel, paragraph, prose, span, tabs, tag, tag_link, title,
+    block, facts, link, live, nothing, panel, paragraph, problem, prose, span, tag, tag_link, title,
 };
 use leptos::prelude::*;
+use picket_dashboard_api::list::{ListQuery, Page as ListPage};
 use picket_dashboard_api::routes;
 use picket_dashboard_api::services::{Edge, Graph, Node};
 use picket_dashboard_api::steering::ServiceControls;
@@ -25,45 +26,39 @@ use std::cmp::Reverse;
 pub const CALLS_UNKNOWN: &str = "Nothing shows the calls in this cluster, so the blast radius is unknown. Send traces, or run the probe `picket flows`.";
 
 pub fn page() -> Vec<AnyView> {
-    let cluster = Memo::new(|_| match app().parameter("cluster") {
-        named if !named.is_empty() => named,
-        _ => {
-            app()
-                .clusters
-                .get()
-                .into_iter()
-                .next()
-                .unwrap_or_default()
-                .0
-        }
-    });
-    let clusters = live(move || {
-        let links = app().clusters.get().into_iter().map(|(name, text)| {
-            (
-                Page::Services.with("cluster", &name).href(),
-                text,
-                name == cluster.get(),
-            )
-        });
-        match app().clusters.with(Vec::len) {
-            ..2 => nothing(),
-            _ => tabs("Clusters", links.collect()),
+    let is_fleet =
+        Memo::new(|_| app().cluster.with(String::is_empty) && app().clusters.with(Vec::len) > 1);
+    // The cluster whose graph is shown; empty if there is none.
+    let cluster = Memo::new(move |_| {
+        let (service, selected) = (app().parameter("service"), app().cluster.get());
+        match service.split_once('/') {
+            Some((cluster, _)) => cluster.to_owned(),
+            None if is_fleet.get() || !selected.is_empty() => selected,
+            None => app().clusters.get().pop().unwrap_or_default().0,
         }
     });
     let content = live(move || {
         let cluster = cluster.get();
         if cluster.is_empty() {
-            return paragraph(
-                "empty",
-                "No cluster has reported yet. Its services appear here once its observer runs.",
-            );
+            let text = if is_fleet.get() {
+                "Choose a service, or select a cluster, to see the dependencies."
+            } else {
+                "No cluster has reported yet. Its services appear here once its observer runs."
+            };
+            return paragraph("empty", text);
         }
         // These load by themselves, so they stand between the parts that each answer redraws.
         let current = RwSignal::new(None::<Graph>);
-        let own_panels = controls_and_policy(&cluster);
         let render = move |mut graph: Graph| {
-            let chosen = mark_chosen(&mut graph);
-            let view = chosen.map_or_else(nothing, |index| service(&graph, index));
+            let view = match mark_chosen(&mut graph) {
+                Some(index) => service(&graph, index),
+                None => match app().parameter("service").as_str() {
+                    "" => nothing(),
+                    id => problem(&format!(
+                        "There is no service {id}, or your role does not cover it."
+                    )),
+                },
+            };
             current.set(Some(graph));
             view
         };
@@ -73,32 +68,55 @@ pub fn page() -> Vec<AnyView> {
                 Refresh::Periodically,
                 render,
             ),
-            own_panels,
-            live(move || current.get().map_or_else(nothing, results)),
+            controls_and_policy(current),
+            live(move || {
+                current
+                    .get()
+                    .map_or_else(nothing, |graph| results(graph, is_fleet.get()))
+            }),
         ];
         block("stack", parts)
     });
     vec![
         title("", "Services"),
-        block(
-            "filters",
-            vec![search_box("service or namespace"), clusters],
-        ),
+        block("filters", vec![search_box("service, namespace or state")]),
         content,
+        live(move || if is_fleet.get() { fleet() } else { nothing() }),
     ]
 }
 
-fn controls_and_policy(cluster: &str) -> AnyView {
-    let (start, chosen) = (
-        format!("{cluster}/"),
-        Memo::new(|_| app().parameter("service")),
-    );
-    live(move || {
-        let id = chosen.get();
+/// Lists the services of all clusters.
+fn fleet() -> AnyView {
+    let url = || {
+        let query = ListQuery {
+            q: app().parameter("q"),
+            after: app().parameter("after"),
+            ..ListQuery::default()
+        };
+        query.to_url(routes::ALL_SERVICES.path)
+    };
+    remote(url, Refresh::Periodically, |page: ListPage<Node>| {
+        let rows = service_table(page.items.iter().collect(), true);
+        panel("All clusters, worst first", vec![rows, page_end(&page)])
+    })
+}
+
+fn controls_and_policy(graph: RwSignal<Option<Graph>>) -> AnyView {
+    let chosen = Memo::new(move |_| {
+        let id = app().parameter("service");
         // A host outside the cluster has no namespace, and no policy.
-        if !id.starts_with(&start) || id.contains("//") {
+        let is_workload = |node: &Node| node.id == id && !node.namespace.is_empty();
+        let is_known = graph.with(|graph| {
+            graph
+                .as_ref()
+                .is_some_and(|graph| graph.nodes.iter().any(is_workload))
+        });
+        is_known.then_some(id)
+    });
+    live(move || {
+        let Some(id) = chosen.get() else {
             return nothing();
-        }
+        };
         let url = format!(
             "{}?service={}",
             routes::SERVICE_CONTROLS.path,
@@ -146,21 +164,16 @@ fn mark_chosen(graph: &mut Graph) -> Option<usize> {
     Some(chosen)
 }
 
-fn results(graph: Graph) -> AnyView {
+/// `is_fleet` leaves the table to [`fleet`].
+fn results(graph: Graph, is_fleet: bool) -> AnyView {
     if graph.nodes.is_empty() {
         return paragraph(
             "empty",
             "No service is known in this cluster. Services appear once the observer has listed the workloads, and calls once traces or flows arrive.",
         );
     }
-    let (search, open) = (
-        app().parameter("q").to_lowercase(),
-        app().parameter("namespace"),
-    );
-    let is_match = |node: &Node| {
-        let name = format!("{}/{}", node.namespace, node.name).to_lowercase();
-        search.split_whitespace().all(|word| name.contains(word))
-    };
+    let (search, open) = (app().parameter("q"), app().parameter("namespace"));
+    let is_match = |node: &Node| node.matches(&search);
     let matches: Vec<bool> = graph.nodes.iter().map(is_match).collect();
     let shown = with_neighbours(&graph, &matches);
     let is_grouped = shown.nodes.len() > SERVICES_SHOWN_MAX;
@@ -193,8 +206,15 @@ fn results(graph: Graph) -> AnyView {
         picture(&shown, &open),
         paragraph("small quiet", legend),
     ];
-    let parts = vec![service_table(listed), panel("Dependencies", drawing)];
-    block("stack", parts)
+    let table = if is_fleet {
+        nothing()
+    } else {
+        panel(
+            &count(listed.len() as u32, "service"),
+            vec![service_table(listed, false)],
+        )
+    };
+    block("stack", vec![table, panel("Dependencies", drawing)])
 }
 
 /// Returns the part of the graph with the matching services and those next to them.
@@ -301,7 +321,7 @@ fn service(graph: &Graph, index: usize) -> AnyView {
         count(dependents as u32, "other service")
     };
     let history = Page::Incidents
-        .with("q", &node.name)
+        .with("q", &node.id)
         .with("namespace", &node.namespace);
     let parts = vec![
         block("line", vec![state(node)]),
@@ -317,10 +337,10 @@ fn service(graph: &Graph, index: usize) -> AnyView {
     panel(&node.id, parts)
 }
 
-fn service_table(mut nodes: Vec<&Node>) -> AnyView {
+fn service_table(mut nodes: Vec<&Node>, is_fleet: bool) -> AnyView {
     nodes.sort_by_key(|node| Reverse(urgency(node.tone)));
     let rows = nodes.iter().map(|node| {
-        let cells = vec![
+        let mut cells = vec![
             by_text(&node.name, link("strong", &service_href(node), &node.name)),
             text_cell("quiet", &node.namespace),
             by_number(Some(urgency(node.tone).into()), state(node)),
@@ -334,9 +354,12 @@ fn service_table(mut nodes: Vec<&Node>) -> AnyView {
             }),
             number_cell(node.p95_ms, &|ms| format!("{} ms", number(ms))),
         ];
+        if is_fleet {
+            cells.insert(1, text_cell("quiet", node.cluster()));
+        }
         (node.id.clone(), cells)
     });
-    let headers = [
+    let mut headers = vec![
         "Service",
         "Namespace",
         "State",
@@ -345,6 +368,8 @@ fn service_table(mut nodes: Vec<&Node>) -> AnyView {
         "Errors",
         "Latency (p95)",
     ];
-    let table = sortable(&headers, rows.collect(), "No service matches the search.");
-    panel(&count(nodes.len() as u32, "service"), vec![table])
+    if is_fleet {
+        headers.insert(1, "Cluster");
+    }
+    sortable(&headers, rows.collect(), "No service matches the search.")
 }

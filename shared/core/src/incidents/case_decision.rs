@@ -59,6 +59,7 @@ impl CaseDecision {
                 | Self::NotDone(_)
                 | Self::Stopped(_)
                 | Self::Denied { .. }
+                | Self::DeniedByPerson(_)
                 | Self::Answered(EntryState::Denied)
                 | Self::Reached(EntryState::Denied | EntryState::RolledBack, _)
         )

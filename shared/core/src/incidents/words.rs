@@ -59,8 +59,8 @@ pub struct IncidentWords {
     /// Sentences on what an approver must know, or on why there is no repair, until it ends.
     pub notes: Vec<String>,
     /// The notes on a repair that say what it costs, and those that say why it may go wrong.
-    costs: Vec<String>,
-    risks: Vec<String>,
+    pub costs: Vec<String>,
+    pub risks: Vec<String>,
     /// What a person can do, while the incident lasts and Picket has no repair left.
     pub next_step: Option<String>,
     pub next_command: Option<String>,

@@ -132,7 +132,7 @@ pub async fn list_incidents(
     } else {
         "id NOT LIKE 'ep-%'"
     });
-    conditions.add_words("body", &query.search);
+    // The database cannot search, because an incident is put into words only when it is read.
     let reads_bodies = !query.search.is_empty() || query.severity.is_some();
     let mut scan = Scan::new(&[Source::INCIDENTS], conditions, query, reads_bodies);
     while let Some(rows) = scan.next_rows(store).await? {

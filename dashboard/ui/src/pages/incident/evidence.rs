@@ -34,10 +34,28 @@ pub fn facts(detail: &IncidentDetail) -> AnyView {
         paragraph("quiet", &detail.seen_before),
         block(
             "tight",
-            vec![details("All evidence", all), passages(&detail.passages)],
+            vec![
+                details("All evidence", all),
+                rules(&detail.rules),
+                passages(&detail.passages),
+            ],
         ),
     ];
     panel(&heading, parts)
+}
+
+fn rules(rules: &[[String; 4]]) -> AnyView {
+    if rules.is_empty() {
+        return nothing();
+    }
+    let rows = rules
+        .iter()
+        .map(|cells| cells.iter().map(|text| span("", text)).collect());
+    let headers = ["Question", "Rule", "Workload", "Step"];
+    details(
+        "The rules that decided",
+        vec![table(&headers, rows.collect(), "")],
+    )
 }
 
 pub fn pods(words: &IncidentWords) -> AnyView {
@@ -78,9 +96,13 @@ fn symptoms(incident: &Incident) -> Vec<AnyView> {
 }
 
 fn reasoning(diagnosis: &Diagnosis) -> Vec<AnyView> {
-    let weights = diagnosis.evidence.iter().map(|evidence| {
+    // What speaks against a cause would read as a sign of it.
+    let signs = diagnosis
+        .evidence
+        .iter()
+        .filter(|evidence| evidence.weight >= 0.0);
+    let signs = signs.map(|evidence| {
         vec![
-            span("nowrap", &format!("{:+.1}", evidence.weight)),
             span("verbatim", &evidence.text),
             span("quiet", &evidence.source),
             timestamp(evidence.at_ms),
@@ -107,14 +129,14 @@ fn reasoning(diagnosis: &Diagnosis) -> Vec<AnyView> {
     }
     vec![
         table(
-            &["Weight", "Evidence", "Source", "Time"],
-            weights.collect(),
+            &["Evidence", "Source", "Time"],
+            signs.collect(),
             "The diagnosis cites no evidence.",
         ),
         table(
             &["Likelihood", "Possible cause", "Service"],
             causes.collect(),
-            "No possible cause was found.",
+            "",
         ),
         paragraph("small quiet", &made),
     ]

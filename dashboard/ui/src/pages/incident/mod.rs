@@ -2,17 +2,17 @@
 
 mod conclusion;
 mod evidence;
+pub mod judgement;
 mod response;
 mod timeline;
 
 use super::post_mortem;
 use crate::app::{allows, app};
 use crate::chart::{chart, time_scale};
-use crate::controls::{button, copy_button, options_of, or_none};
-use crate::dialog::{Field, Question, announce, carry_out, command_button};
-use crate::entry::{action_card, impact, notes, waits};
+use crate::controls::copy_button;
+use crate::dialog::command_button;
+use crate::entry::{action_card, impact, notes};
 use crate::graph::picture;
-use crate::http::{Request, request_id};
 use crate::remote::{Refresh, remote};
 use crate::request;
 use crate::time::moment;
@@ -21,8 +21,7 @@ use crate::widgets::{
     state_badge, title,
 };
 use leptos::prelude::{AnyView, RwSignal};
-use leptos::task::spawn_local;
-use picket_dashboard_api::incidents::{Curve, IncidentDetail, JudgeRequest, MarkKind};
+use picket_dashboard_api::incidents::{Curve, IncidentDetail, MarkKind};
 use picket_dashboard_api::routes;
 use picket_dashboard_api::wire::Incident;
 use picket_dashboard_presentation::address::{AgentTab, Page};
@@ -31,7 +30,7 @@ use picket_dashboard_presentation::address::{AgentTab, Page};
 const CURVES_SHOWN_MAX: usize = 2;
 
 pub fn page(id: String) -> Vec<AnyView> {
-    let (url, opened) = (routes::INCIDENT.of(&id), RwSignal::new(String::new()));
+    let (url, opened) = (routes::INCIDENT.of(&id), post_mortem::Opened::new(&id));
     let workload = RwSignal::new(String::new());
     let render = move |detail: IncidentDetail| story(detail, opened, workload);
     vec![
@@ -72,7 +71,8 @@ fn story(
     ];
     // While the harm goes on, what a person can do matters more than what has ended.
     repairs.insert(if incident.open { repairs.len() } else { 3 }, cards(true));
-    repairs.push(judgement(&detail));
+    repairs.push(super::page_settings::of_incident(&detail));
+    repairs.push(judgement::judgement(&detail));
     let proof = vec![
         curves(&detail),
         evidence::facts(&detail),
@@ -220,58 +220,4 @@ fn surroundings(detail: &IncidentDetail) -> AnyView {
         "Who is affected",
         vec![prose("quiet", &text), picture(&detail.graph, namespace)],
     )
-}
-
-fn judgement(detail: &IncidentDetail) -> AnyView {
-    if let Some(judgement) = &detail.judgement {
-        let verdict = if judgement.correct { "right" } else { "wrong" };
-        let text = format!(
-            "{} judged the diagnosis {verdict} at {}.",
-            judgement.by,
-            moment(judgement.at_ms)
-        );
-        return paragraph("panel judged", &text);
-    }
-    // The repair shows best whether the diagnosis is right.
-    if !detail.can_judge || detail.entries.iter().any(waits) {
-        return nothing();
-    }
-    let id = detail.incident.id.clone();
-    let right = button("", "Right", move || {
-        let request = judge_request(&id, &request_id(), true, "");
-        spawn_local(async { _ = carry_out(request).await.map_err(announce) });
-    });
-    let effect = "Your answer counts towards the agent's accuracy, and so towards its phase.";
-    let parts = vec![
-        paragraph("small quiet", effect),
-        block("answers", vec![right, wrong_button(detail)]),
-    ];
-    panel("Is the diagnosis right?", parts)
-}
-
-pub fn judge_request(incident: &str, request_id: &str, correct: bool, cause: &str) -> Request {
-    let body = JudgeRequest {
-        request_id: request_id.to_owned(),
-        correct,
-        cause: cause.to_owned(),
-    };
-    Request::post(&routes::JUDGE.of(incident), &body)
-}
-
-fn wrong_button(detail: &IncidentDetail) -> AnyView {
-    let (id, sentence) = (detail.incident.id.clone(), detail.incident.sentence.clone());
-    let causes = or_none("another or unknown", options_of(&detail.causes));
-    button("", "Wrong…", move || {
-        let (id, request_id) = (id.clone(), request_id());
-        let mut question = Question::new(
-            "Is this diagnosis wrong?",
-            "Record judgement",
-            "",
-            move |answers| judge_request(&id, &request_id, false, &answers[0]),
-        );
-        question.facts = vec![("Diagnosis", sentence.clone())];
-        question
-            .field(Field::Selection("The real cause", causes.clone()))
-            .ask();
-    })
 }
