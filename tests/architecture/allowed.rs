@@ -134,7 +134,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &["picket-core", "picket-inventory", "picket-files"],
     ),
     ("picket-manifests", &["picket-inventory", "picket-files"]),
-    ("picket-embedding", &["picket-core"]),
+    ("picket-embedding", &["picket-core", "picket-files"]),
     (
         "picket-store",
         &["picket-tls", "picket-core", "picket-knowledge"],
@@ -314,6 +314,7 @@ pub const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "futures",
     "hex",
     "hmac",
+    "html-escape",
     // Formats times as text. The crate's own clippy.toml forbids jiff's clock.
     "jiff",
     // The time zones, as constants.
@@ -321,6 +322,7 @@ pub const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     // Cedar reports the positions of errors through this crate's trait.
     "miette",
     "petgraph",
+    "pulldown-cmark",
     "rand",
     "rand_chacha",
     "regex",
@@ -328,6 +330,7 @@ pub const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "serde",
     "serde_json",
     "sha2",
+    "shlex",
     // Gives Cedar a stack of a fixed size, so that a decision does not depend on the thread.
     "stacker",
     "thiserror",
