@@ -5,6 +5,7 @@ use crate::commands::login::session::{Login, read_json, send};
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator::tls::TlsIdentity;
+use picket_core::access::{AccessChange, Subject};
 use picket_core::config::Span;
 use picket_sign_in::api::{self, NewServiceToken, NewUser, Secret, ServiceToken, User};
 use picket_sign_in::client::SignInClient;
@@ -34,7 +35,7 @@ pub enum UserCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Remove a local user. For a user of the provider, end all sessions.
+    /// Remove a local user and their roles. For a user of the provider, end all sessions.
     Rm {
         /// Name of the user.
         name: String,
@@ -132,13 +133,17 @@ async fn manage_users(wiring: &Wiring, command: &UserCommand) -> anyhow::Result<
                 reset: *reset,
             };
             let request = request(wiring, Method::POST, api::USERS)?.json(&new);
-            let Secret { secret, expires_at } = read_json::<Secret>(request).await?;
+            let Secret {
+                secret,
+                expires_at,
+                roles,
+            } = read_json::<Secret>(request).await?;
             if *json {
                 let report = json!({ "name": name, "link": secret, "expires_at": expires_at });
                 return print_json(&report);
             }
             let until = expires_at.to_rfc3339();
-            eprintln!("Send this link to {name}. It works once, until {until}.");
+            eprintln!("Send this link to {name}. It works once, until {until}. {roles}");
             println!("{secret}");
         }
         UserCommand::Ls { json } => {
@@ -155,7 +160,28 @@ async fn manage_users(wiring: &Wiring, command: &UserCommand) -> anyhow::Result<
             let header = ["USER", "GROUPS", "PASSWORD", "CREATED BY"];
             table::print(header, &rows, "no local users");
         }
-        UserCommand::Rm { name, json } => remove(wiring, api::USERS, name, *json).await?,
+        UserCommand::Rm { name, json } => {
+            // For a user who has signed in, the sign-in process does this.
+            if Login::active().is_none() {
+                revoke_roles_of_local_user(wiring, name).await?;
+            }
+            remove(wiring, api::USERS, name, *json).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn revoke_roles_of_local_user(wiring: &Wiring, name: &str) -> anyhow::Result<()> {
+    let users: Vec<User> = read_json(request(wiring, Method::GET, api::USERS)?).await?;
+    if users.iter().all(|user| user.name != name) {
+        return Ok(());
+    }
+    let (client, subject) = (super::user_client(wiring)?, Subject::User(name.to_owned()));
+    for binding in client.roles().await?.bindings.all {
+        if binding.subject == subject {
+            let change = AccessChange::RevokeRole { binding };
+            super::submit_with_client(&client, change.into()).await?;
+        }
     }
     Ok(())
 }
@@ -198,7 +224,9 @@ async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Resul
                 path(*read_only)
             };
             let request = request(wiring, Method::POST, path)?.json(&new);
-            let Secret { secret, expires_at } = read_json::<Secret>(request).await?;
+            let Secret {
+                secret, expires_at, ..
+            } = read_json::<Secret>(request).await?;
             if *json {
                 let report = json!({ "name": name, "token": secret, "expires_at": expires_at });
                 return print_json(&report);

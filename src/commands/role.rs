@@ -1,6 +1,8 @@
 //! `picket role`: bindings, second admins, and what users have done.
 
+use super::policy_matches::known_workloads;
 use super::{print_json, submit_with_client, table};
+use crate::commands::login::session::{Login, send};
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, ensure};
 use picket_coordinator_client::CoordinatorClient;
@@ -9,6 +11,7 @@ use picket_core::access::{
 };
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, ClusterName};
+use picket_sign_in::api::OTHER_ADMIN;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -179,6 +182,11 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
                 grant_role: has("roles"),
                 raise_phase: has("phases"),
             };
+            if let Some(login) = Login::active()
+                && required.is_relaxed_by(client.roles().await?.second_admin)
+            {
+                send(login.request(reqwest::Method::GET, OTHER_ADMIN)).await?;
+            }
             (vec![AccessChange::SetSecondAdmin { required }], json)
         }
         RoleCommand::Confirm { id, json } => {
@@ -197,6 +205,7 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
             (vec![AccessChange::RejectRequest { request }], json)
         }
     };
+    warn_of_unknown_names(&client, &changes).await;
     for change in &changes {
         submit_with_client(&client, change.clone().into()).await?;
         if !json {
@@ -207,6 +216,26 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
         return print_json(&serde_json::json!({ "done": changes }));
     }
     Ok(())
+}
+
+/// A role may come before its namespace, so a name that matches nothing is no error.
+async fn warn_of_unknown_names(client: &CoordinatorClient, changes: &[AccessChange]) {
+    let granted = changes.iter().filter_map(|change| match change {
+        AccessChange::GrantRole { binding } => Some(binding),
+        _ => None,
+    });
+    let limited: Vec<_> = granted
+        .filter(|one| one.scope != AccessScope::default())
+        .collect();
+    if !limited.is_empty()
+        && let Some(known) = known_workloads(client).await
+    {
+        for binding in limited {
+            for warning in binding.scope.unmatched(&known) {
+                eprintln!("warning: for {}, {warning}", binding.subject);
+            }
+        }
+    }
 }
 
 #[derive(serde::Deserialize)]

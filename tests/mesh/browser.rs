@@ -3,9 +3,10 @@
 //! Set `PICKET_PICTURES` to a folder to keep the screenshots.
 
 use crate::oidc::Provider;
-use crate::run::DemoRun;
-use crate::signed_in_run::{SignedInRun, signed_in_config};
+use crate::run::{DemoRun, run_successfully};
+use crate::signed_in_run::{HUB, SignedInRun, signed_in_config};
 use picket_core::access::Role;
+use picket_core::config::Span;
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use std::path::Path;
@@ -105,4 +106,23 @@ async fn a_signed_in_user_oversees_a_repair_under_their_own_name() {
         .args([run.url.as_str(), "mesh"])
         .env("PICKET_COOKIE", cookie);
     assert_passes(&mut pages, || run.output_text());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, chromium, node"]
+async fn a_providers_session_expires_and_its_user_returns_to_their_draft() {
+    let mut config = signed_in_config();
+    config.sign_in.session_lifetime = Span::from_s(60);
+    let provider = Provider::start(&config.sign_in.dashboard_url);
+    config.sign_in.provider = provider.settings();
+    let run = SignedInRun::start(config).await;
+    run.grant("group:admins", Role::Admin).await;
+    // Once removed, this user must not count as a second admin.
+    run.add_local_user("lee", Role::Admin).await;
+    run_successfully(&mut run.command(HUB, &["user", "rm", "lee"]));
+    let bindings = run.operator.roles().await.unwrap().bindings.all;
+    let subjects = Vec::from_iter(bindings.iter().map(|one| one.subject.to_string()));
+    assert_eq!(subjects, ["group:admins"]);
+
+    assert_passes(script("sessions.mjs").arg(&run.url), || run.output_text());
 }

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub struct AccessPage {
     pub bindings: Vec<Binding>,
+    /// A sentence for each cluster or namespace of a binding that matches nothing.
+    pub warnings: Vec<String>,
     pub second_admin: SecondAdmin,
     /// The certificates that have sent commands, the latest first.
     pub certificates: Vec<CertificateUse>,
@@ -49,4 +51,7 @@ pub struct BindingRequest {
 pub struct SecondAdminRequest {
     pub request_id: String,
     pub required: SecondAdmin,
+    /// The setting that the person saw. Another is not replaced.
+    #[serde(default)]
+    pub seen: Option<SecondAdmin>,
 }

@@ -2,9 +2,8 @@
 
 use crate::accounts::Accounts;
 use crate::failure::Failure;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -69,17 +68,5 @@ impl AccountFile {
 /// # Errors
 /// Returns an error if the folder does not exist or cannot be written to.
 pub fn write_private_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let unfinished = path.with_extension("new");
-    // A file that a crash left behind could have another mode.
-    _ = fs::remove_file(&unfinished);
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&unfinished)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&unfinished, path)?;
-    path.parent()
-        .map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    picket_files::write_atomically(path, bytes, 0o600)
 }

@@ -155,6 +155,7 @@ impl Accounts {
         let code = Secret {
             secret: secret::generate(),
             expires_at: now.plus_ms(LINK_LIFETIME_MS),
+            ..Secret::default()
         };
         let user = LocalUser {
             groups: self.groups_after(new),
@@ -202,6 +203,13 @@ impl Accounts {
         self.users.iter().map(describe).collect()
     }
 
+    /// Returns the local users who have a password, and whoever has had a session lately.
+    pub(crate) fn people(&self) -> Vec<Identity> {
+        let local = self.users.keys().filter_map(|name| self.password_of(name));
+        let seen = self.sessions.values().map(|open| open.identity.clone());
+        local.map(|(user, _)| user).chain(seen).collect()
+    }
+
     pub(crate) fn password_of(&self, name: &str) -> Option<(Identity, PasswordHash)> {
         let user = self.users.get(name)?;
         Some((Identity::local(name, &user.groups), user.password.clone()?))
@@ -236,6 +244,19 @@ impl Accounts {
         Ok(())
     }
 
+    /// Ends the user's sessions. It fails if the user was reset or removed meanwhile.
+    pub(crate) fn replace_password(
+        &mut self,
+        name: &str,
+        password: PasswordHash,
+    ) -> Result<(), Failure> {
+        let user = self.users.get_mut(name);
+        let old = user.and_then(|user| user.password.as_mut());
+        *old.ok_or_else(|| Failure::signed_out("The account has changed. Try again."))? = password;
+        self.end_sessions(|identity| identity.name == name);
+        Ok(())
+    }
+
     pub(crate) fn create_token(
         &mut self,
         new: &NewServiceToken,
@@ -259,6 +280,7 @@ impl Accounts {
         let token = Secret {
             secret: format!("{SERVICE_TOKEN_PREFIX}{}", secret::generate()),
             expires_at: now.plus_ms(new.lifetime_ms),
+            ..Secret::default()
         };
         let stored = StoredToken {
             token: ExpiringHash::of(&token),

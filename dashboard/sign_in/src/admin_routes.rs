@@ -4,12 +4,15 @@ use crate::accounts::{Accounts, FIRST_ADMIN, Identity, Rights, Source};
 use crate::api::{NewServiceToken, NewUser, Secret, ServiceToken, Session, User};
 use crate::failure::Failure;
 use crate::routes::Shared;
-use crate::service::SignInService;
+use crate::service::{SignInService, submit};
 use crate::visit::Visit;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use picket_core::access::{CallerKind, Permission, RolesView, Target, UserNote, check_name};
+use picket_core::access::{
+    AccessChange, CallerKind, Permission, RolesView, Subject, Target, UserNote, check_name,
+    is_same_person,
+};
 use picket_core::ids::Principal;
 use std::sync::Arc;
 
@@ -76,13 +79,21 @@ pub(crate) async fn record_refusal(
 /// A caller who may manage users and tokens.
 struct Admin {
     name: String,
+    /// `None` for a certificate.
+    user: Option<Identity>,
     roles: Arc<RolesView>,
 }
 
 impl Admin {
     /// Refuses service tokens, which could otherwise make themselves a person and approve.
     async fn of(service: &SignInService, visit: &Visit) -> Result<Self, Failure> {
-        let caller = caller_of(service, visit).await?;
+        let user = match visit.peer {
+            Principal::Human(_) => None,
+            _ => Some(service.session_of(visit).await?.identity),
+        };
+        let caller = user
+            .as_ref()
+            .map_or_else(|| visit.peer.clone(), Identity::principal);
         let roles = service.read_roles().await?;
         let access = roles.bindings.access_of(&caller);
         if access.kind == CallerKind::Service
@@ -95,8 +106,29 @@ impl Admin {
         }
         Ok(Self {
             name: access.who,
+            user,
             roles,
         })
+    }
+
+    /// The admin who resets or removes a user must remain, so that one can always sign in.
+    fn is_local_user(&self, name: &str) -> bool {
+        let user = self.user.as_ref();
+        user.is_some_and(|user| user.source == Source::Local && user.name == name)
+    }
+
+    /// This process cannot speak for a certificate, whose holder therefore revokes the roles itself.
+    async fn revoke_roles_of(&self, service: &SignInService, name: &str) -> Result<(), Failure> {
+        let Some(admin) = &self.user else {
+            return Ok(());
+        };
+        let (client, subject) = (service.client_of(admin, None)?, Subject::User(name.into()));
+        let all = self.roles.bindings.all.iter();
+        let own: Vec<_> = all.filter(|one| one.subject == subject).cloned().collect();
+        for binding in own {
+            submit(&client, AccessChange::RevokeRole { binding }.into()).await?;
+        }
+        Ok(())
     }
 
     /// A new credential for a name that has a role gives that role away, just as a grant does.
@@ -110,6 +142,36 @@ impl Admin {
             identity.principal()
         )))
     }
+}
+
+/// Without another admin, only a certificate could confirm a change that needs two.
+pub(crate) async fn check_other_admin(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<StatusCode, Failure> {
+    let user = service.session_of(&visit).await?.identity;
+    let (caller, roles) = (user.principal(), service.read_roles().await?);
+    let is_admin = |who: &Principal| {
+        let access = roles.bindings.access_of(who);
+        access.may(Permission::Administer, &Target::mesh())
+    };
+    if !is_admin(&caller) {
+        return Err(Failure::forbidden("This needs an admin without limits."));
+    }
+    let people = service.accounts.read(Accounts::people);
+    let has_other = people.iter().any(|person| {
+        let other = person.principal();
+        let can_sign_in = person.source != Source::Local || service.has_local_users();
+        can_sign_in && is_admin(&other) && !is_same_person(&other.to_string(), &caller.to_string())
+    });
+    // A script may set up a mesh before anyone has signed in.
+    if has_other || user.source == Source::Service {
+        return Ok(StatusCode::NO_CONTENT);
+    }
+    Err(Failure::conflict(
+        "No other admin could confirm your changes, or switch this off again. First make another \
+         person an admin without limits, and let them sign in.",
+    ))
 }
 
 pub(crate) async fn list_users(
@@ -130,9 +192,16 @@ pub(crate) async fn add_user(
     for group in &new.groups {
         check_name(group).map_err(|why| Failure::invalid(format!("A group is invalid: {why}.")))?;
     }
-    let code = service.accounts.change(|accounts| {
-        admin.check_gives_no_role(&Identity::local(&new.name, &accounts.groups_after(&new)))?;
-        accounts.add_user(&new, &admin.name, service.now())
+    if new.reset && admin.is_local_user(&new.name) {
+        return Err(Failure::conflict(format!(
+            "A reset of your own password would sign you out. Change it at {}.",
+            service.settings.url_of(crate::api::CHANGE_PASSWORD)
+        )));
+    }
+    let (user, code) = service.accounts.change(|accounts| {
+        let user = Identity::local(&new.name, &accounts.groups_after(&new));
+        admin.check_gives_no_role(&user)?;
+        Ok((user, accounts.add_user(&new, &admin.name, service.now())?))
     })?;
     let comment = format!("a one-time link; groups: [{}]", new.groups.join(", "));
     record(
@@ -143,6 +212,7 @@ pub(crate) async fn add_user(
     Ok(Json(Secret {
         secret: service.link(&code.secret),
         expires_at: code.expires_at,
+        roles: user.describe_roles(&admin.roles),
     }))
 }
 
@@ -152,6 +222,15 @@ pub(crate) async fn remove_user(
 ) -> Result<StatusCode, Failure> {
     let admin = Admin::of(&service, &visit).await?;
     let user = visit.query.get("name");
+    if admin.is_local_user(user) {
+        return Err(Failure::conflict(
+            "You cannot remove yourself. Ask another admin.",
+        ));
+    }
+    // A later user of this name is another person. The provider's user remains the same one.
+    if service.accounts.read(|all| all.has_user(user)) {
+        admin.revoke_roles_of(&service, user).await?;
+    }
     service.accounts.change(|all| all.remove_user(user))?;
     if user == FIRST_ADMIN {
         service.remove_first_admin_link();
@@ -187,7 +266,8 @@ pub(crate) async fn create_token(
         UserNote::new(&admin.name, "create_token", &new.name, Target::mesh(), ""),
     )
     .await;
-    Ok(Json(token))
+    let roles = Identity::service(&new.name).describe_roles(&admin.roles);
+    Ok(Json(Secret { roles, ..token }))
 }
 
 pub(crate) async fn revoke_token(

@@ -16,11 +16,15 @@ pub const CALLBACK: &str = "/auth/callback";
 /// The page on which a local user chooses a password. The one-time code follows `#`, which browsers
 /// do not send, so that it reaches no proxy's log.
 pub const SET_PASSWORD: &str = "/auth/set-password";
+/// The page on which a local user replaces their password.
+pub const CHANGE_PASSWORD: &str = "/auth/change-password";
 /// The page that confirms a second approval. It takes `entry=ID` or `request=ID`, `digest` and
 /// `next`.
 pub const CONFIRM: &str = "/auth/confirm";
 /// GET returns the caller's [`Session`].
 pub const SESSION: &str = "/auth/api/session";
+/// GET succeeds if an admin other than the caller is known to be able to sign in.
+pub const OTHER_ADMIN: &str = "/auth/api/other-admin";
 /// GET lists [`User`]s, POST takes a [`NewUser`], and DELETE with `?name=` removes one.
 pub const USERS: &str = "/auth/api/users";
 /// GET lists [`ServiceToken`]s, POST takes a [`NewServiceToken`], and DELETE with `?name=` revokes
@@ -102,8 +106,11 @@ pub struct NewServiceToken {
 }
 
 /// A link or token that is shown once.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
     pub secret: String,
     pub expires_at: Timestamp,
+    /// A sentence on the roles that its user or service has already.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub roles: String,
 }

@@ -22,7 +22,7 @@ pub(crate) struct Pending {
 }
 
 impl SignInService {
-    fn client_of(
+    pub(crate) fn client_of(
         &self,
         user: &Identity,
         confirmation: Option<Secret>,
@@ -91,13 +91,12 @@ impl SignInService {
                 facts
             })
         };
-        let mut facts = facts.ok_or_else(|| {
+        let facts = facts.ok_or_else(|| {
             Failure::not_found(
                 "This no longer waits for approval, has changed, or is outside the scope of your \
                  role.",
             )
         })?;
-        facts.push(("Digest", digest.to_string()));
         Ok(Pending { facts, stop_epoch })
     }
 

@@ -7,6 +7,7 @@ use crate::failure::Failure;
 use crate::purpose::Purpose;
 use crate::secret;
 use axum::response::{Html, IntoResponse as _, Response};
+use html_escape::encode_quoted_attribute as escape;
 
 pub(crate) const SCRIPT_PATH: &str = "/auth/set-password.js";
 /// Moves the one-time code from the address into the form, and out of the browser's history.
@@ -16,14 +17,6 @@ pub(crate) const SCRIPT: &str = r#"if (location.hash) {
   history.replaceState(null, "", location.pathname);
 }
 "#;
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;")
-        .replace('\'', "&#39;")
-}
 
 /// `body` must be escaped already. A failure sets the status, and is shown above the body.
 fn page(title: &str, failure: Option<&Failure>, body: &str) -> Response {
@@ -61,16 +54,30 @@ fn provider_form(action: &str, label: &str) -> String {
     )
 }
 
-fn password_form(action: &str, name: &str, label: &str) -> String {
-    let name = format!(
+fn name_field(name: &str) -> String {
+    let attributes = format!(
         r#"name="name" value="{}" autocomplete="username" autocapitalize="none""#,
         escape(name)
     );
+    field("Name", &attributes)
+}
+
+fn new_password_fields() -> String {
+    let secret =
+        |name: &str| format!(r#"name="{name}" type="password" autocomplete="new-password""#);
+    let fields = [
+        field("New password (12 characters or more)", &secret("password")),
+        field("New password again", &secret("repeated")),
+    ];
+    fields.concat()
+}
+
+fn password_form(action: &str, name: &str, label: &str) -> String {
     format!(
         r#"<form class="form" method="post" action="{}">{}{}
 <button id="local" class="primary">{label}</button></form>"#,
         escape(action),
-        field("Name", &name),
+        name_field(name),
         field(
             "Password",
             r#"name="password" type="password" autocomplete="current-password""#
@@ -107,6 +114,10 @@ pub(crate) fn sign_in(
     }
     if methods.has_local_users {
         body += &password_form(action, "", "Sign in");
+        body += &format!(
+            r#"<p><a href="{}">Change your password</a></p>"#,
+            api::CHANGE_PASSWORD
+        );
     }
     if methods.awaits_first_admin {
         body += "<p class=\"quiet\">The first admin's one-time link is in the file \
@@ -135,8 +146,8 @@ pub(crate) fn confirm(
         _ => password_form(action, &user.name, "Approve"),
     };
     let body = format!(
-        r#"<dl>{facts}</dl><p class="break">This needs two people. Prove that you are {} to approve
-it.</p>{form}<p><a href="{}">Cancel</a></p>"#,
+        r#"<dl>{facts}</dl><p class="break">To approve this, prove that you are {}.</p>
+{form}<p><a href="{}">Cancel</a></p>"#,
         escape(&user.name),
         escape(next)
     );
@@ -145,18 +156,32 @@ it.</p>{form}<p><a href="{}">Cancel</a></p>"#,
 
 pub(crate) fn set_password(code: &str, failure: Option<&Failure>) -> Response {
     let code = format!(r#"name="code" value="{}" autocomplete="off""#, escape(code));
-    let secret =
-        |name: &str| format!(r#"name="{name}" type="password" autocomplete="new-password""#);
     let body = format!(
-        r#"<form class="form" method="post" action="{}"><div id="code">{}</div>{}{}
+        r#"<form class="form" method="post" action="{}"><div id="code">{}</div>{}
 <button id="local" class="primary">Set the password</button></form>
 <script src="{SCRIPT_PATH}"></script>"#,
         api::SET_PASSWORD,
         field("Code (what follows # in your link)", &code),
-        field("Password (12 characters or more)", &secret("password")),
-        field("Password again", &secret("repeated")),
+        new_password_fields(),
     );
     page("Choose a password", failure, &body)
+}
+
+pub(crate) fn change_password(name: &str, failure: Option<&Failure>) -> Response {
+    let body = format!(
+        r#"<p>Your other sessions and your read-only tokens end.</p>
+<form class="form" method="post" action="{}">{}{}{}
+<button id="local" class="primary">Change the password</button></form>
+<p><a href="/">Cancel</a></p>"#,
+        api::CHANGE_PASSWORD,
+        name_field(name),
+        field(
+            "Present password",
+            r#"name="present" type="password" autocomplete="current-password""#
+        ),
+        new_password_fields(),
+    );
+    page("Change your password", failure, &body)
 }
 
 /// Returns a page with one sentence and a link to the dashboard.

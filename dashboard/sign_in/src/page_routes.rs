@@ -133,22 +133,50 @@ pub(crate) async fn set_password(
     form: Bytes,
 ) -> Response {
     let form = Fields::parse(&form);
-    let (code, password) = (form.get("code").trim(), form.get("password"));
-    let set = if password == form.get("repeated") {
-        service.set_password(code, password).await
-    } else {
-        Err(Failure::invalid("The two passwords differ."))
+    let code = form.get("code").trim();
+    let set = async { service.set_password(code, new_password(&form)?).await };
+    match set.await {
+        Ok(user) => enter_with_new_password(&service, &visit, user).await,
+        Err(failure) => show_failure(&visit, failure, |why| html::set_password(code, Some(why))),
+    }
+}
+
+pub(crate) async fn show_change_password() -> Response {
+    html::change_password("", None)
+}
+
+pub(crate) async fn change_password(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+    form: Bytes,
+) -> Response {
+    let form = Fields::parse(&form);
+    let (name, present) = (form.get("name"), form.get("present"));
+    let changed = async {
+        let new = new_password(&form)?;
+        service.change_password(name, present, new).await
     };
-    let user = match set {
-        Ok(user) => user,
-        Err(failure) => {
-            return show_failure(&visit, failure, |why| html::set_password(code, Some(why)));
-        }
-    };
+    match changed.await {
+        Ok(user) => enter_with_new_password(&service, &visit, user).await,
+        Err(failure) => show_failure(&visit, failure, |why| {
+            html::change_password(name, Some(why))
+        }),
+    }
+}
+
+fn new_password(form: &Fields) -> Result<&str, Failure> {
+    let password = Some(form.get("password")).filter(|first| *first == form.get("repeated"));
+    password.ok_or_else(|| Failure::invalid("The two passwords differ."))
+}
+
+async fn enter_with_new_password(
+    service: &SignInService,
+    visit: &Visit,
+    user: Identity,
+) -> Response {
     let purpose = Purpose::Browser { next: "/".into() };
-    // A user who has no role yet is told so on the sign-in page.
-    let done = fulfil(&service, &visit, purpose, user).await;
-    done.unwrap_or_else(|_| Redirect::to(api::SIGN_IN).into_response())
+    let done = fulfil(service, visit, purpose, user).await;
+    done.unwrap_or_else(|failure| html::notice("Your password is set", &failure.why))
 }
 
 /// Checks the form's password, or sends the browser to the provider.

@@ -38,8 +38,13 @@ pub fn router(service: Arc<SignInService>) -> Router {
             api::SET_PASSWORD,
             get(page_routes::show_set_password).post(page_routes::set_password),
         )
+        .route(
+            api::CHANGE_PASSWORD,
+            get(page_routes::show_change_password).post(page_routes::change_password),
+        )
         .route(html::SCRIPT_PATH, get(script))
         .route(api::SESSION, get(admin_routes::session))
+        .route(api::OTHER_ADMIN, get(admin_routes::check_other_admin))
         .route(
             api::USERS,
             get(admin_routes::list_users)

@@ -106,6 +106,17 @@ impl Identity {
         (!self.has_role(roles)).then(|| self.why_no_access())
     }
 
+    pub(crate) fn describe_roles(&self, roles: &RolesView) -> String {
+        let who = self.principal();
+        let grants = roles.bindings.access_of(&who).grants.into_iter();
+        let all = Vec::from_iter(grants.map(|one| format!("{} for {}", one.role, one.scope)));
+        if all.is_empty() {
+            format!("{who} has no role yet, and has no access until you give one.")
+        } else {
+            format!("{who} is {}.", all.join("; "))
+        }
+    }
+
     fn why_no_access(&self) -> String {
         let groups = match self.groups.len() {
             0 => "no groups".to_owned(),
@@ -388,11 +399,7 @@ impl SignInService {
         self.require_local_users()?;
         let now = self.now();
         let owner = self.accounts.read(|all| all.owner_of_link(code, now))?;
-        if password.chars().count() < PASSWORD_CHARS_MIN {
-            return Err(Failure::invalid(format!(
-                "The password needs at least {PASSWORD_CHARS_MIN} characters."
-            )));
-        }
+        let hash = self.hash_new_password(password).await?;
         let is_first = owner.name == FIRST_ADMIN && !self.accounts.read(|all| all.is_set_up);
         // The role comes first, so that the link still works if the coordinator is down.
         if is_first && self.read_roles().await?.needs_first_admin {
@@ -400,10 +407,6 @@ impl SignInService {
             let grant = Command::from(AccessChange::GrantFirstAdmin { name });
             submit(&self.coordinator, grant).await?;
         }
-        let (password, iterations) = (password.to_owned(), self.settings.password_iterations);
-        let hash = self
-            .run_hash(move || PasswordHash::new(&password, iterations))
-            .await?;
         self.accounts
             .change(|accounts| accounts.set_password(code, hash, now))?;
         if is_first {
@@ -412,6 +415,32 @@ impl SignInService {
         lock(&self.throttle).forget(&owner.name);
         tracing::info!(user = owner.name, "password set");
         Ok(owner)
+    }
+
+    /// Replaces the password of a local user who knows the present one, and returns the user.
+    pub(crate) async fn change_password(
+        &self,
+        name: &str,
+        present: &str,
+        new: &str,
+    ) -> Result<Identity, Failure> {
+        let user = self.check_password(name, present).await?;
+        let hash = self.hash_new_password(new).await?;
+        self.accounts
+            .change(|accounts| accounts.replace_password(&user.name, hash))?;
+        tracing::info!(user = user.name, "password changed");
+        Ok(user)
+    }
+
+    async fn hash_new_password(&self, password: &str) -> Result<PasswordHash, Failure> {
+        if password.chars().count() < PASSWORD_CHARS_MIN {
+            return Err(Failure::invalid(format!(
+                "The password needs at least {PASSWORD_CHARS_MIN} characters."
+            )));
+        }
+        let (password, iterations) = (password.to_owned(), self.settings.password_iterations);
+        self.run_hash(move || PasswordHash::new(&password, iterations))
+            .await
     }
 
     async fn run_hash<T: Send + 'static>(

@@ -8,7 +8,9 @@ use crate::failure::{Failure, Reply};
 use crate::view::View;
 use crate::wire::{Change, CommandRequest, CommandResult};
 use axum::Json;
-use axum::extract::Path;
+use axum::body::Body;
+use axum::extract::{Path, Request};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use picket_core::access::{
     AccessChange, AccessScope, Binding, Permission, Role, SecondAdmin, Subject, Target,
     is_same_person,
@@ -18,6 +20,7 @@ use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_dashboard_api::access as api;
 use picket_dashboard_api::approvals::AdminRequest;
+use picket_sign_in::api::{BODY_BYTES_MAX, OTHER_ADMIN};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -109,9 +112,21 @@ pub async fn deny_request(
     change_access(&caller, "deny-request", &act.request_id, change).await
 }
 
+/// A role may come before its namespace, so a name that matches nothing is no error.
+fn warn_of_unknown_names(view: &View, binding: &Binding) -> Vec<String> {
+    if !view.inventory.is_loaded {
+        return Vec::new();
+    }
+    let clauses = binding.scope.unmatched(view.inventory.workloads.keys());
+    let sentence = |clause| format!("For {}, {clause}.", binding.subject);
+    clauses.into_iter().map(sentence).collect()
+}
+
 pub async fn show(caller: Caller) -> Reply<api::AccessPage> {
     caller.require(Permission::Administer, &Target::mesh())?;
     let roles = caller.server.mesh.roles().await?;
+    let (view, all) = (caller.view(), roles.bindings.all.iter());
+    let warnings = Vec::from_iter(all.flat_map(|one| warn_of_unknown_names(&view, one)));
     let bindings = roles.bindings.all.into_iter().map(|binding| api::Binding {
         subject: binding.subject.to_string(),
         role: to_api_role(binding.role),
@@ -146,6 +161,7 @@ pub async fn show(caller: Caller) -> Reply<api::AccessPage> {
     } = roles.second_admin;
     Ok(Json(api::AccessPage {
         bindings: bindings.collect(),
+        warnings,
         second_admin: api::SecondAdmin {
             loosen_policy,
             grant_role,
@@ -177,13 +193,17 @@ fn to_binding(binding: api::Binding) -> Result<Binding, Failure> {
 
 pub async fn bind(caller: Caller, Json(act): Json<api::BindingRequest>) -> Reply<CommandResult> {
     let binding = to_binding(act.binding)?;
-    change_access(
-        &caller,
-        "bind",
-        &act.request_id,
-        AccessChange::GrantRole { binding },
-    )
-    .await
+    let warnings = warn_of_unknown_names(&caller.view(), &binding).join(" ");
+    let change = AccessChange::GrantRole { binding };
+    let Json(mut result) = change_access(&caller, "bind", &act.request_id, change).await?;
+    if !warnings.is_empty() {
+        let outcome = match result.message.as_str() {
+            "" => "The role is given.",
+            message => message,
+        };
+        result.message = format!("{outcome} {warnings}");
+    }
+    Ok(Json(result))
 }
 
 pub async fn unbind(caller: Caller, Json(act): Json<api::BindingRequest>) -> Reply<CommandResult> {
@@ -197,20 +217,50 @@ pub async fn unbind(caller: Caller, Json(act): Json<api::BindingRequest>) -> Rep
     .await
 }
 
+const fn to_second_admin(required: api::SecondAdmin) -> SecondAdmin {
+    SecondAdmin {
+        loosen_policy: required.loosen_policy,
+        grant_role: required.grant_role,
+        raise_phase: required.raise_phase,
+    }
+}
+
+/// Only the sign-in process knows who is in a group, and who can sign in.
+async fn check_other_admin(caller: &Caller, headers: HeaderMap) -> Result<(), Failure> {
+    let Some(sign_in) = &caller.server.sign_in else {
+        return Ok(());
+    };
+    let mut request = Request::new(Body::empty());
+    *request.uri_mut() = Uri::from_static(OTHER_ADMIN);
+    *request.headers_mut() = headers;
+    let (head, body) = sign_in.forward(request).await.into_parts();
+    if head.status.is_success() {
+        return Ok(());
+    }
+    let why = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
+    let why = why.unwrap_or_default();
+    Err(Failure::new(
+        head.status,
+        String::from_utf8_lossy(&why).trim(),
+    ))
+}
+
 pub async fn set_second_admin(
     caller: Caller,
+    headers: HeaderMap,
     Json(act): Json<api::SecondAdminRequest>,
 ) -> Reply<CommandResult> {
-    let api::SecondAdmin {
-        loosen_policy,
-        grant_role,
-        raise_phase,
-    } = act.required;
-    let required = SecondAdmin {
-        loosen_policy,
-        grant_role,
-        raise_phase,
-    };
+    caller.require(Permission::Administer, &Target::mesh())?;
+    let required = to_second_admin(act.required);
+    let in_force = caller.server.mesh.roles().await?.second_admin;
+    let seen = act.seen.map_or(in_force, to_second_admin);
+    if in_force != seen && in_force != required {
+        let message = "Another admin has changed these settings since you saw them. Look again.";
+        return Err(Failure::new(StatusCode::CONFLICT, message));
+    }
+    if required.is_relaxed_by(in_force) {
+        check_other_admin(&caller, headers).await?;
+    }
     change_access(
         &caller,
         "second-admin",

@@ -66,6 +66,7 @@ impl Accounts {
         let secret = Secret {
             secret: format!("{SERVICE_TOKEN_PREFIX}{}", secret::generate()),
             expires_at: now.plus_ms(new.lifetime_ms),
+            ..Secret::default()
         };
         let (token, owner) = (ExpiringHash::of(&secret), owner.clone());
         all.insert(

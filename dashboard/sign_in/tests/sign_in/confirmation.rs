@@ -157,6 +157,9 @@ async fn local_user_confirms_with_the_password() {
         "/approvals"
     );
     assert_eq!(read_entry(&mesh).await.approved_by.unwrap(), "user:kim");
+    let audit = mesh.client(&operator()).activity(0).await.unwrap();
+    let own = audit.iter().filter(|one| one.by == "user:kim");
+    assert_eq!(Vec::from_iter(own.map(|one| one.result.as_str())), ["done"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

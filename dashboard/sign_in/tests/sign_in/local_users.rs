@@ -1,5 +1,6 @@
 //! Tests the first admin, passwords and sessions.
 
+use crate::browser::{Browser, Page};
 use crate::mesh::{Mesh, PASSWORD, operator};
 use picket_core::access::{AccessChange, Binding, Role};
 use picket_core::ids::{AgentKind, Principal};
@@ -76,6 +77,56 @@ async fn sessions_end() {
         204
     );
     kim.get("/").await.assert(401, "has ended");
+}
+
+async fn manage(admin: &mut Browser, method: Method, user: Value) -> Page {
+    let path = format!("{}?name={}", api::USERS, user["name"].as_str().unwrap());
+    let request = admin.request(method, &path).header("x-picket", "1");
+    admin.send(request.json(&user)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_admin_cannot_lock_themselves_out_and_can_change_their_password() {
+    let mesh = Mesh::start().await;
+    let mut ada = mesh.add_user("ada", Role::Admin).await;
+    let own = json!({ "name": "ada", "reset": true });
+    let page = manage(&mut ada, Method::POST, own.clone()).await;
+    page.assert(409, api::CHANGE_PASSWORD);
+    let page = manage(&mut ada, Method::DELETE, own).await;
+    page.assert(409, "cannot remove yourself");
+
+    mesh.grant("group:admins", Role::Admin).await;
+    let lee = json!({ "name": "lee", "groups": ["admins"] });
+    let link = mesh.create(api::USERS, lee).await;
+    let page = ada.get(api::OTHER_ADMIN).await;
+    page.assert(409, "No other admin");
+    mesh.browser().set_password(&link, PASSWORD).await;
+    ada.get(api::OTHER_ADMIN).await.assert(204, "");
+
+    let (mut stolen, new) = (ada.clone(), "another-long-password");
+    let form = |present: &str| format!("name=ada&present={present}&password={new}&repeated={new}");
+    let page = stolen.submit(api::CHANGE_PASSWORD, &form("a-guess")).await;
+    page.assert(401, "wrong");
+    let page = ada.submit(api::CHANGE_PASSWORD, &form(PASSWORD)).await;
+    assert_eq!(page.text, "ada");
+    stolen.get("/").await.assert(401, "has ended");
+    stolen.sign_in("ada", PASSWORD).await.assert(401, "wrong");
+    assert_eq!(mesh.browser().sign_in("ada", new).await.text, "ada");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_user_with_a_removed_users_name_has_no_role_and_is_told_so() {
+    let mesh = Mesh::start().await;
+    let mut ada = mesh.add_user("ada", Role::Admin).await;
+    mesh.add_user("kim", Role::Operator).await;
+    let kim = json!({ "name": "kim" });
+    let page = manage(&mut ada, Method::DELETE, kim.clone()).await;
+    page.assert(204, "");
+    let page = manage(&mut ada, Method::POST, kim).await;
+    page.assert(200, "user:kim has no role yet");
+    let link: api::Secret = serde_json::from_str(&page.text).unwrap();
+    let page = mesh.browser().set_password(&link.secret, PASSWORD).await;
+    page.assert(200, "has no role in Picket");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

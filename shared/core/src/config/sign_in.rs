@@ -18,7 +18,7 @@ pub struct SignInSettings {
     /// The dashboard's address in a browser, such as `https://tools.example.com/picket`; empty for
     /// `http://` and `mesh.dashboard_listen`.
     pub dashboard_url: String,
-    /// How long a session lasts after signing in, 5m to 30d. Defaults to `8h`.
+    /// How long a session lasts after signing in, 1m to 30d. Defaults to `8h`.
     pub session_lifetime: Span,
     /// False to allow only the provider's users. Defaults to `true`.
     pub local_users: bool,
@@ -154,9 +154,9 @@ impl SignInSettings {
                 "may have only letters, digits and - _ . ~ in its path",
             ),
             (
-                (300_000..=30 * 86_400_000).contains(&self.session_lifetime.ms()),
+                (60_000..=30 * 86_400_000).contains(&self.session_lifetime.ms()),
                 "session_lifetime",
-                "must be between 5m and 30d",
+                "must be between 1m and 30d",
             ),
             (
                 self.local_users || self.has_provider(),

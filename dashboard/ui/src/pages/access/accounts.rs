@@ -1,13 +1,14 @@
 //! The local users and the service tokens, which the sign-in process keeps.
 
 use super::names;
+use crate::app::app;
 use crate::controls::{button, copy_button, options};
 use crate::dialog::{Field, Question};
 use crate::http::{Request, parse};
 use crate::remote::{Refresh, remote};
 use crate::table::table;
 use crate::time::{DAY_MS, day, time_of_day};
-use crate::widgets::{block, live, nothing, panel, paragraph, span};
+use crate::widgets::{self, block, live, nothing, panel, paragraph, span};
 use leptos::prelude::*;
 use picket_dashboard_api::routes::encode;
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 // The sign-in crate defines these paths and messages, but does not compile for a browser.
 const USERS: &str = "/auth/api/users";
 const TOKENS: &str = "/auth/api/tokens";
+const CHANGE_PASSWORD: &str = "/auth/change-password";
 
 #[derive(Deserialize)]
 struct User {
@@ -47,6 +49,8 @@ struct NewServiceToken {
 struct Secret {
     secret: String,
     expires_at: i64,
+    #[serde(default)]
+    roles: String,
 }
 
 /// Holds the answer with a new link or token.
@@ -72,7 +76,7 @@ pub fn panels() -> AnyView {
     ];
     let tokens = vec![
         remote(|| TOKENS.to_owned(), Refresh::Periodically, token_table),
-        secret(token, "Copy this token, and give service:NAME a role."),
+        secret(token, "Copy this token."),
         block(
             "answers",
             vec![button("", "Create a token…", move || {
@@ -99,6 +103,7 @@ fn secret(issued: Issued, advice: &'static str) -> AnyView {
                 paragraph("", &text),
                 paragraph("code", &issued.secret),
                 copy_button("Copy", &issued.secret),
+                paragraph("strong", &issued.roles),
             ],
         )
     })
@@ -124,7 +129,7 @@ fn user_table(users: &[User], link: Issued) -> AnyView {
                 groups: groups.clone(),
                 reset: true,
             };
-            let explanation = "The user chooses a new password with the link.";
+            let explanation = "The password and all sessions end. The link sets a new password.";
             let heading = format!("Reset the password of {name}?");
             let mut question = Question::new(&heading, "Reset", explanation, move |_| {
                 Request::post(USERS, &body)
@@ -136,8 +141,14 @@ fn user_table(users: &[User], link: Issued) -> AnyView {
             USERS,
             &user.name,
             "Remove",
-            "The user can no longer sign in.",
+            "The user can no longer sign in, and loses the roles of this name.",
         );
+        let is_own = app().me.with(|me| me.name == format!("user:{}", user.name));
+        let answers = if is_own {
+            vec![widgets::link("button", CHANGE_PASSWORD, "Change password")]
+        } else {
+            vec![reset, remove]
+        };
         vec![
             span("", &user.name),
             span("", &user.groups.join(", ")),
@@ -149,7 +160,7 @@ fn user_table(users: &[User], link: Issued) -> AnyView {
                     "not chosen yet"
                 },
             ),
-            block("answers", vec![reset, remove]),
+            block("answers", answers),
         ]
     });
     let empty = "There is no local user. Users of an identity provider are not listed here.";

@@ -9,7 +9,7 @@ use crate::http::{Request, request_id};
 use crate::remote::{Refresh, remote};
 use crate::table::table;
 use crate::time::timestamp;
-use crate::widgets::{block, link, live, nothing, panel, paragraph, span, title};
+use crate::widgets::{block, link, live, nothing, panel, paragraph, prose, span, title};
 use leptos::prelude::*;
 use picket_dashboard_api::access::{
     AccessPage, Binding, BindingRequest, SecondAdmin, SecondAdminRequest,
@@ -36,6 +36,9 @@ const ROLES: [(Role, &str, &str); 4] = [
         "admin: also promotes, loosens and gives roles",
     ),
 ];
+
+const TWO_MUST_REMAIN: &str = "Some changes need two admins. If only one remains, nobody can confirm \
+                               them without a certificate.";
 
 pub fn page() -> Vec<AnyView> {
     let is_admin = Memo::new(|_| app().me.with(|me| allows(&me.can, "access")));
@@ -67,12 +70,12 @@ fn for_admins() -> Vec<AnyView> {
 fn access(page: AccessPage) -> AnyView {
     let headers = ["Who", "Role", "Clusters", "Namespaces", "Agents", "Change"];
     let empty = "Nobody has a role. Without one, a user who signs in has no access.";
+    let needs_two = page.second_admin != SecondAdmin::default();
+    let rows = page.bindings.iter().map(|one| binding_row(one, needs_two));
+    let warnings = page.warnings.iter().map(|text| prose("mark asks", text));
     let bindings = vec![
-        table(
-            &headers,
-            page.bindings.iter().map(binding_row).collect(),
-            empty,
-        ),
+        table(&headers, rows.collect(), empty),
+        block("tight", warnings.collect()),
         block("answers", vec![button("", "Give a role…", ask_to_bind)]),
     ];
     let uses = page.certificates.iter().map(|used| {
@@ -128,7 +131,7 @@ fn names(text: &str) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
-fn binding_row(binding: &Binding) -> Vec<AnyView> {
+fn binding_row(binding: &Binding, needs_two: bool) -> Vec<AnyView> {
     let revoked = binding.clone();
     vec![
         span("", &binding.subject),
@@ -136,7 +139,7 @@ fn binding_row(binding: &Binding) -> Vec<AnyView> {
         span("", &scope(&binding.clusters)),
         span("", &scope(&binding.namespaces)),
         span("", &scope(&binding.agents)),
-        button("", "Revoke…", move || ask_to_unbind(&revoked)),
+        button("", "Revoke…", move || ask_to_unbind(&revoked, needs_two)),
     ]
 }
 
@@ -176,7 +179,7 @@ fn ask_to_bind() {
     question.ask();
 }
 
-fn ask_to_unbind(binding: &Binding) {
+fn ask_to_unbind(binding: &Binding, needs_two: bool) {
     let body = BindingRequest {
         request_id: request_id(),
         binding: binding.clone(),
@@ -192,6 +195,9 @@ fn ask_to_unbind(binding: &Binding) {
         ("Namespaces", scope(&binding.namespaces)),
         ("Agents", scope(&binding.agents)),
     ];
+    if needs_two && binding.role == Role::Admin {
+        TWO_MUST_REMAIN.clone_into(&mut question.warning);
+    }
     question.ask();
 }
 
@@ -232,6 +238,7 @@ fn second_admin(now: SecondAdmin) -> AnyView {
             let body = SecondAdminRequest {
                 request_id: request_id(),
                 required,
+                seen: Some(now),
             };
             let explanation = "Going back from two admins to one needs a second admin, too.";
             let mut question = Question::new(heading, "Change", explanation, move |_| {

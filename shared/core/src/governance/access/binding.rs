@@ -199,6 +199,24 @@ impl AccessScope {
             && target.agent.is_none_or(|agent| self.has_agent(agent))
     }
 
+    /// Returns a clause for each cluster and namespace in which it has none of these workloads.
+    #[must_use]
+    pub fn unmatched<'a>(&self, known: impl IntoIterator<Item = &'a ServiceId>) -> Vec<String> {
+        let (mut clusters, mut namespaces) = (self.clusters.clone(), self.namespaces.clone());
+        for service in known {
+            clusters.remove(&service.cluster);
+            if self.has_cluster(&service.cluster) {
+                namespaces.remove(&service.namespace);
+            }
+        }
+        let clusters = clusters.iter().map(|name| ("cluster", name.as_str()));
+        let namespaces = namespaces.iter().map(|name| ("namespace", name.as_str()));
+        let clause = |(noun, name): (&str, &str)| {
+            format!("the {noun} `{name}` matches no workload now: check the name")
+        };
+        clusters.chain(namespaces).map(clause).collect()
+    }
+
     /// Returns what lies in both scopes, if anything does.
     pub(crate) fn overlap(&self, other: &Self) -> Option<Self> {
         fn both<T: Clone + Ord>(one: &BTreeSet<T>, other: &BTreeSet<T>) -> Option<BTreeSet<T>> {
