@@ -5,7 +5,8 @@ use crate::commands::local_mesh::DEFAULT_USER;
 use crate::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, gitops,
     hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, playbook, policy,
-    reference, replay, request, role, route, savings, shadow, support_bundle, top, uninstall,
+    reference, replay, report, request, role, route, savings, shadow, support_bundle, top,
+    uninstall,
 };
 use crate::commands::{scan, up};
 use crate::process::lab::{self, LabCommand};
@@ -149,7 +150,7 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// List, inspect, acknowledge, mute and judge incidents.
+    /// List, inspect, acknowledge, mute, tune and judge incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
     /// Answer a question from measures, logs, changes, incidents and runbooks.
@@ -198,6 +199,8 @@ enum Command {
     /// Show what agents would have done in the Observe phase, in which they do not act.
     #[command(subcommand)]
     Shadow(shadow::ShadowCommand),
+    /// Print the pages, repairs, savings and risks of a period, in Markdown.
+    Report(report::ReportOptions),
     /// Verify and export the audit log.
     #[command(subcommand)]
     Audit(audit::AuditCommand),
@@ -212,7 +215,6 @@ enum Command {
     /// Print a completion script for a shell.
     ///
     /// For bash, add `source <(picket completion bash)` to ~/.bashrc.
-    #[command(alias = "completions")]
     Completion {
         /// Shell to complete commands in.
         shell: clap_complete::Shell,
@@ -293,6 +295,7 @@ impl Command {
             | Self::Audit(_)
             | Self::Db(_)
             | Self::Shadow(_)
+            | Self::Report(_)
             | Self::Replay(_)
             | Self::Kb(_) => true,
             Self::Agent { command, .. } => command.is_some(),
@@ -411,6 +414,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Member(options) => member::run(&wiring()?, &options).await?,
         Command::Db(command) => db::run(&wiring()?, &command).await?,
         Command::Shadow(command) => shadow::run(&wiring()?, &command).await?,
+        Command::Report(options) => report::run(&wiring()?, options).await?,
         Command::Audit(command) => audit::run(&wiring()?, &command).await?,
         Command::Kb(command) => kb::run(wiring, &command).await?,
         Command::Replay(replay) => replay::run(&replay, options).await?,

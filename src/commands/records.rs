@@ -14,8 +14,8 @@ use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_nats::JetStreamBus;
 use picket_store::{
-    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreClient as _,
-    investigation_of, read_all_pages,
+    Decision, FindingQuery, PageQuery, RecordPage, Report, ReportQuery, ShadowedAction,
+    StoreClient as _, investigation_of, read_all_pages,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -58,6 +58,10 @@ pub enum RecordQuery {
     Decisions {
         query: Box<PageQuery>,
     },
+    /// The dashboard replaces the query's access here too.
+    Report {
+        query: Box<ReportQuery>,
+    },
 }
 
 /// The answer to a [`RecordQuery`]. What was not asked for is empty.
@@ -70,6 +74,7 @@ pub struct Records {
     pub coverage: Vec<CheckCoverage>,
     pub blind_spots: Vec<BlindSpot>,
     pub decisions: Option<RecordPage<Decision>>,
+    pub report: Option<Report>,
     pub shadowed: Vec<ShadowedAction>,
     /// With `shadowed`: the store's time, and when it was created.
     pub now: Timestamp,
@@ -164,6 +169,7 @@ pub(crate) async fn read_from_mesh(
         RecordQuery::Decisions { query } => {
             all.decisions = Some(store.decision_page(*query).await?)
         }
+        RecordQuery::Report { query } => all.report = Some(store.report(query).await?),
         RecordQuery::BlindSpots => {
             all.blind_spots = crate::process::parts::read_blind_spots(bus).await?;
             all.blind_spots.retain(|spot| !spot.is_notice);

@@ -15,11 +15,10 @@ mod vectors;
 pub use crate::setup::search_models::{load_retriever_with_fallback, load_shared_retriever};
 
 use super::notifier::pager::Pager;
-use super::notifier::{cap_pages, pages};
+use super::notifier::{cap_pages, deliveries, pages};
 use super::rest::Rest;
 use crate::process::bus_marker::BusMarker;
 use crate::process::counted::InstrumentedPort;
-use crate::process::election::Candidate;
 use crate::process::fail_fast::FailFast;
 use crate::process::parts;
 use crate::setup::search_models;
@@ -42,7 +41,6 @@ use picket_core::parts::Part;
 use picket_core::playbook::Playbooks;
 use picket_core::policy::{Policy, PolicyView};
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, HealthReporter as _, PortResult};
-use picket_core::scope::FencingToken;
 use picket_core::topics;
 use picket_nats::JetStreamBus;
 use picket_rules::AgentSideRuleCheck;
@@ -187,7 +185,6 @@ async fn run_together(
     };
     let mut agents = picket_assembly::agents(&wiring.config, process, members);
     let page_sender = agents.page_sender();
-    let mut candidate = Candidate::new(client.clone(), &role);
     let reporter = Arc::new(ReporterOnDuty {
         reporter: reporters,
         lease: lease.clone(),
@@ -226,7 +223,7 @@ async fn run_together(
                 fleet_changed.notify_one();
             }
             if replay {
-                lease.work_alone(Some(FencingToken(1)));
+                lease.work_alone();
             }
             (fleet, read_at) = (all, Some(Instant::now()));
             PortResult::Ok(true)
@@ -309,6 +306,7 @@ async fn run_together(
     };
     let rest = Rest::until_news_or_message(client.clone(), bus.clone(), WAKING_TOPICS, true);
     let pager = Pager::new(&wiring.config.mesh.page_url);
+    let record_delivery = deliveries::of_page_url(wiring, bus.clone());
     // In the task of the steps, its work on a storm would delay each of their requests.
     let paging = (!replay).then(|| {
         let reporter = reporter.clone();
@@ -316,6 +314,7 @@ async fn run_together(
             page_sender,
             lease.guard(bus.clone()),
             lease.guard(InstrumentedPort(pager.clone())),
+            record_delivery.clone(),
             client.clone(),
             move |spots| reporter.set_blind_spots("pager", spots),
         ))
@@ -323,19 +322,18 @@ async fn run_together(
     let beating =
         heartbeat::keep_calling(&wiring.config, live_kinds, (&bus, &coordinator), &*reporter);
     crate::process::metrics_endpoint::set_ready(true);
-    let (voter, speed) = ((&coordinator, &mut candidate), wiring.clock.speed());
+    let speed = wiring.clock.speed();
     tokio::select! {
         () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, step) => {}
-        () = duty::renew(&lease, voter, &fleet_changed, speed), if !replay => {}
+        () = duty::renew(&lease, &coordinator, &fleet_changed, speed), if !replay => {}
         () = duty::meet_peers(&lease, &bus, first, speed), if !replay => {}
-        () = cap_pages::forward(client.clone(), pager), if !replay => {}
+        () = cap_pages::forward(client.clone(), pager, record_delivery), if !replay => {}
         () = Box::pin(beating) => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
     paging.inspect(tokio::task::JoinHandle::abort);
     investigating.abort();
-    let resigned = futures::future::join(lease.resign(&client), candidate.resign());
-    _ = tokio::time::timeout(RESIGN_TIMEOUT, resigned).await;
+    _ = tokio::time::timeout(RESIGN_TIMEOUT, lease.resign(&client)).await;
     Ok(())
 }
 

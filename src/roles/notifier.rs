@@ -2,7 +2,8 @@
 //! holds no user's key.
 
 pub mod cap_pages;
-pub(crate) mod chat;
+mod chat;
+pub mod deliveries;
 mod duty;
 mod handover;
 pub mod pager;
@@ -16,7 +17,6 @@ use futures::FutureExt as _;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
-use picket_core::config::SeparableRole;
 use picket_core::ids::Principal;
 use tokio::sync::watch;
 
@@ -25,12 +25,6 @@ use tokio::sync::watch;
 /// # Errors
 /// Returns an error if it cannot start, or if a channel fails permanently.
 pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
-    // The dashboard takes no part in the election, so it would send every message too.
-    anyhow::ensure!(
-        wiring.config.runs_separately(SeparableRole::Notifier),
-        "with this configuration the dashboard runs chat: add `notifier` to mesh.separate_roles, \
-         and restart the dashboard"
-    );
     let settings = side_files::read_chat_settings(&wiring.config)?;
     if settings.is_off() {
         tracing::info!("orchestration.chatops has no channel, so there is nothing to send");
@@ -61,7 +55,7 @@ async fn send_while_on_duty(
     client: &CoordinatorClient,
     mut on_duty: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let bus = wiring.start_bus().await?;
+    let bus = wiring.signing_as(&Principal::Notifier, wiring.start_bus().await?);
     let health = parts::watch_health_reports(wiring, bus.clone(), client.clone());
     let folder = chat::folder(wiring)?;
     let shutdown = super::shutdown_signal().boxed().shared();
@@ -77,8 +71,7 @@ async fn send_while_on_duty(
         let service = chat::open(wiring, settings, vouching_clients(settings, client)).await?;
         let logs = service.sent_logs();
         handover::load_unwritten(&unwritten, &logs);
-        let own = Principal::Notifier;
-        let service = chat::connect_to_bus(wiring, &own, service, health.clone(), bus.clone())?;
+        let service = chat::connect_to_bus(wiring, service, health.clone(), bus.clone())?;
         let (shutdown, on_duty) = (shutdown.clone(), &mut on_duty);
         let end_of_turn = async move {
             tokio::select! {
@@ -104,7 +97,7 @@ fn vouching_clients(
     client: &CoordinatorClient,
 ) -> ClientsByPerson<CoordinatorClient> {
     let people = settings.slack.people_directory().approvers();
-    ClientsByPerson::vouched_for(people.iter().map(|person| {
+    ClientsByPerson::new(people.iter().map(|person| {
         let name = person.to_string();
         (name.clone(), client.on_behalf_of(OnBehalfOf::Chat(name)))
     }))

@@ -12,7 +12,7 @@ use crate::process::counted::InstrumentedPort;
 use crate::process::fail_fast::FailFast;
 use crate::process::parts;
 use crate::roles::hub::link::ClusterBus;
-use crate::roles::notifier::pages;
+use crate::roles::notifier::{deliveries, pages};
 use crate::setup::prometheus::PrometheusConnection;
 use crate::setup::wiring::Wiring;
 use observer_reader::ObserverReader;
@@ -108,6 +108,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
             PageUrlSender::new(cluster.into(), Author::Observer),
             bus.clone(),
             pager,
+            deliveries::of_page_url(wiring, bus.clone()),
             client.clone(),
             move |spots| reporter.set_blind_spots("pager", spots),
         ))

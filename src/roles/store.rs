@@ -40,6 +40,7 @@ const STORED_TOPICS: &[&str] = &[
     topics::EVIDENCE.prefix,
     topics::FINDING.prefix,
     topics::INVESTIGATION.prefix,
+    topics::DELIVERY.prefix,
 ];
 /// Real time between two attempts to aggregate stored metrics into longer intervals.
 const ROLL_UP_INTERVAL_MS: u64 = 10_000;
@@ -136,16 +137,21 @@ pub async fn run(
         );
     }
     let (bindings, known_bindings) = watch::channel(Bindings::default());
-    let writers = Arc::new(Writers::new(identity, known_bindings, wiring.clock_fn()));
+    let writers = Arc::new(Writers::new(identity, known_bindings));
     let (of_topics, of_runbooks) = (writers.clone(), writers.clone());
-    let checked_bus = bus
-        .clone()
-        .with_writer_check(Arc::new(move |topic, value, signature| {
-            let checked = of_topics.check_topic(topic, value, signature);
-            checked
-                .inspect_err(|why| tracing::warn!(topic, why, "a value on the bus is not stored"))
-                .is_ok()
-        }));
+    let checked_bus =
+        bus.clone()
+            .with_writer_check(Arc::new(move |topic, value, signature, stored_at| {
+                if signature.is_empty() && of_topics.predates_signatures(stored_at) {
+                    return true;
+                }
+                let checked = of_topics.check_topic(topic, value, signature);
+                checked
+                    .inspect_err(|why| {
+                        tracing::warn!(topic, why, "a value on the bus is not stored")
+                    })
+                    .is_ok()
+            }));
     let signer_of = move |statement: &[u8], signature: &str| -> Result<Principal, String> {
         let (signer, access) = of_runbooks.signer_of(statement, signature)?;
         if matches!(signer, Principal::Human(_))

@@ -53,6 +53,13 @@ async fn pages_survive_failover_and_loss_of_quorum() {
     start_notifier(&mut run, "first", "is elected").await;
     start_notifier(&mut run, "second", "standing by").await;
     page(&run, "basket").await;
+    run.wait_until("the report counts the page", async || {
+        let arguments = ["report", "--namespace", "shop", "--csv"];
+        let csv = String::from_utf8(run.command(HUB, &arguments).output().ok()?.stdout).ok()?;
+        let counted = format!("workloads,{CLUSTER}/shop/basket,pages,1,");
+        (csv.contains(&counted) && csv.contains("receivers,default/slack,pages,")).then_some(())
+    })
+    .await;
 
     run.sigkill(FOLDER, "first");
     page(&run, "catalogue").await;

@@ -27,7 +27,7 @@ use crate::dashboard_link::DashboardLinks;
 use crate::http::RetryingHttpClient;
 use crate::retry::RetryLimits;
 use crate::routing::channel::ChannelOpener;
-pub use crate::routing::channel::ServiceClocks;
+pub use crate::routing::channel::{RecordDelivery, ServiceClocks};
 use crate::routing::routes::Routes;
 use crate::routing::settings::{DEFAULT_RECEIVER, SlackDestination};
 use crate::routing::surroundings::Surroundings;
@@ -50,7 +50,7 @@ use picket_core::time::Clock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -87,6 +87,7 @@ pub struct ChatOps<A> {
     answers: AlertReplyClients,
     routes: Routes,
     surroundings: watch::Sender<Surroundings>,
+    record_delivery: Arc<OnceLock<RecordDelivery>>,
 }
 
 /// The clients and stored state for sending diagnoses in reply to alerts.
@@ -198,6 +199,7 @@ impl<A: Approver> ChatOps<A> {
             )?,
             routes: opener.routes.clone(),
             surroundings: opener.surroundings.clone(),
+            record_delivery: opener.record_delivery.clone(),
         };
         let receivers = settings.all_receivers();
         for receiver in &receivers {
@@ -270,6 +272,12 @@ impl<A: Approver> ChatOps<A> {
     #[must_use]
     pub fn with_workload_problems(self, problems: ProblemsView) -> Self {
         Self { problems, ..self }
+    }
+
+    #[must_use]
+    pub fn with_delivery_records(self, record: RecordDelivery) -> Self {
+        _ = self.record_delivery.set(record);
+        self
     }
 
     /// Starts the tasks that reply to alerts with diagnoses, as configured. Needs a Tokio runtime.

@@ -3,8 +3,8 @@
 use crate::{
     AuditEvent, Baselines, ConclusionCounts, ConfirmedPostMortem, Decision, FindingQuery,
     IncidentOccurrence, IncidentParts, ListedIncident, MetricSummary, MetricSummaryQuery,
-    PageQuery, PrunedCounts, RecordPage, RecurrenceSummary, RedactedAuditRecord,
-    RunbookConfirmation, RunbookMetadata, ShadowedAction, StoreRequest, StoreResponse,
+    PageQuery, PrunedCounts, RecordPage, RecurrenceSummary, RedactedAuditRecord, Report,
+    ReportQuery, RunbookConfirmation, RunbookMetadata, ShadowedAction, StoreRequest, StoreResponse,
     StoreServiceStatus, TrackRecordPoint,
 };
 use picket_core::access::Access;
@@ -100,6 +100,7 @@ pub trait StoreClient: Sync {
             AuditPage => AuditPage { page } => page;
         track_record(agent: AgentKind, since: Timestamp) -> Vec<TrackRecordPoint>:
             TrackRecord => TrackRecord { points } => points;
+        report(query: Box<ReportQuery>) -> Report: Report => Report { report } => *report;
     }
 }
 

@@ -16,6 +16,7 @@ use picket_core::investigation::PublishedInvestigation;
 use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::limits::Violation;
 use picket_core::outcome::{Adjudication, Outcome};
+use picket_core::pages::PageDelivery;
 use picket_core::playbook::PlaybookRef;
 use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{PortError, PortResult};
@@ -134,6 +135,8 @@ pub struct RecordBatch {
     pub(crate) pod_evidence: Vec<PodEvidence>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) investigations: Vec<PublishedInvestigation>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) deliveries: Vec<PageDelivery>,
 }
 
 impl RecordBatch {
@@ -181,6 +184,16 @@ impl RecordBatch {
         let fits = |one: &PublishedInvestigation| one.incident.0.len() <= KEY_BYTES_MAX;
         Self {
             investigations: convert_and_count_failures(all, |one| redacted(one).filter(fits)),
+            ..Self::default()
+        }
+    }
+
+    /// Creates a batch from the deliveries of pages, which hold only names.
+    #[must_use]
+    pub fn from_deliveries(all: &[PageDelivery]) -> Self {
+        let fits = |delivery: &&PageDelivery| delivery.sender.len() <= KEY_BYTES_MAX;
+        Self {
+            deliveries: all.iter().filter(fits).cloned().collect(),
             ..Self::default()
         }
     }
@@ -237,6 +250,8 @@ impl RecordBatch {
             .retain(|one| now.since_ms(one.at) < retention.incidents_ms);
         self.investigations
             .retain(|one| now.since_ms(one.investigation.started_at) < retention.incidents_ms);
+        self.deliveries
+            .retain(|delivery| now.since_ms(delivery.at) < retention.incidents_ms);
         self.grades
             .retain(|grade| now.since_ms(grade.at) < retention.decisions_ms);
         self.activity
@@ -255,6 +270,7 @@ impl RecordBatch {
             && self.track_records.is_empty()
             && self.pod_evidence.is_empty()
             && self.investigations.is_empty()
+            && self.deliveries.is_empty()
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::backend::SqlBackend;
 use crate::sql::{Cell, Statement, damaged_store_error, json_cell, parse_records, text_cell};
-use picket_core::action::RemediationKind;
+use picket_core::action::{Digest, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
 use picket_core::ports::{PortError, PortResult};
@@ -66,6 +66,10 @@ pub struct RunbookMetadata {
     /// The model that made the vectors of the passages. Empty for the default model.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub embedding_model: String,
+    /// Identifies the content, so that it is not embedded again. `None` if it was added without a
+    /// model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub embedded: Option<Digest>,
 }
 
 /// Returns the remedies of all passages by cause. Causes without a remedy are left out, because

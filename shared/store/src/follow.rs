@@ -45,6 +45,7 @@ pub struct LedgerAndBusReader {
     findings: u64,
     pod_evidence: u64,
     investigations: u64,
+    deliveries: u64,
     /// The pages of findings that wait to be stored, by topic.
     unstored_pages: BTreeMap<String, TopicValue>,
     /// The stored revision of each page, because redacting all again at each rescan takes long.
@@ -123,8 +124,10 @@ impl LedgerAndBusReader {
         // while the database is down.
         let caught_up = owner.flush_journal().await;
         let followed = self.follow_ledger(ledger, owner).await;
-        self.follow_bus(bus, owner).await?;
-        followed.and(caught_up)
+        let result = self.follow_bus(bus, owner).await;
+        let result = result.and(followed).and(caught_up);
+        owner.set_caught_up(result.is_ok() && !self.has_backlog());
+        result
     }
 
     async fn follow_ledger<S: Store>(
@@ -163,6 +166,7 @@ impl LedgerAndBusReader {
             (self.steps, self.incidents, self.grades, self.findings) = (0, 0, 0, 0);
             self.pod_evidence = 0;
             self.investigations = 0;
+            self.deliveries = 0;
         }
 
         follow_topics(
@@ -194,6 +198,14 @@ impl LedgerAndBusReader {
             topics::INVESTIGATION,
             &mut self.investigations,
             RecordBatch::from_investigations,
+            owner,
+        )
+        .await?;
+        follow_topics(
+            bus,
+            topics::DELIVERY,
+            &mut self.deliveries,
+            RecordBatch::from_deliveries,
             owner,
         )
         .await?;

@@ -13,7 +13,7 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 9] = [
+const MIGRATIONS: [Migration; 10] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
@@ -23,6 +23,7 @@ const MIGRATIONS: [Migration; 9] = [
     ADD_POST_MORTEMS,
     REQUIRE_SIGNED_WRITES,
     ADD_INVESTIGATIONS,
+    ADD_REPORT_TABLES,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -211,6 +212,20 @@ const ADD_INVESTIGATIONS: Migration = Migration {
         );",
     down: "DROP TABLE investigations; DROP TABLE conclusion_marks;",
 };
+
+const ADD_REPORT_TABLES: Migration = Migration {
+    name: "deliveries of pages, and summaries of incidents",
+    up: "
+        CREATE TABLE deliveries (
+            at BIGINT NOT NULL, sender TEXT NOT NULL, body TEXT NOT NULL, PRIMARY KEY (at, sender)
+        );
+        CREATE TABLE incident_summaries (
+            opened_at BIGINT NOT NULL, id TEXT NOT NULL, updated_at BIGINT NOT NULL,
+            body TEXT NOT NULL, PRIMARY KEY (opened_at, id)
+        );",
+    down: "DROP TABLE deliveries; DROP TABLE incident_summaries;",
+};
+pub const SELECT_START_OF_DELIVERIES: &str = "SELECT at FROM versions WHERE version = 10";
 
 /// The schema version that this program requires.
 pub const NEWEST_SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;

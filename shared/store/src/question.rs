@@ -9,7 +9,7 @@ use crate::{
     AuditEvent, Baselines, ConclusionCounts, ConclusionMark, ConfirmedPostMortem, Decision,
     FindingQuery, IncidentOccurrence, IncidentParts, ListedIncident, MetricSummary,
     MetricSummaryQuery, PageQuery, PrunedCounts, RecordPage, RecurrenceSummary,
-    RedactedAuditRecord, TrackRecordPoint,
+    RedactedAuditRecord, Report, ReportQuery, TrackRecordPoint,
 };
 use picket_core::access::Access;
 use picket_core::action::Digest;
@@ -169,6 +169,10 @@ pub enum StoreRequest {
         agent: AgentKind,
         since: Timestamp,
     },
+    /// Counts the pages, incidents, repairs and findings of a period that a caller sees.
+    Report {
+        query: Box<ReportQuery>,
+    },
 }
 
 /// A response from the process that owns the database. `next` is the value of `after` for the next
@@ -251,6 +255,9 @@ pub enum StoreResponse {
     },
     TrackRecord {
         points: Vec<TrackRecordPoint>,
+    },
+    Report {
+        report: Box<Report>,
     },
     Failed {
         why: String,

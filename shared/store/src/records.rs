@@ -5,6 +5,7 @@ use crate::decision::{Decision, RecordBatch};
 use crate::findings::finding_row;
 use crate::measures;
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision};
+use crate::report::{delivery_row, summary_row};
 use crate::sql::{
     Cell, Statement, json_cell, parameter_list, parse_records, text_cell, variant_name,
 };
@@ -56,6 +57,7 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         track_records,
         pod_evidence,
         investigations,
+        deliveries,
     } = batch;
     let mut rows: Vec<TableRows> = vec![
         (
@@ -69,6 +71,14 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         (
             &tables::INCIDENTS,
             incidents.iter().map(incident_row).collect(),
+        ),
+        (
+            &tables::INCIDENT_SUMMARIES,
+            incidents.iter().map(summary_row).collect(),
+        ),
+        (
+            &tables::DELIVERIES,
+            deliveries.iter().map(delivery_row).collect(),
         ),
         (&tables::GRADES, grades.iter().map(grade_row).collect()),
         (

@@ -133,9 +133,14 @@ pub const INVESTIGATIONS: Table = Table::new(
 pub const CONCLUSION_MARKS: Table =
     Table::new("conclusion_marks", 2, "incident, started_at, correct, body")
         .replaced_if("excluded.body <> known.body");
+pub const DELIVERIES: Table = Table::new("deliveries", 2, "at, sender, body");
+/// What the report needs of each incident, whose whole records would take seconds to read.
+pub const INCIDENT_SUMMARIES: Table =
+    Table::new("incident_summaries", 2, "opened_at, id, updated_at, body")
+        .replaced_if("excluded.updated_at >= known.updated_at AND excluded.body <> known.body");
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 23] = [
+pub const TABLES: [Table; 25] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -161,4 +166,6 @@ pub const TABLES: [Table; 23] = [
     POST_MORTEMS,
     INVESTIGATIONS,
     CONCLUSION_MARKS,
+    DELIVERIES,
+    INCIDENT_SUMMARIES,
 ];

@@ -214,6 +214,9 @@ async fn read_records(
         }
         query.access = access.clone();
     }
+    if let RecordQuery::Report { query } = &mut query {
+        query.access = access.clone();
+    }
     let words = match &query {
         RecordQuery::StoredIncidents { search, .. } => search.clone(),
         _ => String::new(),

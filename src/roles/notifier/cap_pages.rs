@@ -1,12 +1,13 @@
 //! Pages when the agents lose their autonomy: by the cap of a cluster, or by a STOP. The pages come
 //! from the coordinator's status and not from the bus, where a cluster could end them.
 
+use super::deliveries::RecordDelivery;
 use picket_chatops::bridge::problems::{ProblemsView, cap_page};
 use picket_chatops::bridge::stop::{announcement, last_ended_epoch};
 use picket_core::coordination::StopView;
 use picket_core::fleet::Fleet;
-use picket_core::ids::ClusterName;
-use picket_core::pages::Need;
+use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::pages::{Need, SentPage};
 use picket_core::ports::{Coordinator, Notifier, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -50,14 +51,14 @@ pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) ->
 
 /// Sends each page to the pager until the future is dropped. Receivers treat the pages of several
 /// processes as one, because they have the same key.
-pub async fn forward(coordinator: impl Coordinator, pager: impl Notifier) {
+pub async fn forward(coordinator: impl Coordinator, pager: impl Notifier, record: RecordDelivery) {
     let (mut sent, mut stop_epoch) = (BTreeMap::new(), None);
     loop {
         if let Ok(status) = coordinator.status().await {
-            if let Err(error) = send_unsent(&status.fleet, &mut sent, &pager).await {
+            if let Err(error) = send_unsent(&status.fleet, &mut sent, &pager, &record).await {
                 tracing::warn!(%error, "failed to page about a capped cluster; retrying");
             }
-            if let Err(error) = send_stop(&status.stop, &mut stop_epoch, &pager).await {
+            if let Err(error) = send_stop(&status.stop, &mut stop_epoch, &pager, &record).await {
                 tracing::warn!(%error, "failed to page about the STOP; retrying");
             }
         }
@@ -71,6 +72,7 @@ async fn send_stop(
     stop: &StopView,
     sent: &mut Option<u64>,
     pager: &impl Notifier,
+    record: &RecordDelivery,
 ) -> PortResult<()> {
     let sent = sent.get_or_insert(last_ended_epoch(stop));
     if *sent != stop.epoch {
@@ -83,6 +85,7 @@ async fn send_stop(
         let key = format!("{}|mesh", notice.id);
         let text = format!("{}. {state}", notice.title);
         pager.notify(&key, &text).await?;
+        record(SentPage::at_page_url(key, ServiceId::default()));
         *sent = stop.epoch;
     }
     Ok(())
@@ -93,6 +96,7 @@ async fn send_unsent(
     fleet: &Fleet,
     sent: &mut BTreeMap<ClusterName, Timestamp>,
     pager: &impl Notifier,
+    record: &RecordDelivery,
 ) -> PortResult<()> {
     for (cluster, cap) in &fleet.caps {
         if !cap.paging || sent.get(cluster) == Some(&cap.since) {
@@ -101,6 +105,7 @@ async fn send_unsent(
         let page = cap_page(cluster, Some(cap), cap.since);
         let key = format!("cap-{}|{cluster}", cap.since.0);
         pager.notify(&key, &page.text()).await?;
+        record(SentPage::at_page_url(key, page.workload));
         sent.insert(cluster.clone(), cap.since);
     }
     Ok(())
@@ -126,6 +131,7 @@ mod tests {
     #[tokio::test]
     async fn each_new_stop_pages_once_even_if_it_ends_between_two_reads() {
         let (pager, mut sent) = (RecordingPager::default(), None);
+        let record: RecordDelivery = Arc::new(|sent| assert_eq!(sent.place, ServiceId::default()));
         for (set, epoch, count) in [(false, 3, 0), (true, 4, 1), (false, 4, 1), (false, 5, 2)] {
             let stop = StopView {
                 set,
@@ -133,7 +139,7 @@ mod tests {
                 ..StopView::default()
             };
             for _ in 0..2 {
-                send_stop(&stop, &mut sent, &pager).await.unwrap();
+                send_stop(&stop, &mut sent, &pager, &record).await.unwrap();
             }
             assert_eq!(pager.0.lock().unwrap().len(), count, "{set} {epoch}");
         }
@@ -152,8 +158,11 @@ mod tests {
             ..Fleet::default()
         };
         let (pager, mut sent) = (RecordingPager::default(), BTreeMap::new());
+        let record: RecordDelivery = Arc::new(|sent| assert_eq!(sent.place.to_string(), "west//"));
         for _ in 0..2 {
-            send_unsent(&fleet, &mut sent, &pager).await.unwrap();
+            send_unsent(&fleet, &mut sent, &pager, &record)
+                .await
+                .unwrap();
         }
         let texts = pager.0.lock().unwrap();
         assert_eq!(texts.len(), 1);

@@ -1,7 +1,7 @@
-//! Chat and paging, as the notifier and the dashboard start them.
+//! Chat and paging, as the notifier starts them.
 
 use crate::process::parts;
-use crate::roles::notifier::{cap_pages, pages};
+use crate::roles::notifier::{cap_pages, deliveries, pages};
 use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::NotifierIntervals;
@@ -60,14 +60,14 @@ pub async fn open(
 /// alerts, and publishes its own state.
 ///
 /// # Errors
-/// Returns an error if the certificate of `process` cannot be read.
+/// Returns an error if the notifier's certificate cannot be read.
 pub fn connect_to_bus(
     wiring: &Wiring,
-    process: &Principal,
     chat: ChatService,
     parts: ComponentHealthProvider,
     bus: JetStreamBus,
 ) -> anyhow::Result<ChatService> {
+    let process = &Principal::Notifier;
     let reporter = parts::health_reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = TlsIdentity::read(wiring.pki_dir(), process)?;
     let answering = AlertReplyContext {
@@ -87,6 +87,7 @@ pub fn connect_to_bus(
         bus.clone(),
         chat.surroundings(),
     ));
+    let record_delivery = deliveries::start(wiring.clock_fn(), bus.clone());
     let pages = pages::watch_pages(
         bus,
         wiring.coordinator_client(process)?,
@@ -96,6 +97,7 @@ pub fn connect_to_bus(
     let chat = chat
         .with_component_health(parts, FAILURE_GRACE_PERIOD)
         .with_workload_problems(problems)
+        .with_delivery_records(record_delivery)
         .with_silence_permission(silence_permission(wiring.coordinator_client(process)?))
         .with_reporter(Arc::new(reporter));
     Ok(chat.with_alert_replies(answering))
@@ -106,11 +108,7 @@ fn silence_permission(reader: CoordinatorClient) -> SilencePermission {
     Box::new(move |by: &str, service: &ServiceId| -> PermissionCheck {
         let (reader, by, service) = (reader.clone(), by.to_owned(), service.clone());
         Box::pin(async move {
-            let bindings = match reader.roles().await {
-                // A coordinator of an earlier release has no bindings.
-                Err(PortError::NotFound { .. }) => Bindings::default(),
-                roles => roles?.bindings,
-            };
+            let bindings = reader.roles().await?.bindings;
             let allowed = check_may_silence(&bindings, &by, &service);
             let mut note = picket_core::access::UserNote::new(
                 &by,

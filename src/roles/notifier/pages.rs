@@ -1,5 +1,6 @@
 //! Takes pages from the bus to the channels: those of the observer, and those of the agents.
 
+use super::deliveries::RecordDelivery;
 use crate::process::fail_fast::FailFast;
 use picket_chatops::bridge::problems::ProblemsView;
 use picket_chatops::routing::surroundings::Surroundings;
@@ -30,6 +31,7 @@ pub async fn forward_pages(
     mut sender: PageUrlSender,
     bus: impl Bus,
     pager: impl Notifier,
+    record_delivery: RecordDelivery,
     coordinator: impl Coordinator + Clone + 'static,
     report: impl Fn(Vec<BlindSpot>),
 ) {
@@ -48,6 +50,9 @@ pub async fn forward_pages(
             sender.send_next(&bus, &pager, mutes.current()).await
         };
         let sent: PortResult<bool> = sent.await;
+        if let Some(page) = sender.take_sent() {
+            record_delivery(page);
+        }
         if sent.is_err() != std::mem::replace(&mut is_failing, sent.is_err()) {
             report(Vec::from_iter(sent.as_ref().err().map(|error| {
                 tracing::warn!(%error, "failed to send a page; retrying");

@@ -4,17 +4,12 @@
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::access::{Access, Bindings, Permission, Role, Target};
 use picket_core::ids::Principal;
-use picket_core::time::{Clock, Timestamp};
+use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_nats::WriteSigner;
-use picket_store::{QUERY_SUBJECT, StoreRequest, format_utc};
-use std::sync::atomic::{AtomicI64, Ordering};
+use picket_store::{QUERY_SUBJECT, StoreRequest};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
-
-/// Earlier builds do not sign. An upgraded store takes their writes for as long as the bus keeps a
-/// value, so that none is lost and the team has time to upgrade the other writers.
-const UNSIGNED_WRITES_MS: i64 = 7 * 86_400_000;
 
 /// `name` is a topic, or the subject of the store's requests.
 fn bytes_to_sign(name: &str, value: &[u8]) -> Vec<u8> {
@@ -39,21 +34,22 @@ pub fn signer(identity: TlsIdentity) -> WriteSigner {
 pub struct Writers {
     identity: TlsIdentity,
     bindings: watch::Receiver<Bindings>,
-    clock: Clock,
     /// When the store was upgraded to signed writes, if it was. Unset until the database answers.
     pub upgraded_at: OnceLock<Option<Timestamp>>,
-    warned_in_minute: AtomicI64,
 }
 
 impl Writers {
-    pub fn new(identity: TlsIdentity, bindings: watch::Receiver<Bindings>, clock: Clock) -> Self {
+    pub fn new(identity: TlsIdentity, bindings: watch::Receiver<Bindings>) -> Self {
         Self {
             identity,
             bindings,
-            clock,
             upgraded_at: OnceLock::new(),
-            warned_in_minute: AtomicI64::new(-1),
         }
+    }
+
+    /// Returns true if the bus stored a value before its writer had to sign.
+    pub fn predates_signatures(&self, stored_at: Timestamp) -> bool {
+        matches!(self.upgraded_at.get(), Some(Some(upgrade)) if stored_at < *upgrade)
     }
 
     /// Returns the signer of a statement, and the signer's roles.
@@ -75,30 +71,14 @@ impl Writers {
         may_write: impl FnOnce(&Principal, &Access) -> bool,
     ) -> Result<(), String> {
         if signature.is_empty() {
-            return self.check_unsigned(name);
+            let why = "the write is not signed: the writer needs its certificate in mesh.pki_dir";
+            return Err(why.to_owned());
         }
         let (signer, access) = self.signer_of(&bytes_to_sign(name, value), signature)?;
         if access.may(Permission::Administer, &Target::mesh()) || may_write(&signer, &access) {
             return Ok(());
         }
         Err(format!("{signer} may not write this record to the store"))
-    }
-
-    fn check_unsigned(&self, name: &str) -> Result<(), String> {
-        let now = (self.clock)();
-        let upgraded_at = self.upgraded_at.get().copied().flatten();
-        let end = upgraded_at.map(|at| at.plus_ms(UNSIGNED_WRITES_MS));
-        let end = end.filter(|end| now < *end).ok_or(
-            "the write is not signed: the writer needs this release, and its certificate in \
-             mesh.pki_dir",
-        )?;
-        let minute = now.0 / 60_000;
-        if self.warned_in_minute.swap(minute, Ordering::Relaxed) != minute {
-            let until = format_utc(end);
-            let advice = "upgrade the writer, and give it its certificate";
-            tracing::warn!(name, %until, "the store takes unsigned writes only for now: {advice}");
-        }
-        Ok(())
     }
 
     pub fn check_topic(&self, topic: &str, value: &[u8], signature: &str) -> Result<(), String> {
@@ -108,12 +88,16 @@ impl Writers {
                 is(topics::INCIDENT.prefix)
                     || is(topics::FINDING.prefix)
                     || is(topics::INVESTIGATION.prefix)
+                    || is(topics::DELIVERY.prefix)
             }
             // The hub writes for the joined clusters, after its own checks.
             Principal::Observer(_) | Principal::Hub => {
-                is(topics::INCIDENT.prefix) || is(topics::EVIDENCE.prefix)
+                is(topics::INCIDENT.prefix)
+                    || is(topics::EVIDENCE.prefix)
+                    || is(topics::DELIVERY.prefix)
             }
             Principal::Dashboard => is(topics::GRADE.prefix),
+            Principal::Notifier => is(topics::DELIVERY.prefix),
             _ => is(topics::GRADE.prefix) && access.may_somewhere(Permission::Judge),
         })
     }
@@ -167,6 +151,7 @@ impl Writers {
             | R::DecisionPage { .. }
             | R::ShadowPage { .. }
             | R::AuditPage { .. }
+            | R::Report { .. }
             | R::TrackRecord { .. } => Ok(()),
         }
     }
@@ -196,34 +181,30 @@ mod tests {
                 },
             ),
         ];
-        let all = "incident.grade.evidence.finding.investigation.audit.curves.runbook.";
+        let all = "incident.grade.evidence.finding.investigation.delivery.audit.curves.runbook.";
         let expected = [
             (
                 Principal::Agent(AgentKind::Sre),
-                "incident.finding.investigation.curves.",
+                "incident.finding.investigation.delivery.curves.",
             ),
-            (Principal::Observer("east".into()), "incident.evidence."),
+            (
+                Principal::Observer("east".into()),
+                "incident.evidence.delivery.",
+            ),
             (Principal::Actuator("east".into()), "audit."),
             (Principal::Actuator("west".into()), ""),
-            (Principal::Hub, "incident.evidence.audit."),
+            (Principal::Hub, "incident.evidence.delivery.audit."),
             (Principal::Dashboard, "grade."),
             (Principal::Gateway, ""),
-            (Principal::Notifier, ""),
+            (Principal::Notifier, "delivery."),
             (Principal::Human("kim".into()), all),
         ];
         let folder = tempfile::tempdir().unwrap();
         let principals = expected.clone().map(|(who, _)| who);
         picket_coordinator::pki::init(folder.path(), &principals, &[]).unwrap();
         let identity = |who: &Principal| TlsIdentity::read(folder.path(), who).unwrap();
-        let writers_at = |now: i64| {
-            let (own, bindings) = (identity(&Principal::Dashboard), Bindings::default());
-            Writers::new(
-                own,
-                watch::channel(bindings).1,
-                Arc::new(move || Timestamp(now)),
-            )
-        };
-        let writers = writers_at(UNSIGNED_WRITES_MS - 1);
+        let bindings = watch::channel(Bindings::default()).1;
+        let writers = Writers::new(identity(&Principal::Dashboard), bindings);
         let written = |sign: &dyn Fn(&str) -> String| {
             let mut written = String::new();
             for topic in crate::roles::store::STORED_TOPICS {
@@ -249,10 +230,10 @@ mod tests {
         }
         assert_eq!(written(&|_| String::new()), "");
 
-        writers.upgraded_at.set(Some(Timestamp(0))).unwrap();
-        assert_eq!(written(&|_| String::new()), all);
-        let week_later = writers_at(UNSIGNED_WRITES_MS);
-        week_later.upgraded_at.set(Some(Timestamp(0))).unwrap();
-        assert!(week_later.check_topic("incident.a", b"1", "").is_err());
+        assert!(!writers.predates_signatures(Timestamp(0)));
+        writers.upgraded_at.set(Some(Timestamp(10))).unwrap();
+        assert_eq!(written(&|_| String::new()), "");
+        assert!(writers.predates_signatures(Timestamp(9)));
+        assert!(!writers.predates_signatures(Timestamp(10)));
     }
 }

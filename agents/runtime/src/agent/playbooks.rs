@@ -153,6 +153,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                         key,
                         text,
                         severity,
+                        place: service.clone(),
                     },
                 );
             }

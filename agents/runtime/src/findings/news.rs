@@ -3,7 +3,7 @@
 use super::book::FindingBook;
 use picket_core::finding::Finding;
 use picket_core::finding_record::FindingRecord;
-use picket_core::ids::ClusterName;
+use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::pages::Notice;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -60,7 +60,14 @@ impl News {
             0 => String::new(),
             count => format!(", and {count} more"),
         };
+        let place = match Vec::from_iter(subject.splitn(3, '/'))[..] {
+            [namespace, kind, name] => {
+                ServiceId::of_workload(cluster.clone(), namespace, kind, name)
+            }
+            _ => ServiceId::new(cluster.clone(), "", ""),
+        };
         self.unsent.push(Notice {
+            place,
             severity: Severity::Four,
             key: format!("{id}|{}", now.0),
             text: format!("New after a rollout, at {cluster}/{subject}: {summary}{more} (Next: picket finding show {id})"),

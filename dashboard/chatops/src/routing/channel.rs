@@ -1,7 +1,7 @@
 //! Opens a receiver's channels, and sends on them only what the receiver may read.
 
 use super::confine::{confine, drop_reason_of_own_model, parties_of};
-use super::routes::Routes;
+use super::routes::{Event, Routes};
 use super::settings::{DEFAULT_RECEIVER, Receiver, SlackDestination};
 use super::surroundings::Surroundings;
 use crate::bridge::conclusion_update::{Advice, ConclusionUpdate};
@@ -22,12 +22,13 @@ use crate::webhook::WebhookDelivery;
 use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
 use picket_core::investigation::InvestigationEnd;
+use picket_core::pages::SentPage;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use picket_files::TokenFile;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -54,6 +55,9 @@ pub struct ServiceClocks {
     pub wall: Clock,
 }
 
+/// Takes each page that a channel has accepted. It MUST return at once.
+pub type RecordDelivery = Arc<dyn Fn(SentPage) + Send + Sync>;
+
 /// What the channels of all receivers share.
 pub struct ChannelOpener {
     slack: SlackSettings,
@@ -63,6 +67,7 @@ pub struct ChannelOpener {
     pub(crate) routes: Routes,
     pub(crate) surroundings: watch::Sender<Surroundings>,
     pub(crate) button_key: Option<ButtonKey>,
+    pub(crate) record_delivery: Arc<OnceLock<RecordDelivery>>,
 }
 
 impl ChannelOpener {
@@ -78,6 +83,7 @@ impl ChannelOpener {
             routes: Routes::new(&settings.routes),
             surroundings: watch::Sender::new(Surroundings::default()),
             button_key: None,
+            record_delivery: Arc::default(),
         })
     }
 
@@ -124,6 +130,7 @@ impl ChannelOpener {
             surroundings: self.surroundings.subscribe(),
             wall: self.clocks.wall.clone(),
             waits_again_at_ms: AtomicI64::new(0),
+            record_delivery: self.record_delivery.clone(),
         })
     }
 
@@ -169,6 +176,7 @@ pub(crate) struct Channel {
     surroundings: watch::Receiver<Surroundings>,
     wall: Clock,
     waits_again_at_ms: AtomicI64,
+    record_delivery: Arc<OnceLock<RecordDelivery>>,
 }
 
 impl Channel {
@@ -243,6 +251,40 @@ impl Channel {
         }
         confine(subject, &self.receiver, &self.routes, &surroundings)
     }
+
+    /// Takes the subject as the receiver has read it, so that the page counts for that team.
+    fn describe_delivery(&self, kind: MessageKind, subject: &MessageSubject) -> SentPage {
+        let mut sent = SentPage {
+            receiver: self.receiver.clone(),
+            channel: self.kind.as_str().to_owned(),
+            is_approval_request: kind == MessageKind::Ask,
+            ..SentPage::default()
+        };
+        let event = match subject.page() {
+            MessageSubject::Entry(entry) => {
+                sent.incident = entry.proposal.named_incident().cloned();
+                sent.entry = Some(entry.id.clone());
+                Some(Event::of_entry(entry))
+            }
+            MessageSubject::Problem(update) => {
+                let page = &update.step.page;
+                sent.incident = (!page.is_cap()).then(|| page.incident.clone());
+                Some(Event {
+                    place: page.workload.clone(),
+                    agent: update.agent(),
+                    severity: page.severity,
+                })
+            }
+            MessageSubject::Part(update) => Some(Event::of_component(update.state.part.cluster())),
+            MessageSubject::Notice(notice) => notice.event.clone(),
+            MessageSubject::Gone(_) | MessageSubject::Conclusion(_) => None,
+        };
+        if let Some(event) = event {
+            sent.place = event.place;
+            sent.agent = event.agent;
+        }
+        sent
+    }
 }
 
 impl ChannelSender for Channel {
@@ -261,11 +303,17 @@ impl ChannelSender for Channel {
         let asked = subject.entry().filter(|_| kind == MessageKind::Ask);
         let card = asked.and_then(|entry| self.with_advice(entry));
         let subject = self.prepare(card.unwrap_or_else(|| subject.clone()));
-        match &self.delivery {
+        let post = match &self.delivery {
             Delivery::Slack(to) => to.send(kind, &subject, stop_epoch, post).await,
             Delivery::Teams(to) => to.send(kind, &subject, stop_epoch, post).await,
             Delivery::PagerDuty(to) => to.send(kind, &subject, stop_epoch, post).await,
             Delivery::Webhook(to) => to.post(kind, &subject).await.map(|()| None),
+        }?;
+        if let MessageKind::Ask | MessageKind::Page | MessageKind::Raise = kind
+            && let Some(record) = self.record_delivery.get()
+        {
+            record(self.describe_delivery(kind, &subject));
         }
+        Ok(post)
     }
 }

@@ -323,6 +323,8 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
         .send_replace(shared_incident("east/pay-eu/ledger"));
     let page = Arc::new(Mutex::new(problem("east/pay-eu/ledger")));
     let shown = page.clone();
+    let (record, records) = std::sync::mpsc::channel();
+    let chat = chat.with_delivery_records(Arc::new(move |sent| _ = record.send(sent)));
     let chat = chat.with_workload_problems(Arc::new(move || {
         let other = ProblemPage {
             incident: "inc-4".into(),
@@ -355,6 +357,20 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
     assert_eq!(nth("/pay", 3).await["kind"], "stop");
     assert_eq!(nth("/shop", 5).await["kind"], "stop");
     task.abort();
+    // The answers to the announcements of the STOP may still be on their way.
+    let records = records
+        .try_iter()
+        .filter(|sent| !sent.place.name.is_empty());
+    let records =
+        records.map(|it| format!("{} {} {}", it.receiver, it.place, it.is_approval_request));
+    let mut records = Vec::from_iter(records);
+    records.sort();
+    let expected = [
+        "pay east/pay-eu/ledger false",
+        "shop east/shop/cart false",
+        "shop east/shop/cart true",
+    ];
+    assert_eq!(records, expected);
     for (path, foreign) in [
         ("/shop", "pay-eu ledger table batch report"),
         ("/pay", "shop cart batch"),

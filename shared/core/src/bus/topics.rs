@@ -11,7 +11,7 @@ use crate::investigation::PublishedInvestigation;
 use crate::log_patterns::NewLogPatterns;
 use crate::lookup::{Lookup, LookupAnswer};
 use crate::outcome::Adjudication;
-use crate::pages::{ProblemPage, Told};
+use crate::pages::{PageDelivery, ProblemPage, Told};
 use crate::parts::PartReport;
 use crate::pod_inspection::PodEvidence;
 use crate::ports::{PortError, PortResult, Readings};
@@ -86,6 +86,8 @@ topics! {
     /// What `mesh.page_url` has heard of a page. The hub sends the pages of a joined cluster, so its
     /// observer has no access.
     TOLD: Told = "told." InCluster, Agent Notifier => Agent Notifier;
+    /// By the sender and the time. The observer of the hub's own cluster writes it too.
+    DELIVERY: PageDelivery = "delivery." Other, Agent Notifier => Recorder;
     ACTION_QUERY: ActionQuery = "action-query." InCluster, Agent CommandLine Dashboard => Agent;
     ACTION_ANSWER: ActionAnswer = "action-answer." InCluster, Agent => Agent CommandLine Dashboard;
     /// By the incident.
@@ -93,7 +95,7 @@ topics! {
         Agent => Agent Recorder Dashboard Notifier CommandLine;
     POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;
     /// A user's review of the diagnosis of an incident.
-    GRADE: Adjudication = "grade." Other, CommandLine Dashboard => Recorder Dashboard;
+    GRADE: Adjudication = "grade." Other, CommandLine Dashboard => Recorder Dashboard CommandLine;
     FINDING: Vec<FindingRecord> = "finding." InCluster, Agent => Any;
     FINDING_ACCEPTED: FindingAcceptance = "finding-accepted." InCluster,
         CommandLine Dashboard => Agent;
@@ -227,7 +229,7 @@ mod tests {
              marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
              week.a_b. week-read.a_b \
              stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. \
-             told.a_b. action-query.a_b. action-answer.a_b. investigation. \
+             told.a_b. delivery. action-query.a_b. action-answer.a_b. investigation. \
              post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \
              requests.a_b. detection-lag.a_b telemetry-coverage.a_b unattributed.a_b agents. \
              model-spend. silence. silence-confirmed. notifier. part."

@@ -182,6 +182,12 @@ impl<S: Store> StoreService<S> {
                 let points = track_record::list_points(store, *agent, *since, now).await?;
                 StoreResponse::TrackRecord { points }
             }
+            StoreRequest::Report { query } => {
+                let (now, is_behind) = ((self.clock)(), self.is_behind());
+                let report = crate::report::answer(store, query, &self.retention, now, is_behind);
+                let report = Box::new(report.await?);
+                StoreResponse::Report { report }
+            }
         })
     }
 

@@ -36,6 +36,8 @@ pub struct StoreService<S> {
     waiting: AtomicU64,
     /// Whether the journal has refused a batch since the store last took one.
     has_refused: AtomicBool,
+    /// Whether the last poll has read all that the ledger and the bus had.
+    is_caught_up: AtomicBool,
     /// Error of the last write, if it failed.
     trouble: Mutex<Option<String>>,
 }
@@ -87,6 +89,7 @@ impl<S: Store> StoreService<S> {
             catching_up: tokio::sync::Mutex::default(),
             waiting: AtomicU64::new(0),
             has_refused: AtomicBool::new(false),
+            is_caught_up: AtomicBool::new(false),
             trouble: Mutex::default(),
         }
     }
@@ -134,6 +137,14 @@ impl<S: Store> StoreService<S> {
                  `store.keep_measures_10m` and `store.keep_measures_60m`.",
             )
         })
+    }
+
+    pub(crate) fn set_caught_up(&self, is_caught_up: bool) {
+        self.is_caught_up.store(is_caught_up, Ordering::Relaxed);
+    }
+
+    fn is_behind(&self) -> bool {
+        !self.is_caught_up.load(Ordering::Relaxed) || self.waiting.load(Ordering::Relaxed) > 0
     }
 
     /// Moves the batches in the journal to the store.

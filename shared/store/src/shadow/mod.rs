@@ -96,12 +96,7 @@ impl fmt::Display for ActualOutcome {
 }
 
 fn format_duration(s: i64) -> String {
-    match s {
-        ..120 => format!("{s} s"),
-        120..7_200 => format!("{} min", s / 60),
-        7_200..172_800 => format!("{} h", s / 3_600),
-        _ => format!("{} days", s / 86_400),
-    }
+    picket_core::parts::format_duration_ms(s.saturating_mul(1000))
 }
 
 impl ShadowedAction {

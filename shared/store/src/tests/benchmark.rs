@@ -1,15 +1,17 @@
 //! Measures both stores on generated records, and prints the rows of a Markdown table.
 //!
 //! `PICKET_STORE_SCALE` is the share of the full size. `PICKET_STORE_KINDS` selects among
-//! `measures`, `decisions` and `passages`.
+//! `measures`, `decisions` and `passages`, or names `report`, which needs a store of its own.
 
 use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident, viewer_of};
 use super::server::PostgresServer;
 use super::{DAY_MS, new_store_service, open_store};
 use crate::{
-    AnyStore, MetricSummary, MetricSummaryQuery, PageQuery, RecordBatch, RunbookMetadata,
-    Store as _, StoreRequest, StoreResponse, StoreService, SummaryInterval, ValueSummary,
+    AnyStore, MetricSummary, MetricSummaryQuery, PageQuery, RecordBatch, ReportQuery,
+    RunbookMetadata, Store as _, StoreRequest, StoreResponse, StoreService, SummaryInterval,
+    ValueSummary,
 };
+use picket_core::config::Span;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
@@ -97,6 +99,7 @@ impl Benchmark {
                 "measures" => benchmark.benchmark_metric_summaries(scaled(8_000.0)).await,
                 "decisions" => benchmark.benchmark_decisions(scaled(1_000.0)).await,
                 "passages" => benchmark.benchmark_passages(scaled(10_000.0)).await,
+                "report" => benchmark.benchmark_report(scaled(20_000.0)).await,
                 other => panic!("PICKET_STORE_KINDS has the unknown kind `{other}`"),
             }
         }
@@ -219,6 +222,45 @@ impl Benchmark {
         }
     }
 
+    /// Spreads incidents over a week. Each has a page, and every tenth a repair.
+    async fn benchmark_report(&self, count: u64) {
+        let (incident, decision) = (sample_incident(0), decision_batch(0..1).decisions.remove(0));
+        let mut batch = RecordBatch::default();
+        for n in 0..count {
+            let at = NOW.plus_ms(n as i64 * (-7 * DAY_MS / count as i64));
+            let (id, service) = (format!("inc-{n}"), numbered_service(n % SERVICE_COUNT));
+            let mut delivery = super::report::delivery(0, &service.namespace, service.clone(), &id);
+            delivery.at = at;
+            batch.deliveries.push(delivery);
+            if n.is_multiple_of(10) {
+                let mut repair = decision.clone();
+                repair.id = format!("act-{n}").into();
+                repair.made_at = at;
+                repair.state = picket_core::ledger::EntryState::Settled;
+                batch.decisions.push(repair);
+            }
+            let mut record = incident.clone();
+            record.has_recovered = true;
+            let incident = &mut record.incident;
+            (incident.id, incident.service) = (id.into(), service);
+            [incident.onset, incident.opened_at, incident.updated_at] = [at; 3];
+            batch.incidents.push(record);
+            if batch.incidents.len() == 1_000 || n + 1 == count {
+                self.store.write(&std::mem::take(&mut batch)).await.unwrap();
+            }
+        }
+        let query = ReportQuery::new(viewer_of(&[], &[]), Span::from_ms(7 * DAY_MS));
+        let mut times = Vec::new();
+        for _ in 0..5 {
+            let (report, took) = timed(super::report::ask(&self.owner, query.clone())).await;
+            assert_eq!([report.incidents, report.pages], [count as usize; 2]);
+            times.push(took.as_millis());
+        }
+        times.sort_unstable();
+        let (name, median) = (self.name, times[2]);
+        println!("| {name} | the report of {count} incidents | | | {median} ms | |");
+    }
+
     /// Writes a decision for every 30 seconds, and an incident for every hundredth decision.
     async fn benchmark_decisions(&self, batches: u64) {
         let count = batches * DECISIONS_PER_BATCH;
@@ -337,6 +379,7 @@ impl Benchmark {
                 let passages: Vec<_> = (n * 10..n * 10 + 10).map(generate_passage).collect();
                 let document = RunbookMetadata {
                     embedding_model: String::new(),
+                    embedded: None,
                     id: format!("team/{n}").into(),
                     title: format!("Runbook {n}"),
                     source: String::new(),

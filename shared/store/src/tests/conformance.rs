@@ -33,6 +33,7 @@ pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     super::history::run_history_suite(&fresh("history").await).await;
     super::findings::run_findings_suite(&fresh("findings").await).await;
     super::paging::run_paging_suite(&fresh("paging").await).await;
+    super::report::run_report_suite(&fresh("report").await).await;
     documents::documents_are_found_after_a_restart(&fresh("documents").await).await;
     documents::search_returns_most_similar_passages(&fresh("many").await).await;
 }

@@ -30,6 +30,9 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     .unwrap();
     let findings = RecordBatch::from_findings(&[super::findings::sample_finding(1)]);
     from.write(&findings).await.unwrap();
+    let delivery = super::report::delivery(1, "shop", super::records::cart_service(), "inc-1");
+    let deliveries = RecordBatch::from_deliveries(&[delivery]);
+    from.write(&deliveries).await.unwrap();
     let (document, passages) = sample_document("odd/text", TEXT_WITH_SPECIAL_CHARACTERS, Some(3));
     from.put_document(&document, &passages).await.unwrap();
     let owner = super::new_store_service(from.clone(), &folder.path().join("journal"));

@@ -68,6 +68,7 @@ pub fn sample_document(
         confirmed_by: None,
         passages: passages.len() as u32,
         embedding_model: String::new(),
+        embedded: None,
     };
     (document, passages)
 }

@@ -11,6 +11,7 @@ mod paging;
 mod postgres;
 pub mod records;
 mod redaction;
+mod report;
 #[path = "../../../../tests/postgres/server.rs"]
 mod server;
 

@@ -10,6 +10,7 @@ mod rules;
 pub use listen::serve;
 
 use crate::process::counted::InstrumentedPort;
+use crate::roles::notifier::deliveries::{self, RecordDelivery};
 use crate::roles::notifier::pager::Pager;
 use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
@@ -66,6 +67,7 @@ pub struct Hub {
     coordinator: CoordinatorClient,
     members: watch::Sender<Members>,
     joins: Mutex<Budget>,
+    record_delivery: RecordDelivery,
 }
 
 impl Hub {
@@ -74,6 +76,7 @@ impl Hub {
     pub fn new(wiring: &Wiring, bus: JetStreamBus, coordinator: CoordinatorClient) -> Arc<Self> {
         Arc::new(Self {
             wiring: wiring.clone(),
+            record_delivery: deliveries::of_page_url(wiring, bus.clone()),
             bus,
             coordinator,
             members: watch::channel(Members::new()).0,
@@ -134,6 +137,7 @@ impl Hub {
             PageUrlSender::new(cluster.clone(), Author::Observer),
             self.bus.clone(),
             pager,
+            self.record_delivery.clone(),
             self.coordinator.clone(),
             move |spots| drop(report.send_replace(spots)),
         );

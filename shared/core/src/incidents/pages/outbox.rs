@@ -1,6 +1,6 @@
 //! What a process of agents hands to its sender for `mesh.page_url`, which runs beside it.
 
-use crate::ids::ClusterName;
+use crate::ids::{ClusterName, ServiceId};
 use crate::severity::Severity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +15,8 @@ pub struct Notice {
     pub text: String,
     /// Its rank among the pages.
     pub severity: Severity,
+    /// What it is about, which decides whose report counts it.
+    pub place: ServiceId,
 }
 
 /// Clones share their content.

@@ -2,8 +2,8 @@
 //! only one of them pages about a fault.
 
 use super::{
-    Author, Medium, Mutes, Outbox, PublishedPages, Recipient, Step, StepKind, Told, ToldState,
-    due_steps,
+    Author, Medium, Mutes, Outbox, PublishedPages, Recipient, SentPage, Step, StepKind, Told,
+    ToldState, due_steps,
 };
 use crate::action::Digest;
 use crate::ids::{ClusterName, IncidentId};
@@ -40,6 +40,7 @@ pub struct PageUrlSender {
     /// The mutes as last known, and the muted pages that were sent since. Without the coordinator, two
     /// senders may know different mutes, and would otherwise mute and send a page in turn for ever.
     unmuted: (Option<Steering>, BTreeSet<String>),
+    last_sent: Option<SentPage>,
 }
 
 impl PageUrlSender {
@@ -69,6 +70,7 @@ impl PageUrlSender {
             told: BTreeMap::new(),
             told_revision: 0,
             unmuted: Default::default(),
+            last_sent: None,
         }
     }
 
@@ -208,12 +210,18 @@ impl PageUrlSender {
             let topic = topics::PAGED.at(&mark).name;
             if bus.get(&topic, 0).await?.is_none() {
                 pager.notify(&notice.key, &notice.text).await?;
+                self.last_sent = Some(SentPage::at_page_url(notice.key, notice.place));
                 bus.put(&topic, b"{}".to_vec()).await?;
             }
             self.outbox.remove(&mark);
         } else if let Some(step) = next {
             let key = key_of(&step.told, step.key);
             pager.notify(&key, &step.page.text()).await?;
+            self.last_sent = Some(SentPage {
+                agent: step.told.agent,
+                incident: Some(step.page.incident.clone()),
+                ..SentPage::at_page_url(key, step.page.workload.clone())
+            });
             if self.is_unmuting(&step) {
                 self.unmuted.1.insert(step.first_key());
             }
@@ -223,6 +231,11 @@ impl PageUrlSender {
         }
         self.is_busy = true;
         Ok(true)
+    }
+
+    /// Returns what the pager has accepted in the last [`Self::send_next`], also if that then failed.
+    pub const fn take_sent(&mut self) -> Option<SentPage> {
+        self.last_sent.take()
     }
 
     /// Sends all that is due, and reads the bus before each message.
