@@ -163,7 +163,12 @@ impl LocalChange {
         })
     }
 
-    pub(crate) fn plan(&self, workspace: &mut Workspace, found: Found) -> EditResult<Plan> {
+    /// Returns the action as it applies to the files, which stand for the cluster too.
+    pub(crate) fn action_in(
+        &self,
+        workspace: &Workspace,
+        found: &Found,
+    ) -> EditResult<(Action, LiveTarget)> {
         let (key, objects) = (&found.key, &found.levels[found.levels.len() - 1].objects);
         let (object, mut remediation) = (objects[key].as_ref().clone(), self.remediation.clone());
         match &mut remediation {
@@ -220,17 +225,18 @@ impl LocalChange {
             object: Some(object),
             revision: None,
         };
-        plan::plan(
-            workspace,
-            found,
-            &Work::Do {
-                action: Action {
-                    service,
-                    remediation,
-                },
+        Ok((
+            Action {
+                service,
+                remediation,
             },
-            &live,
-        )
+            live,
+        ))
+    }
+
+    pub(crate) fn plan(&self, workspace: &mut Workspace, found: Found) -> EditResult<Plan> {
+        let (action, live) = self.action_in(workspace, &found)?;
+        plan::plan(workspace, found, &Work::Do { action }, &live)
     }
 }
 

@@ -4,7 +4,7 @@ use super::difference::is_same;
 use super::search::{Search, object_in, reached};
 use crate::http::text_at;
 use crate::pointer::{FieldsByPointer, join_steps, set_at_pointer, split_pointer, value_at};
-use crate::render::{Chart, Edits, Key, Part, Root, is_yaml, join, text_or};
+use crate::render::{Chart, Edits, Key, Level, Part, Root, is_yaml, join, text_or};
 use crate::yaml::{self, EditResult};
 use picket_core::quantity;
 use serde_json::{Value, json};
@@ -14,6 +14,21 @@ const REPLACEMENTS_MAX: usize = 12;
 /// With more places than this, one rendering with a different number in each finds the right one.
 pub(super) const PLACES_WITHOUT_PROBE_MAX: usize = 3;
 const FIRST_MARKER: usize = 70_001;
+
+/// Where a file has the old value of a field, and what would replace it.
+#[derive(Clone)]
+pub(super) struct Place {
+    pub path: String,
+    pub range: Range<usize>,
+    old: String,
+    new: String,
+    /// True if its line does not mention the field.
+    is_unlikely: bool,
+}
+
+fn sort_places(places: &mut [Place]) {
+    places.sort_by(|a, b| (&a.path, b.range.start).cmp(&(&b.path, a.range.start)));
+}
 
 pub(super) fn edit_of(path: &str, text: String) -> Edits {
     Edits::from([(path.to_owned(), Some(text))])
@@ -37,13 +52,15 @@ pub(super) fn marker(like: &str, n: usize) -> String {
     format!("{}{}", FIRST_MARKER + n, split_number(like).1)
 }
 
+/// Returns the place whose marker has reached the field.
+pub(super) fn marked_place(field: &Value) -> Option<usize> {
+    let number = split_number(&plain(field)).0.parse::<usize>().ok()?;
+    number.checked_sub(FIRST_MARKER)
+}
+
 /// Moves the place whose marker has reached the field to the front.
 pub(super) fn prefer_marked<T>(places: &mut [T], field: &Value) {
-    let number = split_number(&plain(field)).0.parse::<usize>().ok();
-    if let Some(first) = number
-        .and_then(|n| n.checked_sub(FIRST_MARKER))
-        .and_then(|n| places.get_mut(..=n))
-    {
+    if let Some(first) = marked_place(field).and_then(|n| places.get_mut(..=n)) {
         first.rotate_right(1);
     }
 }
@@ -118,7 +135,7 @@ impl Search<'_> {
     }
 
     /// Returns true for a file that others read too, or may read elsewhere.
-    fn is_last_resort(&self, path: &str) -> bool {
+    pub(super) fn is_last_resort(&self, path: &str) -> bool {
         let is_default = |part: &Part| {
             let Part::Helm(release) = part else {
                 return false;
@@ -140,8 +157,22 @@ impl Search<'_> {
                 .any(is_default)
     }
 
-    /// Replaces the old value where it is written, whatever the format of the file.
-    fn replacements(&mut self, key: &Key, pointer: &str, value: &Value) -> Vec<Edits> {
+    /// Returns the files that the application reads, each with its text.
+    pub(super) fn texts(&self) -> Vec<(String, String)> {
+        let files = self.files().into_iter();
+        files
+            .filter_map(|path| self.text(&path).map(|text| (path, text)))
+            .collect()
+    }
+
+    /// Finds where the old value of a field is written, whatever the format of the file.
+    pub(super) fn places(
+        &self,
+        texts: &[(String, String)],
+        key: &Key,
+        pointer: &str,
+        value: &Value,
+    ) -> Vec<Place> {
         let old = value_at(self.object(key), pointer);
         let is_word = |one: &Value| {
             !one.is_null()
@@ -172,8 +203,7 @@ impl Search<'_> {
             words.push((number.to_owned(), (wanted / one).to_string()));
         }
         let mut places = Vec::new();
-        for path in self.files() {
-            let text = self.text(&path).unwrap_or_default();
+        for (path, text) in texts {
             for (word, new) in &words {
                 let is_common = word.parse::<f64>().is_ok() || word.parse::<bool>().is_ok();
                 let is_telling = |line: &str| {
@@ -181,41 +211,60 @@ impl Search<'_> {
                         .iter()
                         .any(|hint| line.contains(hint))
                 };
-                let found = occurrences(&text, word)
+                let found = occurrences(text, word)
                     .into_iter()
                     .filter(|(_, line)| !is_common || is_telling(line));
-                places.extend(found.map(|(range, line)| {
-                    (!line.contains(&stem), path.clone(), range, new.clone())
+                places.extend(found.map(|(range, line)| Place {
+                    path: path.clone(),
+                    range,
+                    old: word.clone(),
+                    new: new.clone(),
+                    is_unlikely: !line.contains(&stem),
                 }));
             }
         }
-        if places.len() > PLACES_WITHOUT_PROBE_MAX && !number.is_empty() {
-            places
-                .sort_by_key(|(_, path, range, _)| (path.clone(), std::cmp::Reverse(range.start)));
-            let mut probe = Edits::new();
-            for (n, (_, path, range, _)) in places.iter().enumerate() {
-                if let Some(text) = probe.entry(path.clone()).or_insert_with(|| self.text(path)) {
-                    text.replace_range(range.clone(), &marker(&text[range.clone()], n));
-                }
+        places
+    }
+
+    /// Writes the new texts, from the end of each file so that no place moves.
+    pub(super) fn replace(&self, places: &mut [Place]) -> Edits {
+        sort_places(places);
+        let mut edits = Edits::new();
+        for place in places {
+            let entry = edits.entry(place.path.clone());
+            if let Some(text) = entry.or_insert_with(|| self.text(&place.path)) {
+                text.replace_range(place.range.clone(), &place.new);
             }
-            match self.render_with(&probe) {
+        }
+        edits
+    }
+
+    /// Sorts the places, and renders with the marker of each in place of its value.
+    pub(super) fn probe(&mut self, places: &mut [Place]) -> EditResult<Vec<Level>> {
+        sort_places(places);
+        let mut marked = places.to_vec();
+        for (n, place) in marked.iter_mut().enumerate() {
+            place.new = marker(&place.old, n);
+        }
+        let edits = self.replace(&mut marked);
+        self.render_with(&edits)
+    }
+
+    /// Replaces the old value where it is written.
+    fn replacements(&mut self, key: &Key, pointer: &str, value: &Value) -> Vec<Edits> {
+        let mut places = self.places(&self.texts(), key, pointer, value);
+        let old = plain(value_at(self.object(key), pointer));
+        if places.len() > PLACES_WITHOUT_PROBE_MAX && !split_number(&old).0.is_empty() {
+            match self.probe(&mut places) {
                 Ok(probed) => {
                     prefer_marked(&mut places, value_at(object_in(&probed, key), pointer));
                     places.truncate(PLACES_WITHOUT_PROBE_MAX);
                 }
-                Err(_) => places.sort_by_key(|(is_unlikely, ..)| *is_unlikely),
+                Err(_) => places.sort_by_key(|place| place.is_unlikely),
             }
         }
-        let edits =
-            places
-                .into_iter()
-                .take(REPLACEMENTS_MAX)
-                .filter_map(|(_, path, range, new)| {
-                    let mut text = self.text(&path)?;
-                    text.replace_range(range, &new);
-                    Some(edit_of(&path, text))
-                });
-        edits.collect()
+        let places = places.into_iter().take(REPLACEMENTS_MAX);
+        places.map(|place| self.replace(&mut [place])).collect()
     }
 
     /// Sets the field in each manifest or patch of the object.

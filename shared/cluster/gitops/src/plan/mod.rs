@@ -11,6 +11,7 @@ mod patch_text;
 mod readers;
 mod revert;
 mod search;
+mod together;
 mod unrendered;
 mod values;
 mod warnings;
@@ -19,6 +20,7 @@ pub(crate) use difference::differing_fields;
 pub(crate) use fields::{fields_for_action, rfc3339};
 pub(crate) use locate::{Found, Locator};
 pub(crate) use patch_text::applicable_diff;
+pub(crate) use together::{Proven, plan_together};
 
 use crate::git::FileChange;
 use crate::pointer::{FieldsByPointer, value_at, values_at};
@@ -209,11 +211,23 @@ fn check_against_live(
     Ok(())
 }
 
-fn check_editable(search: &Search<'_>, key: &Key) -> EditResult<()> {
-    let managed = &search.object(key)["metadata"]["labels"]["picket.dev/managed"];
-    if search.object(key).is_null() {
+/// Returns the fields that an action sets in the object that was found, or why it must not.
+pub(crate) fn wanted_fields(
+    found: &Found,
+    remediation: &Remediation,
+    live: &LiveTarget,
+) -> EditResult<FieldsByPointer> {
+    check_editable(&found.levels, &found.key)?;
+    let fields = fields_for_action(remediation, found.object(), RESTART_TIME)?;
+    check_against_live(remediation, found.object(), &fields, live)?;
+    Ok(fields)
+}
+
+fn check_editable(levels: &[Level], key: &Key) -> EditResult<()> {
+    let managed = &object_in(levels, key)["metadata"]["labels"]["picket.dev/managed"];
+    if object_in(levels, key).is_null() {
         Err(format!("its application does not define {key}"))
-    } else if !search.object(&key.duplicate()).is_null() {
+    } else if !object_in(levels, &key.duplicate()).is_null() {
         Err(format!("its application defines {key} twice"))
     } else if *managed == "false" || *managed == false {
         Err(format!("{key} is labelled picket.dev/managed=false"))
@@ -283,7 +297,7 @@ pub(crate) fn plan(
         Search::new(workspace, found.app, found.levels),
     );
     let (old, mut notes) = (object_in(&start, &key), Vec::new());
-    check_editable(&search, &found.key)?;
+    check_editable(&search.levels, &found.key)?;
     let fields = match (work, &action.remediation) {
         (Work::Undo { receipt, .. }, Remediation::Quarantine) => {
             search.undo(&key, receipt)?;
@@ -315,7 +329,7 @@ pub(crate) fn plan(
         .revert()
         .is_some_and(|revert| revert.needs_restart)
     {
-        check_editable(&search, &workload_key(action))?;
+        check_editable(&search.levels, &workload_key(action))?;
         search.set_fields(
             &workload_key(action),
             &fields_for_action(&Remediation::RolloutRestart, old, RESTART_TIME)?,

@@ -3,7 +3,7 @@
 use super::RESTART_TIME;
 use super::search::has_other_charts;
 use crate::render::{Edits, Level, Workspace, shown};
-use crate::yaml;
+use crate::yaml::{self, EditResult};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::Value;
 use similar::TextDiff;
@@ -113,7 +113,16 @@ impl Secrets {
 }
 
 /// Returns a diff that `git apply` accepts. That needs a line of context, even if it has a secret.
-pub(crate) fn applicable_diff(path: &str, old: Option<&str>, new: &str) -> String {
+pub(crate) fn applicable_diff(path: &str, old: Option<&str>, new: &str) -> EditResult<String> {
+    // YAML and the diff end a line at any CR, but git does not.
+    let has_lone_cr = |text: &str| text.matches('\r').count() != text.matches("\r\n").count();
+    if old.is_some_and(has_lone_cr) || has_lone_cr(new) {
+        return Err(format!(
+            "{path} has lines that end in CR alone, which `git apply` cannot patch; convert them to LF or CRLF"
+        ));
+    } else if path.contains(char::is_control) {
+        return Err(format!("a patch cannot name the file {path:?}; rename it"));
+    }
     let mut secrets = Secrets(BTreeSet::new());
     yaml::documents(new)
         .iter()
@@ -122,11 +131,11 @@ pub(crate) fn applicable_diff(path: &str, old: Option<&str>, new: &str) -> Strin
     let mut lines = new.lines().zip(std::iter::once("").chain(new.lines()));
     let has_secret = lines.any(|(line, previous)| secrets.is_in(line, previous));
     let from = old.map_or("/dev/null".to_owned(), |_| format!("a/{path}"));
-    TextDiff::from_lines(old.unwrap_or_default(), new)
+    Ok(TextDiff::from_lines(old.unwrap_or_default(), new)
         .unified_diff()
         .context_radius(if has_secret { 1 } else { 3 })
         .header(&from, &format!("b/{path}"))
-        .to_string()
+        .to_string())
 }
 
 fn changed_lines(old: &str, new: &str) -> String {

@@ -62,6 +62,15 @@ pub(super) fn object_in<'a>(levels: &'a [Level], key: &Key) -> &'a Value {
     found.map_or(&Value::Null, AsRef::as_ref)
 }
 
+/// Returns the object with these fields.
+pub(super) fn with_fields(object: &Value, fields: &FieldsByPointer) -> Value {
+    let mut object = object.clone();
+    for (pointer, value) in fields {
+        set_at_pointer(&mut object, pointer, value);
+    }
+    object
+}
+
 pub(super) fn has_other_charts(one: &[Level], other: &[Level]) -> bool {
     one.iter()
         .zip(other)
@@ -197,7 +206,7 @@ impl<'a> Search<'a> {
         }) {
             return false;
         }
-        if let Err(why) = self.check(key, &reached, &after, more) {
+        if let Err(why) = self.check(&[(key, &reached)], &after, more) {
             self.obstacle.get_or_insert(why);
             return false;
         }
@@ -220,10 +229,10 @@ impl<'a> Search<'a> {
                 .all(|one| is_own(one) || !may_refer_to(one, key))
     }
 
-    fn check(
+    /// Fails unless the rendering `after` the edits differs only by these fields of these objects.
+    pub(super) fn check(
         &mut self,
-        key: &Key,
-        reached: &FieldsByPointer,
+        changes: &[(&Key, &FieldsByPointer)],
         after: &[Level],
         more: &Edits,
     ) -> EditResult<()> {
@@ -235,17 +244,15 @@ impl<'a> Search<'a> {
         if checkouts.len() > 1 {
             return Err("the change needs commits in two repositories".to_owned());
         }
-        let mut object = match self.object(key) {
-            Value::Null => object_in(after, key).clone(),
-            old => old.clone(),
-        };
-        reached
-            .iter()
-            .for_each(|(pointer, value)| _ = set_at_pointer(&mut object, pointer, value));
         let mut expected = self.levels.clone();
-        expected[after.len() - 1]
-            .objects
-            .insert(key.clone(), Arc::new(object));
+        for &(key, fields) in changes {
+            let object = match self.object(key) {
+                Value::Null => object_in(after, key),
+                old => old,
+            };
+            let objects = &mut expected[after.len() - 1].objects;
+            objects.insert(key.clone(), Arc::new(with_fields(object, fields)));
+        }
         let mut levels = expected.iter().zip(after);
         let level_of_chart = levels.position(|(one, other)| one.charts != other.charts);
         let level_of_chart = level_of_chart.filter(|_| self.may_change_chart);
@@ -256,16 +263,17 @@ impl<'a> Search<'a> {
             if (comes_with_chart && !self.is_in_owner(&other)) || is_derived(&other.pointer) {
                 continue;
             }
-            let objects = [self.object(key), object_in(after, key)];
+            let own = changes.iter().find(|(key, _)| **key == other.key);
+            let objects = [self.object(&other.key), object_in(after, &other.key)];
             if self.may_change_followers
-                && other.key == *key
+                && let Some((_, reached)) = own
                 && let Some(names) = followers(&other.pointer, reached, objects)
             {
                 following.extend(names);
                 continue;
             }
             let files: Vec<_> = more.keys().map(|path| shown(path)).collect();
-            let what = if other.key == *key {
+            let what = if own.is_some() {
                 other.pointer
             } else {
                 other.key.to_string()

@@ -5,7 +5,16 @@ use super::{Workspace, folder_of, is_yaml, join, name_of, overrides, text_or};
 use crate::http::{array_at, text_at};
 use crate::yaml::EditResult;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
+
+/// What Kustomize has made of the files without edits.
+#[derive(Default)]
+pub(crate) struct Builds {
+    /// Must be false for a rendering with edits, and for one that looks for random fields.
+    pub are_reused: bool,
+    /// The output and the fetched charts, by folder and options.
+    known: HashMap<(String, String), (EditResult<String>, BTreeSet<String>)>,
+}
 
 pub(crate) fn is_kustomization(path: &str) -> bool {
     matches!(
@@ -205,6 +214,30 @@ impl Workspace {
     }
 
     pub(super) fn kustomize(
+        &mut self,
+        folder: &str,
+        options: &Value,
+        charts: &mut BTreeSet<String>,
+    ) -> EditResult<String> {
+        if !self.builds.are_reused {
+            return self.run_kustomize(folder, options, charts);
+        }
+        let key = (folder.to_owned(), options.to_string());
+        if let Some((built, fetched)) = self.builds.known.get(&key) {
+            self.was_rejected = built.is_err();
+            charts.extend(fetched.iter().cloned());
+            return built.clone();
+        }
+        let mut fetched = BTreeSet::new();
+        let built = self.run_kustomize(folder, options, &mut fetched);
+        charts.extend(fetched.iter().cloned());
+        if built.is_ok() || self.was_rejected {
+            self.builds.known.insert(key, (built.clone(), fetched));
+        }
+        built
+    }
+
+    fn run_kustomize(
         &mut self,
         folder: &str,
         options: &Value,

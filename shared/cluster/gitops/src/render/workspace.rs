@@ -4,6 +4,7 @@
 //! The functions block, so they need a thread of their own.
 
 use super::confine::{self, RunError, SCRATCH};
+use super::kustomize::Builds;
 use crate::branch::Branch;
 use crate::git::{GitRunner, PastCommit};
 use crate::settings::is_same_repository;
@@ -58,6 +59,7 @@ pub(crate) struct Workspace {
     replaced: Vec<(PathBuf, Option<Vec<u8>>)>,
     /// Most documents are the same in each rendering.
     parsed: HashMap<String, Vec<Arc<Value>>>,
+    pub builds: Builds,
     /// A failure that says nothing about the files, after which no result counts.
     pub failure: Option<PortError>,
     /// True if the last program of the latest rendering ran and rejected the files.
@@ -120,6 +122,7 @@ impl Workspace {
             folders: HashMap::new(),
             replaced: Vec::new(),
             parsed: HashMap::new(),
+            builds: Builds::default(),
             failure: None,
             was_rejected: false,
             must_confine: true,
@@ -444,6 +447,7 @@ impl Workspace {
     pub(crate) fn keep(&mut self, path: &str, text: &str) -> EditResult<()> {
         self.write(path, Some(text))?;
         self.replaced.clear();
+        self.builds = Builds::default();
         self.declared = Vec::new().into();
         self.searched_checkouts = 0;
         Ok(())

@@ -169,3 +169,80 @@ async fn files_that_may_serve_another_workload_get_no_edit() {
         assert!(why.contains(refusal), "{path}: {why}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn values_that_other_workloads_read_too_get_a_patch_in_each_step() {
+    let all = ["api", "web", "busy"].map(|name| manifest(name, "100m"));
+    let for_all = "resources: [all.yaml]
+patches:
+- target: {kind: Deployment}
+  patch: |-
+    - op: replace
+      path: /spec/template/spec/containers/0/resources/requests/cpu
+      value: 800m
+";
+    let repository = with(&[
+        ("prod/all.yaml", &all.concat()),
+        ("prod/kustomization.yaml", for_all),
+    ]);
+    let (folder, file) = (repository.work_tree_path(), repository.path().join("patch"));
+    for (from, to, added_patches) in [(800, 400, 2), (400, 200, 0)] {
+        let mut changes = ["api", "web"].map(|name| halve(&repository, "prod", name));
+        for change in &mut changes {
+            if let Remediation::SetRequests { changes } = &mut change.remediation {
+                (changes[0].from, changes[0].to) = (from, to);
+            }
+        }
+        let patch = LocalPatch::find(changes.into(), Vec::new(), 2)
+            .await
+            .unwrap();
+        let added = patch
+            .diff
+            .lines()
+            .filter(|line| line.starts_with('+') && line.contains("target:"));
+        assert_eq!(added.count(), added_patches, "{patch:?}");
+        std::fs::write(&file, &patch.diff).unwrap();
+        repository.git(&folder, &["apply", file.to_str().unwrap()]);
+        let program = std::env::var("PICKET_KUSTOMIZE").unwrap_or("kustomize".into());
+        let built = Command::new(program)
+            .arg("build")
+            .arg(folder.join("prod"))
+            .output();
+        let built = String::from_utf8(built.unwrap().stdout).unwrap();
+        let count = |millicores| built.matches(&format!("cpu: {millicores}m")).count();
+        assert_eq!([count(to), count(800)], [2, 1], "{built}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn files_that_cannot_be_parsed_or_patched_are_named() {
+    let web = manifest("web", "800m");
+    let repository = with(&[
+        ("broken/web.yaml", &web),
+        ("broken/api.yaml", "kind: Deployment\nspec: [\n"),
+        ("mac/web.yaml", &web.replace('\n', "\r")),
+        ("missing/kustomization.yaml", "resources: [web.yaml]\n"),
+        ("windows/web.yaml", &web.replace('\n', "\r\n")),
+        (
+            "windows/template.yaml",
+            "{{ if .other }}\na: b\n{{ end }}\n",
+        ),
+    ]);
+    let find = |path| LocalPatch::find(vec![halve(&repository, path, "web")], Vec::new(), 1);
+    for (path, error) in [
+        ("broken", "cannot parse broken/api.yaml"),
+        ("mac", "mac/web.yaml has lines that end in CR"),
+        ("missing", "web.yaml"),
+    ] {
+        let why = find(path).await.unwrap_err();
+        assert!(why.contains(error), "{why}");
+    }
+    let file = repository.path().join("patch");
+    std::fs::write(&file, find("windows").await.unwrap().diff).unwrap();
+    repository.git(
+        &repository.work_tree_path(),
+        &["apply", file.to_str().unwrap()],
+    );
+}
