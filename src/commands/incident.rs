@@ -1,6 +1,6 @@
 //! `picket incident ls | show | silence | accept | judge`.
 
-use super::{mute, steering, table};
+use super::{mute, page_settings, steering, table};
 use crate::commands::login::session::Login;
 use crate::commands::records::{RecordQuery, RecordSource};
 use crate::roles::dashboard::relay;
@@ -62,6 +62,8 @@ pub enum IncidentCommand {
     Steer(steering::SteeringCommand),
     #[command(flatten)]
     Muting(mute::MuteCommand),
+    #[command(flatten)]
+    Tuning(page_settings::PageSettingCommand),
     /// Confirm a proposed Alertmanager silence for an incident's alerts. To hold back Picket's own
     /// pages, use `mute`.
     Silence {
@@ -84,7 +86,6 @@ pub enum IncidentCommand {
         json: bool,
     },
     /// Record whether the diagnosis was correct.
-    #[command(alias = "adjudicate")]
     Judge {
         /// Id of the incident.
         id: String,
@@ -281,6 +282,7 @@ pub async fn run(
         }
         IncidentCommand::Steer(command) => steering::run(wiring, command).await,
         IncidentCommand::Muting(command) => mute::run(wiring, command).await,
+        IncidentCommand::Tuning(command) => page_settings::run(wiring, command).await,
         IncidentCommand::Silence { id, json } => super::silence::run(wiring, id, *json).await,
         IncidentCommand::Accept { id, why, json } => {
             let record = accept(wiring, id, why).await?;
@@ -328,10 +330,18 @@ async fn adjudicate(
             request_id: super::new_request_id().0,
             correct,
             cause: cause.map(|cause| cause.to_string()).unwrap_or_default(),
+            diagnosed: None,
         };
         let path = routes::JUDGE.of(record.incident.id.as_str());
         login.command(&path, &request).await?;
         return Ok(Answer::Done);
+    }
+    let bus = wiring.connect_bus().await?;
+    let topic = topics::GRADE.at(&record.incident.id);
+    let earlier = topic.get_new(&bus, &mut 0).await?;
+    if let Some(earlier) = earlier.filter(|one| one.at >= record.incident.opened_at) {
+        let adjudication = earlier.repeat(correct, cause).map_err(anyhow::Error::msg)?;
+        return super::submit_as_user(wiring, Command::Adjudicate { adjudication }).await;
     }
     let cause = cause.map_or_else(|| cause_key(record), |cause| cause.to_string());
     let adjudication = Adjudication {
@@ -353,7 +363,7 @@ async fn adjudicate(
     };
     let grade = adjudication.clone();
     let answer = super::submit_as_user(wiring, Command::Adjudicate { adjudication }).await?;
-    if let Err(error) = publish_adjudication(wiring, grade).await {
+    if let Err(error) = publish_adjudication(wiring, &bus, grade).await {
         eprintln!("judgement recorded, but not in the shadow report: {error:#}");
     }
     Ok(answer)
@@ -442,11 +452,14 @@ pub(crate) async fn publish_acceptance(
 
 /// Publishes the user's verdict on a diagnosis, so that the store records it. The coordinator keeps
 /// only the number of correct and incorrect diagnoses.
-async fn publish_adjudication(wiring: &Wiring, mut grade: Adjudication) -> anyhow::Result<()> {
+async fn publish_adjudication(
+    wiring: &Wiring,
+    bus: &JetStreamBus,
+    mut grade: Adjudication,
+) -> anyhow::Result<()> {
     grade.by = super::current_user().to_string();
     grade.at = super::user_client(wiring)?.status().await?.now;
-    let bus = wiring.connect_bus().await?;
-    Ok(topics::GRADE.at(&grade.incident).put(&bus, &grade).await?)
+    Ok(topics::GRADE.at(&grade.incident).put(bus, &grade).await?)
 }
 
 fn print_incident(shown: &steering::Responses, is_verbose: bool) {

@@ -17,6 +17,8 @@ pub struct IncidentDetail {
     /// The services around the incident. `hops` marks the blast radius.
     pub graph: Graph,
     pub passages: Vec<Passage>,
+    /// The rules that decided: each with its question, its name, the workload and the step.
+    pub rules: Vec<[String; 4]>,
     /// What was kept about quarantined pods, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pods: Vec<KeptPod>,
@@ -42,6 +44,9 @@ pub struct IncidentDetail {
     /// Who confirmed the post-mortem, and when.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub post_mortem_confirmed: Option<(String, i64)>,
+    /// The confirmed text, as far as the caller may see it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub post_mortem: String,
     pub can_confirm_post_mortem: bool,
     /// What is missing on the page and why; empty if nothing is.
     pub notice: String,
@@ -167,6 +172,9 @@ pub struct Judgement {
     pub correct: bool,
     pub by: String,
     pub at_ms: i64,
+    /// The real cause, if the person named another than the diagnosis; otherwise empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub cause: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -176,6 +184,8 @@ pub struct JudgeRequest {
     pub correct: bool,
     /// The id of the real cause if the diagnosis was wrong; may be empty.
     pub cause: String,
+    /// The diagnosis's `cause` as the person saw it, empty for none. Another is not judged.
+    pub diagnosed: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -183,4 +193,6 @@ pub struct JudgeRequest {
 pub struct PostMortemRequest {
     /// Markdown.
     pub text: String,
+    /// When the text that the person saw was confirmed, 0 for none. Another is not replaced.
+    pub replaces_ms: Option<i64>,
 }

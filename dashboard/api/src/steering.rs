@@ -1,5 +1,6 @@
 //! How people steer an incident: remarks, mutes, and actions on request.
 
+use crate::page_settings::PageSetting;
 use crate::wire::{Change, Entry};
 use serde::{Deserialize, Serialize};
 
@@ -10,23 +11,27 @@ pub struct Steering {
     /// What keeps Picket's repair from being offered now, as a clause; may be empty.
     pub obstacle: String,
     pub remarks: Vec<Remark>,
-    /// Why notes may be missing; empty if none is.
+    /// Why remarks may be missing; empty if none is.
     pub notice: String,
     /// The mute that holds back its pages for longest.
     pub mute: Option<Mute>,
-    /// The commands that the caller may send: `acknowledge`, `note`, `mute`, `ask-again`.
+    /// All that hold back its pages, the one that ends first at the front.
+    pub mutes: Vec<Mute>,
+    /// The commands that the caller may send: `acknowledge`, `note`, `mute`, `tune`, `ask-again`.
     pub can: Vec<String>,
+    /// Those of its workload, newest first.
+    pub page_settings: Vec<PageSetting>,
     pub requests: RequestOptions,
 }
 
-/// An acknowledgement, a note, or the wish for a new proposal.
+/// What a person did about an incident or one of its actions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Remark {
     pub at_ms: i64,
     /// Who did what.
     pub words: String,
-    /// A note as the user wrote it.
+    /// A note or a reason, as the user wrote it.
     pub text: String,
 }
 

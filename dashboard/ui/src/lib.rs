@@ -10,6 +10,7 @@ mod app;
 mod chart;
 mod controls;
 mod dialog;
+mod drafts;
 mod entry;
 mod filters;
 mod graph;

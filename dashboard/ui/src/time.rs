@@ -2,7 +2,7 @@
 
 use crate::app::app;
 use crate::widgets::live;
-use js_sys::Date;
+use js_sys::{Date, Intl, Reflect};
 use leptos::prelude::*;
 use picket_dashboard_presentation::figures::duration;
 use wasm_bindgen::JsValue;
@@ -11,6 +11,13 @@ pub const DAY_MS: i64 = 86_400_000;
 
 fn local(ms: i64) -> Date {
     Date::new(&JsValue::from_f64(ms as f64))
+}
+
+/// Returns the name of the viewer's time zone, such as `Europe/Berlin`.
+pub fn zone() -> String {
+    let options = Intl::DateTimeFormat::default().resolved_options();
+    let name = Reflect::get(&options, &JsValue::from_str("timeZone")).ok();
+    name.and_then(|name| name.as_string()).unwrap_or_default()
 }
 
 /// Returns for example `2027-03-31`.

@@ -15,8 +15,30 @@ use picket_store::{AuditEvent, ChainCheck, PageQuery, StoreClient as _, quote_cs
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-const EVENTS: StoredList<AuditEvent> =
+const CSV_HEADER: &str =
+    "time,actor,kind,subject,cluster,namespace,comment,result,detail,seq,hash,workload,change\r\n";
+const STORED: StoredList<AuditEvent> =
     StoredList(|caller, query| Box::pin(caller.audit_page(query)));
+const EVENTS: StoredList<AuditEvent> =
+    StoredList(|caller, query| Box::pin(STORED.page_by_words(caller, query, words_of)));
+
+/// Returns the words in which a search finds a record.
+fn words_of(event: &AuditEvent) -> String {
+    let (result, workload) = (event.result.clone(), event.workload.clone());
+    let row = to_row(event.clone());
+    [
+        row.actor,
+        row.via,
+        row.sentence,
+        row.kind,
+        row.subject,
+        row.cluster,
+        row.detail,
+        result,
+        workload,
+    ]
+    .join(" ")
+}
 
 fn to_query(caller: &Caller, list: &ListQuery) -> Result<PageQuery, Failure> {
     Ok(PageQuery {
@@ -36,6 +58,9 @@ fn describe(event: &AuditEvent) -> String {
         "note" => "Added a note to",
         "ask_again" => "Asked for a new proposal in",
         "mute" => "Muted pages with",
+        "page_not_needed" => "Did not need the page of",
+        "page_wanted" => "Asked for pages like that of",
+        "end_page_setting" | "take_back" => "Took back the page setting",
         "unmute" => "Ended the mute",
         "request_action" => "Requested",
         "approve_playbook" => "Gave a standing approval to",
@@ -117,10 +142,15 @@ pub async fn export_csv(
     Query(list): Query<ListQuery>,
 ) -> Result<Response, Failure> {
     let query = to_query(&caller, &list)?;
-    let mut text =
-        "time,actor,kind,subject,cluster,namespace,comment,result,detail,seq,hash\r\n".to_owned();
+    let mut text = CSV_HEADER.to_owned();
     for event in EVENTS.read_for_export(&caller, query).await? {
         let detail = Some(event.detail).filter(|detail| !detail.is_null());
+        // Only an actuator's record has a hash, and its comment is its action.
+        let change = if event.hash.is_empty() {
+            event.action
+        } else {
+            event.comment.clone()
+        };
         let cells = [
             event.at.to_rfc3339(),
             event.actor,
@@ -133,6 +163,8 @@ pub async fn export_csv(
             detail.map(|detail| detail.to_string()).unwrap_or_default(),
             event.seq.to_string(),
             event.hash,
+            event.workload,
+            change,
         ];
         text.push_str(&cells.map(|cell| quote_csv_cell(&cell)).join(","));
         text.push_str("\r\n");

@@ -84,6 +84,7 @@ pub fn mark_of(run: &Investigation, parts: &IncidentParts) -> Option<Judgement> 
         correct: mark.correct,
         by: mark.by.clone(),
         at_ms: mark.at.0,
+        cause: String::new(),
     })
 }
 

@@ -1,4 +1,8 @@
-//! The list of incidents, one incident with its curves, and judging its diagnosis.
+//! The list of incidents, and one incident with its curves.
+
+mod judgement;
+
+pub use judgement::judge;
 
 use super::clusters::Nodes;
 use super::conclusions::{self, describe_conclusion};
@@ -6,32 +10,26 @@ use super::entries::{WHOLE_LEDGER, from_decision, made_at};
 use super::lists::{self, StoredList};
 use super::steering;
 use crate::caller::Caller;
-use crate::commands::{done, submit};
 use crate::failure::{Failure, Reply};
 use crate::view::{View, belongs_to, incident_target};
-use crate::wire::{CommandResult, Incident};
+use crate::wire::Incident;
 use crate::{diff, measures, words};
 use axum::Json;
 use axum::extract::{Path, Query};
-use axum::http::StatusCode;
 use picket_core::access::{Permission, Target};
 use picket_core::cause::Cause;
 use picket_core::change::{PathStep, WayBack};
-use picket_core::coordination::{Command, LedgerEntry};
-use picket_core::diagnosis::Diagnosis;
+use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, IncidentStatus};
 use picket_core::incident_curves::{self, IncidentCurves};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
-use picket_core::outcome::Adjudication;
 use picket_core::pod_inspection::{KnownConnection, PodEvidence};
 use picket_core::time::Timestamp;
-use picket_core::topics;
 use picket_dashboard_api::approvals::Story;
 use picket_dashboard_api::incidents::{
-    Choice, Curve, IncidentDetail, JudgeRequest, Judgement, KeptPod, Mark, MarkKind, Passage,
-    Point, SuspectChange,
+    Choice, Curve, IncidentDetail, KeptPod, Mark, MarkKind, Passage, Point, SuspectChange,
 };
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_dashboard_api::services::Graph;
@@ -294,10 +292,12 @@ fn describe(
         let is_quiet = !curve.points.iter().any(|point| point.is_breach);
         (is_quiet, curve.service != own)
     });
+    let post_mortem = parts.post_mortem.and_then(|one| one.shown_to(&view.access));
     Some(IncidentDetail {
         incident,
         curves,
         marks: marks(&shown, &recorded, entries),
+        rules: crate::incident_view::rules_that_decided(&shown),
         graph: graph_around(view, &shown, &recorded),
         passages: recorded.passages.into_iter().map(to_passage).collect(),
         pods: (parts.pod_evidence.into_iter())
@@ -308,17 +308,14 @@ fn describe(
             .iter()
             .map(|one| view.entry_of_incident(one, Some(record)))
             .collect(),
-        judgement: grade.map(|grade| Judgement {
-            correct: grade.correct,
-            by: grade.by.clone(),
-            at_ms: grade.at.0,
-        }),
+        judgement: grade.map(|grade| judgement::describe(grade, record)),
         is_part,
         can_judge: is_judged_by_people && may_judge,
         investigation: run.map(describe_conclusion),
         conclusion_mark,
         can_mark_conclusion: run.is_some_and(|run| conclusions::may_mark(view, record, run)),
-        post_mortem_confirmed: parts.post_mortem.map(|one| (one.by, one.at.0)),
+        post_mortem_confirmed: post_mortem.as_ref().map(|one| (one.by.clone(), one.at.0)),
+        post_mortem: post_mortem.map(|one| one.text).unwrap_or_default(),
         can_confirm_post_mortem: may_judge,
         causes: Vec::new(),
         steering: Default::default(),
@@ -499,68 +496,4 @@ fn graph_around(view: &View, shown: &IncidentRecord, recorded: &IncidentCurves) 
         node.hops = hops.get(service).copied();
     }
     graph
-}
-
-pub async fn judge(
-    caller: Caller,
-    Path(id): Path<String>,
-    Json(act): Json<JudgeRequest>,
-) -> Reply<CommandResult> {
-    let view = caller.view();
-    let (record, ..) = find(&caller, &view, &id).await?;
-    caller.require(Permission::Judge, &incident_target(&record))?;
-    let named = match &record.diagnosis {
-        Some(found) => found.named_cause().map(|(cause, _)| cause),
-        None => {
-            let message = "This incident has no diagnosis yet, so there is nothing to judge.";
-            return Err(Failure::new(StatusCode::CONFLICT, message));
-        }
-    };
-    let mut cause = named;
-    if !act.cause.is_empty() {
-        let known = known_causes(&caller).await;
-        cause = known.into_iter().find(|cause| cause.as_str() == act.cause);
-        if cause.is_none() {
-            return Err(lists::unknown_value(
-                "cause",
-                "a cause from an agent's manifest",
-            ));
-        }
-    }
-    let cause = cause.map_or_else(|| "abstained".to_owned(), |cause| cause.to_string());
-    let grade = Adjudication {
-        incident: record.incident.id.clone(),
-        agent: record.incident.agent,
-        episode: format!("{}|{cause}", record.incident.service),
-        correct: act.correct,
-        diagnosed: named.is_some(),
-        stated: record
-            .diagnosis
-            .as_ref()
-            .and_then(Diagnosis::uncalibrated_probability),
-        by: caller.access.who.clone(),
-        at: view.now.max(record.incident.opened_at),
-    };
-    // The coordinator keeps only counts, so the store learns of the judgement from the bus.
-    let topic = topics::GRADE.at(&grade.incident).name;
-    let value = serde_json::to_vec(&grade).unwrap_or_default();
-    let adjudication = Adjudication {
-        by: String::new(),
-        at: Timestamp::default(),
-        ..grade
-    };
-    let reply = submit(
-        &caller,
-        "judge",
-        &act.request_id,
-        Command::Adjudicate { adjudication },
-    )
-    .await?;
-    if let Err(error) = caller.server.mesh.put(&topic, value).await {
-        return Ok(done(&format!(
-            "It counts, but this page will not show it: {error}."
-        )));
-    }
-    caller.server.refresh_inventory.notify_one();
-    Ok(reply)
 }

@@ -11,6 +11,8 @@ use axum::extract::{Path, Query};
 use picket_core::access::Target;
 use picket_core::config::Span;
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::LimitRule;
 use picket_core::selector::Selector;
 use picket_core::steering::{IncidentRef, Mute, MuteRequest, MutedPages, SteeringStep};
@@ -63,6 +65,18 @@ pub fn of_service(view: &View, service: &ServiceId) -> Vec<api::Mute> {
     })
 }
 
+pub fn of_incident(view: &View, record: &IncidentRecord) -> Vec<api::Mute> {
+    let incident = &record.incident;
+    let is_open = incident.status == IncidentStatus::Open;
+    let Some(status) = view.status().filter(|_| is_open) else {
+        return Vec::new();
+    };
+    let (named, steering) = (IncidentRef::from(incident), &status.steering);
+    let own = steering.mutes_of(&named, incident.onset, record.worsened_at, view.now);
+    let own = Vec::from_iter(own.map(|one| &one.id));
+    in_force(view, |one| own.contains(&&one.id))
+}
+
 fn reaches(one: &Mute, cluster: &ClusterName) -> bool {
     let mut owned = one.scopes.iter().map(|scope| &scope.clusters);
     match &one.pages {
@@ -84,7 +98,7 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Vec<ap
 }
 
 /// A bare name would also match a workload of another kind.
-fn only(service: &ServiceId) -> Selector {
+pub fn only(service: &ServiceId) -> Selector {
     let kind = service.kind().unwrap_or("Deployment");
     Selector {
         clusters: vec![service.cluster.to_string()],

@@ -8,6 +8,7 @@ use crate::view::incident_target;
 use crate::wire::CommandResult;
 use axum::Json;
 use axum::extract::Path;
+use axum::http::StatusCode;
 use axum::response::Response;
 use picket_core::access::{Permission, Target};
 use picket_core::incident_record::IncidentRecord;
@@ -19,11 +20,14 @@ use picket_store::{
     ConfirmedPostMortem, StoreClient as _, StoreRequest, format_utc, services_named_in,
 };
 use std::collections::BTreeSet;
+use tokio::sync::Mutex;
 
 const TEXT_BYTES_MAX: usize = 32 * 1024;
 /// The answer must fit into a notice.
 const MASKED_LINES_SHOWN_MAX: usize = 5;
 const MARKDOWN: &str = "text/markdown; charset=utf-8";
+/// Of two texts that arrive together, the second must see the first.
+static TURN: Mutex<()> = Mutex::const_new(());
 
 /// Fails without the store, because a draft must not pass for the confirmed text.
 async fn find(
@@ -71,11 +75,24 @@ pub async fn confirm(
     Path(id): Path<String>,
     Json(request): Json<PostMortemRequest>,
 ) -> Reply<CommandResult> {
+    let _turn = TURN.lock().await;
     let (record, earlier) = find(&caller, &id).await?;
     caller.require(Permission::Judge, &incident_target(&record))?;
     if request.text.trim().is_empty() || request.text.len() > TEXT_BYTES_MAX {
         let message = format!("A post-mortem needs a text of at most {TEXT_BYTES_MAX} bytes.");
         return Err(Failure::bad_request(message));
+    }
+    let text = RedactedProse::document(&request.text);
+    if let (Some(earlier), Some(seen_ms)) = (&earlier, request.replaces_ms)
+        && earlier.at.0 != seen_ms
+        && earlier.text != *text
+    {
+        let message = format!(
+            "{} has confirmed another text since you began. Yours is kept as a draft. Read theirs \
+             on the incident's page before you replace it.",
+            earlier.by
+        );
+        return Err(Failure::new(StatusCode::CONFLICT, message));
     }
     let mut services = earlier.clone().map(|one| one.services).unwrap_or_default();
     services.extend(services_named_in(&record).into_iter().cloned());
@@ -95,7 +112,6 @@ pub async fn confirm(
         incident_target(&record),
         "",
     );
-    let text = RedactedProse::document(&request.text);
     let masked = describe_masks(&request.text, &text);
     let post_mortem = Box::new(ConfirmedPostMortem {
         incident: record.incident.id,
@@ -157,6 +173,13 @@ fn timeline(detail: &IncidentDetail) -> Vec<String> {
         ),
     ];
     events.extend(detail.marks.iter().map(|m| (m.at_ms, m.words.clone())));
+    events.extend(detail.steering.remarks.iter().map(|one| {
+        let line = match one.text.as_str() {
+            "" => one.words.clone(),
+            text => format!("{}: {text}", one.words),
+        };
+        (one.at_ms, line)
+    }));
     if !incident.open {
         events.push((incident.updated_at_ms, "The incident was over.".to_owned()));
     }
@@ -186,16 +209,21 @@ fn draft(detail: &IncidentDetail) -> String {
     let symptoms = incident.anomalies.iter();
     let symptoms = symptoms.map(|one| format!("{}: {} ({})", one.service, one.symptom, one.words));
     section("Impact", symptoms.collect());
-    section("Timeline", timeline(detail));
+    let mut events = timeline(detail);
+    events.push(detail.steering.notice.clone());
+    section("Timeline", events);
     if let Some(diagnosis) = &incident.diagnosis {
         let mut lines = vec![diagnosis.cause.as_ref().map_or_else(
             || "Picket found no cause.".to_owned(),
             |cause| format!("Picket's diagnosis: {cause} in {}.", diagnosis.service),
         )];
-        lines.extend(detail.judgement.as_ref().map(|one| {
+        if let Some(one) = &detail.judgement {
             let verdict = if one.correct { "right" } else { "wrong" };
-            format!("A user judged this {verdict}.")
-        }));
+            lines.push(format!("{} judged this {verdict}.", one.by));
+            if !one.cause.is_empty() {
+                lines.push(format!("The real cause: {}.", one.cause));
+            }
+        }
         lines.extend(diagnosis.evidence.iter().map(|one| {
             let side = if one.weight < 0.0 {
                 "Against"

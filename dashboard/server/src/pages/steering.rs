@@ -1,14 +1,15 @@
-//! What people can do about an incident or a service, and their remarks on an incident.
+//! What people can do about an incident or a service.
+
+mod remarks;
 
 use super::entries::made_at;
 use super::overview::allowed;
 use super::service_policy::Chosen;
-use super::{incidents, mutes, request_options};
+use super::{incidents, mutes, page_settings, request_options};
 use crate::caller::Caller;
 use crate::commands::{done, submit};
 use crate::failure::{Failure, Reply};
-use crate::mesh::with_timeout;
-use crate::view::{View, has_lasted_until, incident_target};
+use crate::view::{View, incident_target};
 use crate::wire::{CommandRequest, CommandResult};
 use axum::Json;
 use axum::extract::{Path, Query};
@@ -19,68 +20,9 @@ use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, Remark, SteeringStep};
-use picket_core::time::Timestamp;
-use picket_dashboard_api::steering::{self as api, NoteRequest, ServiceControls, Steering};
-use std::time::Duration;
-
-/// An incident's page must not wait long for its notes.
-const NOTES_TIME: Duration = Duration::from_secs(2);
-
-/// Returns the notes on all incidents, and why some that are newer than `onset` may be missing.
-async fn read_notes(caller: &Caller, view: &View, onset: Timestamp) -> (Vec<Remark>, &'static str) {
-    const UNREAD: &str =
-        "The coordinator does not answer, so notes are missing. The audit has them.";
-    if view
-        .status()
-        .is_some_and(|status| status.steering.notes_version == 0)
-    {
-        return (Vec::new(), "");
-    }
-    if view.polled.coordinator.is_old {
-        return (Vec::new(), UNREAD);
-    }
-    match with_timeout(
-        "the coordinator",
-        NOTES_TIME,
-        caller.server.mesh.incident_notes(),
-    )
-    .await
-    {
-        Ok(notes) if notes.dropped_until >= Some(onset) => (
-            notes.kept,
-            "Older notes may be missing. The audit has them.",
-        ),
-        Ok(notes) => (notes.kept, ""),
-        Err(_) => (Vec::new(), UNREAD),
-    }
-}
-
-fn remarks(view: &View, record: &IncidentRecord, notes: &[Remark]) -> Vec<api::Remark> {
-    let (incident, named) = (&record.incident, IncidentRef::from(&record.incident));
-    let mut lists = vec![(notes, "added a note")];
-    if let Some(status) = view.status() {
-        lists.push((status.steering.acknowledgements.as_slice(), "took charge"));
-        lists.push((
-            status.steering.asked_again.as_slice(),
-            "asked for a new proposal",
-        ));
-    }
-    let mut shown = Vec::new();
-    for (all, what) in lists {
-        // An incident that is over must not collect the remarks on its workload's later ones.
-        let own = all.iter().filter(|one| {
-            one.is_about(&named, incident.onset)
-                && (one.incident.id == incident.id || has_lasted_until(record, one.at))
-        });
-        shown.extend(own.map(|one| api::Remark {
-            at_ms: one.at.0,
-            words: format!("{} {what}", one.by),
-            text: one.text.clone(),
-        }));
-    }
-    shown
-}
+use picket_core::pages::Tuning;
+use picket_core::steering::{IncidentRef, NOTE_CHARS_MAX, SteeringStep};
+use picket_dashboard_api::steering::{NoteRequest, ServiceControls, Steering};
 
 /// `record` is the whole incident. A team that sees only a part can only ask for actions.
 pub async fn of_incident(
@@ -102,7 +44,7 @@ pub async fn of_incident(
     if !view.owns(record) {
         return shown;
     }
-    let (notes, notice) = read_notes(caller, view, incident.onset).await;
+    let (remarks, notice) = remarks::read(caller, view, record, entries).await;
     let may = |permission| view.access.may(permission, &incident_target(record));
     let (acknowledgement, mute) = view.response_to(record);
     let is_in_charge = acknowledgement.is_some_and(|one| is_same_person(&one.by, &view.access.who));
@@ -118,9 +60,11 @@ pub async fn of_incident(
         && entries.iter().all(|one| one.state.is_terminal());
     Steering {
         obstacle: blocker.map(ToString::to_string).unwrap_or_default(),
-        remarks: remarks(view, record, &notes),
-        notice: notice.to_owned(),
+        remarks,
+        notice,
+        mutes: mutes::of_incident(view, record),
         mute: mute.map(|one| mutes::describe(view, one)),
+        page_settings: page_settings::of_incident(view, record),
         can: allowed([
             (
                 "acknowledge",
@@ -128,6 +72,10 @@ pub async fn of_incident(
             ),
             ("note", may(Permission::Respond)),
             ("mute", is_urgent && may(Permission::Acknowledge)),
+            (
+                "tune",
+                Tuning::is_possible(record) && may(Permission::Acknowledge),
+            ),
             ("ask-again", has_given_up && may(Permission::Judge)),
         ]),
         requests: shown.requests,

@@ -4,9 +4,11 @@ use super::pages::{get_as, post_as, wait_for};
 use super::roles::{add_teams, start_with_teams};
 use super::*;
 use futures::future::BoxFuture;
-use picket_core::ids::ServiceId;
+use picket_core::access::{Activity, Target};
+use picket_core::ids::{Principal, ServiceId};
 use picket_core::investigation::{Investigation, InvestigationEnd};
 use picket_dashboard_api::ask::Answer;
+use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::routes;
 use picket_dashboard_server::QuestionModel;
 use picket_investigation::{Scope, Sources, call_tool};
@@ -211,5 +213,93 @@ async fn a_post_mortem_keeps_ordinary_words_and_its_author_sees_what_was_masked(
     );
     let found = search(&running, "viewer", "was there a zeppelin?").await;
     assert!(found.contains("password was rotated"), "{found}");
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn timeline_post_mortem_and_export_name_the_people() {
+    let running = start_with_teams().await;
+    let (page, export) = (
+        routes::INCIDENT.of("inc-1"),
+        routes::POST_MORTEM.of("inc-1"),
+    );
+    for (user, incident) in [("clerk", "inc-1"), ("admin", "")] {
+        let body = json!({
+            "request_id": format!("mute-of-{user}"), "incident": incident,
+            "service": "east/shop/cart", "duration": "1h", "why": "a sale",
+        });
+        assert_eq!(
+            post_as(&running, user, routes::MUTE.path, &body).await.0,
+            200
+        );
+    }
+    let text = wait_for(&running, "clerk", &page, "user:admin muted").await;
+    let shown: IncidentDetail = serde_json::from_str(&text).unwrap();
+    assert_eq!(shown.steering.mutes.len(), 2);
+    for mute in &shown.steering.mutes {
+        let body = json!({ "request_id": mute.id });
+        let end = routes::UNMUTE.of(&mute.id);
+        assert_eq!(post_as(&running, "admin", &end, &body).await.0, 200);
+    }
+    wait_for(&running, "clerk", &page, r#""mutes":[]"#).await;
+    for (user, mut body, status) in [
+        (
+            "admin",
+            json!({ "correct": true, "diagnosed": "an earlier cause" }),
+            409,
+        ),
+        (
+            "approver",
+            json!({ "correct": false, "cause": "memory_leak" }),
+            200,
+        ),
+        ("operator", json!({ "correct": true }), 409),
+    ] {
+        body["request_id"] = json!(format!("verdict-of-{user}"));
+        let answer = post_as(&running, user, &routes::JUDGE.of("inc-1"), &body).await;
+        assert_eq!(answer.0, status, "{answer:?}");
+    }
+
+    // The scripted ledger records no approval.
+    let state = running.mesh.rules.clone_state();
+    let mut activity = state.activity(0, &state.access_of(&Principal::Dashboard));
+    let last = activity.last().unwrap().clone();
+    activity.push(Activity {
+        number: last.number + 1,
+        kind: "approve".to_owned(),
+        subject: "act-1".to_owned(),
+        target: Target::service(&samples::service_id("cart")),
+        ..last
+    });
+    let batch = picket_store::RecordBatch::from_activity(&activity);
+    running.store.write(batch).await.unwrap();
+    let draft = wait_for(&running, "admin", &export, "The real cause: memory leak").await;
+    for words in [
+        "user:clerk muted its pages",
+        "user:admin muted its pages",
+        "user:admin ended a mute",
+        "user:approver approved",
+    ] {
+        assert!(draft.contains(words), "{words}: {draft}");
+    }
+    let (_, csv) = get_as(&running, "clerk", routes::AUDIT_CSV.path).await;
+    let approval = csv.lines().find(|line| line.contains(",approve,")).unwrap();
+    let (_, change) = approval.split_once(",east/shop/cart,").unwrap();
+    assert!(change.contains(&shown.entries[0].action), "{approval}");
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_role_for_a_misspelt_namespace_is_given_with_a_warning() {
+    let running = start_with_teams().await;
+    let listed = wait_for(&running, "admin", routes::ACCESS.path, "`elsewhere`").await;
+    assert!(!listed.contains("`shop`"), "{listed}");
+    let binding = json!({ "subject": "user:new", "role": "viewer", "namespaces": ["Shop"] });
+    let body = json!({ "request_id": "misspelt", "binding": binding });
+    let (status, text) = post_as(&running, "admin", routes::BIND.path, &body).await;
+    assert!(
+        status == 200 && text.contains("`Shop` matches no"),
+        "{text}"
+    );
     running.shut_down().await;
 }

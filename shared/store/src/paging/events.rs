@@ -28,6 +28,9 @@ pub struct AuditEvent {
     /// For a command on an entry: what that entry does.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub action: String,
+    /// The workload of the action that the record is about.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub workload: String,
     /// For a command: `done`, `waiting` or `refused`.
     pub result: String,
     /// Left out for a caller who does not see the whole cluster, because it can name any workload.
@@ -76,25 +79,13 @@ pub async fn list_events(
     Ok(scan.finish())
 }
 
+/// It ignores `search`, because only the reader knows the words in which people see a record.
 fn is_selected(event: &AuditEvent, query: &PageQuery) -> bool {
-    let text = || {
-        let AuditEvent {
-            actor,
-            kind,
-            subject,
-            comment,
-            action,
-            result,
-            detail,
-            ..
-        } = event;
-        let detail = Some(detail).filter(|detail| !detail.is_null());
-        let detail = detail.map(Value::to_string).unwrap_or_default();
-        format!("{actor} {kind} {subject} {comment} {action} {result} {detail}")
-    };
-    query.fits(&event.target)
-        && (query.state.is_empty() || query.state == event.kind)
-        && (query.search.is_empty() || query.is_mentioned_in(&text()))
+    query.fits(&event.target) && (query.state.is_empty() || query.state == event.kind)
+}
+
+fn workload_of(decision: &Decision) -> String {
+    decision.proposal.action.service.to_string()
 }
 
 fn describe_work(decision: &Decision) -> String {
@@ -133,6 +124,7 @@ fn of_user(activity: Activity, decisions: &[Decision], access: &Access) -> Optio
         target: activity.target,
         comment: activity.comment,
         action: decision.map(describe_work).unwrap_or_default(),
+        workload: decision.map(workload_of).unwrap_or_default(),
         result: activity.result,
         detail: Value::Null,
         seq: activity.number,
@@ -172,6 +164,7 @@ fn of_actuator(
         target: decision.map_or(whole, Decision::target),
         comment: decision.map(describe_work).unwrap_or_default(),
         action: String::new(),
+        workload: decision.map(workload_of).unwrap_or_default(),
         result: String::new(),
         detail,
         seq: copy.record.seq,

@@ -5,7 +5,7 @@ use crate::controls::button_with_key;
 use crate::dialog::{announce, carry_out};
 use crate::entry::time_left;
 use crate::http::request_id;
-use crate::pages::incident::judge_request;
+use crate::pages::incident::judgement::Seen;
 use crate::remote::{Refresh, remote_rows};
 use crate::time::timestamp;
 use crate::widgets::{
@@ -86,12 +86,12 @@ fn diagnosis_row(due: &ToJudge, judged: Option<Judged>) -> AnyView {
 
 fn buttons(incident: &Incident, judged: Judged) -> AnyView {
     let buttons = [("Right", "r", true), ("Wrong", "w", false)].map(|(label, key, correct)| {
-        let id = incident.id.clone();
+        let seen = Seen::of(incident);
         button_with_key(
             "",
             label,
             Some(key),
-            Box::new(move || judge(id.clone(), correct, judged)),
+            Box::new(move || judge(&seen, correct, judged)),
         )
     });
     block("answers", buttons.into())
@@ -120,10 +120,11 @@ pub fn judgement_prompt(incident: &Incident) -> AnyView {
     )
 }
 
-fn judge(id: String, correct: bool, judged: Judged) {
+fn judge(seen: &Seen, correct: bool, judged: Judged) {
+    let (id, request) = (seen.id.clone(), seen.judge(&request_id(), correct, ""));
     judged.update(|ids| ids.push(id.clone()));
     spawn_local(async move {
-        match carry_out(judge_request(&id, &request_id(), correct, "")).await {
+        match carry_out(request).await {
             Ok(_) => announce(format!(
                 "The diagnosis counts as {}.",
                 if correct { "right" } else { "wrong" }

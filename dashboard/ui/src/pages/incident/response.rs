@@ -15,7 +15,7 @@ pub fn response(detail: &IncidentDetail) -> AnyView {
     let (incident, steering) = (&detail.incident, &detail.steering);
     let (state, label) = match &incident.acknowledged_by {
         Some(by) => (format!("Acknowledged by {by}"), "Take over"),
-        None if steering.can.is_empty() && steering.mute.is_none() => return nothing(),
+        None if steering.can.is_empty() && steering.mutes.is_empty() => return nothing(),
         None => (String::new(), "Acknowledge"),
     };
     let mut buttons = Vec::new();
@@ -34,7 +34,7 @@ pub fn response(detail: &IncidentDetail) -> AnyView {
     let parts = vec![
         paragraph("mark passed", &state),
         block("answers", buttons),
-        mutes::rows(steering.mute.as_slice(), ""),
+        mutes::rows(&steering.mutes, ""),
     ];
     panel("Respond", parts)
 }

@@ -1,4 +1,4 @@
-//! The changes, symptoms and actions of an incident in their order.
+//! The changes, symptoms and actions of an incident, and what people did, in their order.
 
 use crate::app::app;
 use crate::chart::{is_within, row_id, time_scale};
@@ -55,6 +55,9 @@ pub fn timeline(detail: &IncidentDetail) -> AnyView {
             vec![span("", &remark.words), paragraph("passage", &remark.text)],
         );
         events.push((remark.at_ms, item(vec![timestamp(remark.at_ms), content])));
+    }
+    if !incident.open {
+        events.push(event(incident.updated_at_ms, "The incident was over"));
     }
     events.sort_by_key(|(at_ms, _)| *at_ms);
     let rows = events.into_iter().map(|(_, row)| row).collect();

@@ -1,9 +1,9 @@
 //! The policy as the user has typed it. The browser's tab keeps it until it is saved or discarded.
 
 use crate::app::app;
+use crate::drafts;
 use leptos::prelude::*;
 use picket_dashboard_api::policy::{Limits, PolicyForm, PolicyPage};
-use web_sys::Storage;
 
 const MINUTE_MS: f64 = 60_000.0;
 
@@ -149,31 +149,38 @@ impl Draft {
     }
 }
 
-fn storage() -> Option<Storage> {
-    window().session_storage().ok().flatten()
-}
-
 fn key(page: &PolicyPage) -> String {
-    format!("picket-policy-{}", page.agent)
+    format!("policy of {}", page.agent)
 }
 
 pub fn keep(page: &PolicyPage, form: &PolicyForm) {
-    if let (Some(storage), Ok(text)) = (storage(), serde_json::to_string(&[&page.form, form])) {
-        _ = storage.set_item(&key(page), &text);
+    if let Ok(text) = serde_json::to_string(&[&page.form, form]) {
+        drafts::keep(&key(page), &text);
     }
 }
 
-/// Returns the kept draft, unless the policy has changed since: saving it would revert that change.
-fn kept(page: &PolicyPage) -> Option<PolicyForm> {
-    let text = storage()?.get_item(&key(page)).ok()??;
-    let [base, draft]: [PolicyForm; 2] = serde_json::from_str(&text).ok()?;
-    (base == page.form).then_some(draft)
+pub fn discard(page: &PolicyPage) {
+    drafts::keep(&key(page), "");
+}
+
+/// Returns the form from which the kept draft began, and the draft, unless they are the same.
+fn kept(page: &PolicyPage) -> Option<(PolicyForm, PolicyForm)> {
+    let [base, draft]: [PolicyForm; 2] = serde_json::from_str(&drafts::read(&key(page))).ok()?;
+    (base != draft).then_some((base, draft))
+}
+
+/// Returns a draft of an earlier version. The editor does not open with it, because saving it would
+/// revert what has changed since.
+pub fn outdated(page: &PolicyPage) -> Option<PolicyForm> {
+    let (base, draft) = kept(page)?;
+    (base != page.form && draft != page.form).then_some(draft)
 }
 
 /// Returns the form with which the editor opens. A drafted playbook comes first, because it is for
 /// exactly one workload.
 pub fn initial(page: &PolicyPage) -> PolicyForm {
-    let mut form = kept(page).unwrap_or_else(|| page.form.clone());
+    let own = kept(page).filter(|(base, _)| *base == page.form);
+    let mut form = own.map_or_else(|| page.form.clone(), |(_, draft)| draft);
     if let Some(row) = app()
         .drafted
         .get_untracked()

@@ -59,7 +59,10 @@ pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, checked: &Validation) 
         )
     }));
     freezes.push(add_button("Add a freeze", signal, |draft| {
-        draft.form.freezes.push(Freeze::default())
+        draft.form.freezes.push(Freeze {
+            time_zone: crate::time::zone(),
+            ..Freeze::default()
+        });
     }));
 
     caps.push(problem(&messages(problems, "caps")));
@@ -314,7 +317,7 @@ pub fn freeze_fields(
         target.picker(kind, "From", &freeze.from, from),
         end,
         target.text(
-            "Time zone",
+            "Time zone (empty for UTC)",
             &examples::TIME_ZONES.join(", or "),
             &freeze.time_zone,
             |form, i| Some(&mut form.freezes.get_mut(i)?.time_zone),

@@ -94,6 +94,7 @@ impl Addition {
             form.freezes.push(Freeze {
                 place,
                 until: "4h".to_owned(),
+                time_zone: crate::time::zone(),
                 ..Freeze::default()
             });
         } else {

@@ -11,13 +11,14 @@ pub mod versions;
 
 use crate::app::app;
 use crate::controls::button;
-use crate::dialog::{Field, Question};
+use crate::dialog::{Field, Question, announce};
 use crate::http::{Request, parse, request_id};
 use crate::remote::{Refresh, remote};
 use crate::time::timestamp;
 use crate::widgets::{
-    block, details, diff, item, link, list, live, panel, paragraph, problem, span,
+    block, details, diff, item, link, list, live, nothing, panel, paragraph, problem, span,
 };
+use crate::{drafts, router};
 use draft::{Draft, NUMBERS};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -82,10 +83,15 @@ struct Editor {
     draft: RwSignal<Draft>,
     validation: Inquiry,
     preview: Inquiry,
+    /// The answer to a save.
+    saved: RwSignal<String>,
 }
 
 pub fn tab(name: String) -> AnyView {
-    remote(move || routes::POLICY.of(&name), Refresh::Never, start)
+    drafts::once_readable(move || {
+        let url = routes::POLICY.of(&name);
+        remote(move || url.clone(), Refresh::Never, start)
+    })
 }
 
 /// Starts from the policy in force, or from the version that the address names.
@@ -94,7 +100,7 @@ fn start(page: PolicyPage) -> AnyView {
         return own_part(&page);
     }
     let Ok(wanted) = app().parameter("restore").parse::<u64>() else {
-        return editor(&page, &draft::initial(&page));
+        return editor(&page);
     };
     let url = routes::POLICY_VERSIONS.of(&page.agent);
     let restored = move |versions: Vec<PolicyVersion>| {
@@ -103,11 +109,15 @@ fn start(page: PolicyPage) -> AnyView {
                 "Version {wanted} is not kept. Choose another one under Versions."
             ));
         };
-        let note = format!("The form shows version {wanted}. Preview and save it to restore it.");
-        block(
-            "stack",
-            vec![paragraph("note", &note), editor(&page, &found.form)],
-        )
+        // From here on it is a draft like any other, and the address must not bring it back.
+        draft::keep(&page, &found.form);
+        spawn_local(async move {
+            router::replace(app().address.get_untracked().with("restore", ""));
+            announce(format!(
+                "The form shows version {wanted}. Preview and save it to restore it."
+            ));
+        });
+        nothing()
     };
     remote(move || url.clone(), Refresh::Never, restored)
 }
@@ -123,17 +133,28 @@ fn own_part(page: &PolicyPage) -> AnyView {
     block("stack", vec![block("line note", note), fields])
 }
 
-fn editor(page: &PolicyPage, initial: &PolicyForm) -> AnyView {
+fn editor(page: &PolicyPage) -> AnyView {
+    let outdated = RwSignal::new(draft::outdated(page));
     let editor = Editor {
         page: StoredValue::new(page.clone()),
-        draft: RwSignal::new(Draft::new(initial)),
+        draft: RwSignal::new(Draft::new(&draft::initial(page))),
         validation: Inquiry::new(routes::VALIDATE_POLICY),
         preview: Inquiry::new(routes::PREVIEW_POLICY),
+        saved: RwSignal::new(String::new()),
     };
+    Effect::new(move |_| {
+        if !editor.saved.with(String::is_empty) {
+            editor.page.with_value(draft::discard);
+        }
+    });
     let agent = page.agent.clone();
     Effect::new(move |_| {
         let (form, validation) = (editor.draft.get().form, editor.validation);
-        editor.page.with_value(|page| draft::keep(page, &form));
+        editor.page.with_value(|page| {
+            if form != page.form || outdated.with(Option::is_none) {
+                draft::keep(page, &form);
+            }
+        });
         if !validation.is_pending.get() && validation.answer_for(&form).is_none() {
             validation.send(&agent, form);
         }
@@ -145,6 +166,7 @@ fn editor(page: &PolicyPage, initial: &PolicyForm) -> AnyView {
     let review = block("stack follows", vec![live(move || editor.review())]);
     let parts = vec![
         paragraph("note", &page.read_only),
+        live(move || editor.offer(outdated)),
         block("halves", vec![fields, review]),
     ];
     block("stack", parts)
@@ -156,6 +178,23 @@ fn effects(heading: &str, class: &'static str, sentences: &[String]) -> AnyView 
 }
 
 impl Editor {
+    fn offer(self, outdated: RwSignal<Option<PolicyForm>>) -> AnyView {
+        let Some(form) = outdated.get() else {
+            return nothing();
+        };
+        let note = "The policy has changed since you began your draft, which would revert that. \
+                    Read its list of changes before you save it.";
+        let parts = vec![
+            span("", note),
+            button("", "Open my draft", move || {
+                self.draft.set(Draft::new(&form));
+                outdated.set(None);
+            }),
+            button("", "Discard it", move || outdated.set(None)),
+        ];
+        block("line note asks", parts)
+    }
+
     /// Returns the last result even if the user has typed on, so that the page does not flicker.
     fn last_validation(self) -> Result<Validation, String> {
         match self.validation.answer.get() {
@@ -283,6 +322,7 @@ impl Editor {
                 )
             });
         question.diff.clone_from(&validation.diff);
+        question.answer = Some(self.saved);
         question.facts = vec![
             ("Less strict", validation.allows.join("; ")),
             ("Stricter", validation.forbids.join("; ")),
