@@ -19,14 +19,20 @@ const PERIOD_DAYS_MAX: i64 = 90;
 
 /// Options of `picket replay`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("source").required(true))]
+#[command(arg_required_else_help = true)]
 pub struct ReplayOptions {
     /// File, directory or archive to replay: OTLP JSON from the Collector's file exporter, or NAB
     /// or PetShop data.
-    #[arg(group = "source")]
     path: Option<PathBuf>,
-    /// Replay the history of the Prometheus-compatible server at this URL.
-    #[arg(long, value_name = "URL", group = "source")]
+    /// Replay the history of the Prometheus in the cluster of this kubeconfig context. Defaults to
+    /// the current context.
+    #[arg(long, value_name = "NAME", conflicts_with = "path")]
+    context: Option<String>,
+    /// Path to the kubeconfig file. Defaults to $KUBECONFIG or ~/.kube/config.
+    #[arg(long, value_name = "FILE", conflicts_with = "path")]
+    kubeconfig: Option<PathBuf>,
+    /// Replay the history of the Prometheus-compatible server at this URL instead.
+    #[arg(long, value_name = "URL", conflicts_with = "path")]
     prometheus: Option<String>,
     /// How much of that history to replay, from 1m to 90d. Defaults to 7d.
     #[arg(long, value_name = "DURATION", value_parser = parse_period, conflicts_with = "path")]
@@ -53,10 +59,10 @@ pub struct ReplayOptions {
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
     /// Play files at most this many times as fast as real time. The result stays the same.
-    #[arg(long, value_parser = parse_speed, conflicts_with = "prometheus")]
+    #[arg(long, value_parser = parse_speed, requires = "path", conflicts_with_all = ["prometheus", "context", "kubeconfig"])]
     speed: Option<f64>,
     /// Stop playing files after this many seconds of real time.
-    #[arg(long, conflicts_with = "prometheus")]
+    #[arg(long, requires = "path", conflicts_with_all = ["prometheus", "context", "kubeconfig"])]
     seconds: Option<u64>,
     /// Print JSON.
     #[arg(long)]

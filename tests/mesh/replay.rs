@@ -365,3 +365,18 @@ async fn an_ingress_measures_its_backends_and_a_websocket_is_never_late() {
         );
     }
 }
+
+#[test]
+fn looks_for_prometheus_in_the_cluster_of_the_context() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("kubeconfig");
+    let server = format!("http://127.0.0.1:{}", crate::run::free_port());
+    let config = serde_json::json!({
+        "clusters": [{"name": "c", "cluster": {"server": server}}],
+        "users": [{"name": "u", "user": {}}],
+        "contexts": [{"name": "east", "context": {"cluster": "c", "user": "u"}}],
+    });
+    std::fs::write(&file, config.to_string()).unwrap();
+    let arguments = ["--kubeconfig", file.to_str().unwrap(), "--context", "east"];
+    assert_fails(&arguments, 1, "name a server with --prometheus URL");
+}

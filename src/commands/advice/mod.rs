@@ -143,23 +143,19 @@ impl SavingsOptions {
         let own = given.into_iter().find(|(known, _)| known.name == spec.name);
         own.and_then(|(_, value)| value).unwrap_or(spec.default)
     }
+}
 
-    /// Returns `None` if the options name no cluster.
-    async fn connect_to_cluster(&self) -> anyhow::Result<Option<ApiObjects>> {
-        let url = self.prometheus.as_deref();
-        let is_direct = url.is_some_and(|url| ServiceAddress::parse(url).is_none());
-        if is_direct && self.context.is_none() && self.kubeconfig.is_none() {
-            return Ok(None);
-        }
-        let access = Kubeconfig {
-            file: self.kubeconfig.clone(),
-            context: self.context.clone(),
-        };
-        Ok(Some(ApiObjects::new(
-            access.client().await?,
-            CALL_TIMEOUT_MS,
-        )))
+/// Returns `None` if the options name a Prometheus that needs no cluster, and name none.
+pub(super) async fn connect_to_cluster(
+    prometheus: Option<&str>,
+    access: Kubeconfig,
+) -> anyhow::Result<Option<ApiObjects>> {
+    let is_direct = prometheus.is_some_and(|url| ServiceAddress::parse(url).is_none());
+    if is_direct && access.context.is_none() && access.file.is_none() {
+        return Ok(None);
     }
+    let client = access.client().await?;
+    Ok(Some(ApiObjects::new(client, CALL_TIMEOUT_MS)))
 }
 
 /// Reads the history and prints the advice.
@@ -191,7 +187,11 @@ async fn advise(options: &SavingsOptions) -> anyhow::Result<()> {
         namespaces: options.namespace.clone(),
         ..Cluster::default()
     };
-    let server = options.connect_to_cluster().await?;
+    let access = Kubeconfig {
+        file: options.kubeconfig.clone(),
+        context: options.context.clone(),
+    };
+    let server = connect_to_cluster(options.prometheus.as_deref(), access).await?;
     let mut listed = None;
     if let Some(server) = &server {
         let kinds = picket_agent_finops::nodes::KINDS;

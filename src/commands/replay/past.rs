@@ -2,8 +2,9 @@
 
 use super::engine::Replay;
 use super::{Progress, ReplayOptions, alerts};
-use crate::commands::advice::{RETRIES_MAX, RETRY_PAUSE, connect_to_prometheus};
-use crate::commands::up::CALL_TIMEOUT_MS;
+use crate::commands::advice::{
+    RETRIES_MAX, RETRY_PAUSE, connect_to_cluster, connect_to_prometheus,
+};
 use crate::setup::prometheus::PrometheusConnection;
 use anyhow::Context as _;
 use picket_core::blind_spot::BlindSpot;
@@ -13,7 +14,7 @@ use picket_core::ports::{PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::usage_history::{DAY_MS, HOUR_MS};
-use picket_kubernetes::{ApiObjects, Kubeconfig, ServiceAddress};
+use picket_kubernetes::Kubeconfig;
 use picket_prometheus::{PastReader, Prometheus, read_past_pods, require_one_cluster};
 use std::ops::Range;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ pub async fn run(
         namespaces: options.namespace.clone(),
         ..Cluster::default()
     };
-    let connection = Arc::new(connect(&cluster).await?);
+    let connection = Arc::new(connect(options, &cluster).await?);
     let server = Prometheus::new(connection.clone());
     let checked = require_one_cluster(&server, &cluster).await;
     checked.context("check the server that --prometheus names")?;
@@ -137,21 +138,20 @@ async fn read_next(
     reader.next().await
 }
 
-/// A `kubernetes://` address is reached through the current kubeconfig context.
-async fn connect(cluster: &Cluster) -> anyhow::Result<PrometheusConnection> {
+async fn connect(
+    options: &ReplayOptions,
+    cluster: &Cluster,
+) -> anyhow::Result<PrometheusConnection> {
+    let url = options.prometheus.as_deref();
     anyhow::ensure!(
-        cluster.prometheus_url.contains("://"),
+        url.is_none_or(|url| url.contains("://")),
         "--prometheus: invalid URL: it must begin with http:// or https://"
     );
-    let mut api = None;
-    if ServiceAddress::parse(&cluster.prometheus_url).is_some() {
-        let access = Kubeconfig {
-            file: None,
-            context: None,
-        };
-        api = Some(ApiObjects::new(access.client().await?, CALL_TIMEOUT_MS));
-    }
-    connect_to_prometheus(cluster, api).await
+    let access = Kubeconfig {
+        file: options.kubeconfig.clone(),
+        context: options.context.clone(),
+    };
+    connect_to_prometheus(cluster, connect_to_cluster(url, access).await?).await
 }
 
 fn describe_gaps(gaps: &[Range<Timestamp>], since: Span) -> Option<BlindSpot> {
