@@ -1,13 +1,14 @@
 //! `picket savings` in a mesh: what was found, applied and realised, and the open proposals.
 
 use super::overview::{MeshOverview, OverviewReader};
+use super::scan::printable;
 use super::table;
 use crate::commands::records::{RecordQuery, RecordSource};
 use crate::setup::wiring::Wiring;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::requests::Requested;
-use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve};
+use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve, spare_nodes};
 use std::collections::BTreeSet;
 
 /// Large enough to read all ended entries in the ledger. They are needed because the proposals of
@@ -39,19 +40,37 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     let source = RecordSource::connect(wiring).await?;
     let records = source.read(RecordQuery::Findings { prefix }).await?;
     let report = SavingsReport::of(records.findings.iter(), overview.status.now);
+    let nodes = spare_nodes(records.findings.iter());
     if json {
         let savings: Vec<_> = report.rows.iter().map(row_as_json).collect();
         return super::print_json(&serde_json::json!({
-            "totals": report.totals, "savings": savings,
+            "totals": report.totals, "savings": savings, "nodes": nodes,
             "monthly_saving_usd": total, "findings": findings,
         }));
     }
+    print_nodes(&nodes);
     print_report(&report);
     if !findings.is_empty() {
         println!();
         print_proposals(findings);
     }
     Ok(())
+}
+
+fn print_nodes(records: &[&FindingRecord]) {
+    for FindingRecord {
+        cluster, finding, ..
+    } in records
+    {
+        let heading = format!("{cluster}/{}: {}", finding.subject, finding.summary);
+        println!("{}.", printable(&heading));
+        for line in finding.evidence.iter().chain(&finding.fix) {
+            println!("  {}.", printable(line));
+        }
+    }
+    if !records.is_empty() {
+        println!();
+    }
 }
 
 fn usage_of(record: &FindingRecord) -> &[UsageCurve] {

@@ -82,6 +82,8 @@ async fn publish_records_of_two_teams(run: &SignedInRun) {
                 is_system: false,
                 part_of: None,
                 brief_fix: None,
+                command: None,
+                idle_pods: None,
                 exception: None,
             },
             cluster: "east".into(),

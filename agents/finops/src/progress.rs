@@ -138,7 +138,9 @@ fn advance(
 ) -> Option<SavingProgress> {
     let known = record.progress.as_deref();
     let is_applied = known.is_some_and(|known| known.applied_at.is_some());
-    let has_settled = |at: Timestamp| known.is_none() || inputs.now.since_ms(at) > SETTLING_MS;
+    let idle_pods = record.finding.idle_pods;
+    let has_start = known.is_some() || idle_pods.is_some();
+    let has_settled = |at: Timestamp| !has_start || inputs.now.since_ms(at) > SETTLING_MS;
     if !is_applied && record.gone_at.is_some_and(has_settled) {
         return None;
     }
@@ -151,8 +153,20 @@ fn advance(
     let Some(now) = holding(waste, object, advice, inputs.objects).filter(|_| is_read) else {
         return known.cloned();
     };
+    // A workload that is stopped or deleted later does not take back what it has given up.
+    let is_resized = matches!(waste, Waste::Requests | Waste::MinimumPods);
+    if is_applied && is_resized && now.count == 0.0 {
+        return known.cloned();
+    }
     let mut progress = known.cloned().unwrap_or_default();
-    let freed = waste.freed(known.map_or(now, |known| known.before), now, prices);
+    if known.is_none() {
+        // The workload may be at zero before its objects are first read.
+        let stopped = idle_pods.filter(|_| now.count == 0.0);
+        let count = stopped.map_or(now.count, f64::from);
+        progress.before = Holding { count, ..now };
+        remember_lowest_cost(&mut progress, prices, nodes);
+    }
+    let freed = waste.freed(progress.before, now, prices);
     let currency = freed.currency.to_string();
     if progress.currency != currency {
         progress.billed_before = None;

@@ -99,6 +99,10 @@ pub struct Found {
     pub fix: Option<String>,
     /// See [`Finding::brief_fix`].
     pub brief_fix: Option<String>,
+    /// See [`Finding::command`].
+    pub command: Option<String>,
+    /// See [`Finding::idle_pods`].
+    pub idle_pods: Option<u32>,
     pub evidence: Vec<String>,
     pub monthly_saving_usd: Option<f64>,
     /// This and the next six fields are those of [`Finding`].
@@ -127,6 +131,8 @@ impl Found {
             summary,
             fix: None,
             brief_fix: None,
+            command: None,
+            idle_pods: None,
             evidence: Vec::new(),
             monthly_saving_usd: None,
             paths: Vec::new(),
@@ -272,6 +278,8 @@ impl Found {
         if let (Some(owner), Some(fix)) = (owner, &mut self.fix) {
             *fix = format!("{fix}. Make any change of this {kind} in {owner}, which controls it");
             self.patch = None;
+            self.brief_fix = None;
+            self.command = None;
         }
     }
 
@@ -295,6 +303,8 @@ impl Found {
             summary: self.summary,
             fix: self.fix,
             brief_fix: self.brief_fix,
+            command: self.command,
+            idle_pods: self.idle_pods,
             evidence: self.evidence,
             monthly_saving_usd: self.monthly_saving_usd,
             paths: self.paths,

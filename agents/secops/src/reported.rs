@@ -11,8 +11,6 @@ use picket_inventory::{
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The number of rules or secrets that a finding names.
-const NAMED_MAX: usize = 5;
 const POLICY_KINDS: [Kind; 4] = [
     Kind::PolicyReport,
     Kind::ClusterPolicyReport,
@@ -158,9 +156,7 @@ fn secrets_in_images(inputs: &CheckInputs<'_>) -> Vec<Found> {
         let mut found = Found::new(workload.subject(), High, summary)
             .with_fix("Revoke the secrets, and build the image without them");
         let places = all.iter().filter_map(|place| str_at(place, ""));
-        found
-            .evidence
-            .extend(places.take(NAMED_MAX).map(str::to_owned));
+        found.evidence.extend(places.map(str::to_owned));
         Some(at_image(workload, container, found))
     };
     containers(inputs.objects).filter_map(describe).collect()
@@ -221,7 +217,7 @@ fn failed_rules(objects: &ClusterObjects, kinds: &[Kind], own: &BTreeSet<&str>) 
                 ..
             },
             _,
-        ) in failures.iter().take(NAMED_MAX)
+        ) in &failures
         {
             found
                 .evidence

@@ -58,7 +58,12 @@ pub struct Finding {
     /// `open`, `accepted` or `gone`.
     pub state: String,
     pub summary: String,
+    /// What to do, without `command`.
     pub fix: Option<String>,
+    /// The fix as one line for a shell.
+    pub command: Option<String>,
+    /// True for a way to save money, in any currency; false for a risk.
+    pub is_saving: bool,
     pub evidence: Vec<String>,
     pub monthly_saving_usd: Option<f64>,
     pub first_seen_ms: i64,
@@ -66,6 +71,8 @@ pub struct Finding {
     /// The id of the incident record that carries its proposal.
     pub episode: Option<String>,
     pub can_accept: bool,
+    /// False for an exception, which only its annotations end.
+    pub can_take_back: bool,
     /// The fields that fail the check.
     pub paths: Vec<String>,
     /// The fix as a strategic merge patch, or as a JSON patch if it is a list.
@@ -141,4 +148,6 @@ pub struct AcceptManyRequest {
     pub ids: Vec<String>,
     pub until_ms: i64,
     pub why: String,
+    /// Ends the acceptances instead, if they still last until `until_ms`.
+    pub take_back: bool,
 }

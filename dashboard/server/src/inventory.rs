@@ -136,18 +136,13 @@ impl Inventory {
             (totals.digest, &finding.id, record.updated_at, is_open).hash(&mut hasher);
             finding.is_system.hash(&mut hasher);
             totals.digest = hasher.finish();
-            match finding.monthly_saving_usd {
-                _ if !is_open => {}
-                Some(usd) => {
-                    totals.savings += 1;
-                    totals.monthly_saving_usd += usd;
-                }
-                None if finding.needs_attention() => {
-                    totals.risks += 1;
-                    totals.risks_high +=
-                        u32::from(finding.severity >= picket_core::finding::FindingSeverity::High);
-                }
-                None => {}
+            if is_open && record.is_saving() {
+                totals.savings += u32::from(finding.part_of.is_none());
+                totals.monthly_saving_usd += finding.monthly_saving_usd.unwrap_or(0.0);
+            } else if is_open && finding.needs_attention() {
+                totals.risks += 1;
+                totals.risks_high +=
+                    u32::from(finding.severity >= picket_core::finding::FindingSeverity::High);
             }
         }
         all.into_values().collect()

@@ -2,9 +2,8 @@
 
 use crate::commands::scan::printable;
 use crate::commands::table;
-use picket_agent_finops::nodes::{
-    Blocker, HOW_TO_REMOVE, KEPT_SHOWN_MAX, KeptNode, RemovableNodes,
-};
+use picket_agent_finops::nodes::{Blocker, HOW_TO_REMOVE, KeptNode, RemovableNodes};
+use picket_inventory::pluralise;
 use serde_json::{Value, json};
 
 pub(super) fn to_json(nodes: &Result<RemovableNodes, String>) -> Value {
@@ -41,21 +40,31 @@ pub(super) fn print(nodes: &Result<RemovableNodes, String>) {
     for line in std::iter::once(nodes.headline()).chain(nodes.details()) {
         println!("{}.", printable(&line));
     }
+    if !nodes.unmeasured.is_empty() {
+        let workloads = pluralise(nodes.unmeasured.len(), "workload");
+        println!(
+            "For lack of usage, this counts today's requests for {workloads}; --json has the names."
+        );
+    }
     if !nodes.after_advice.is_empty() || !nodes.now.is_empty() {
         println!("{HOW_TO_REMOVE}.");
     }
     println!();
-    let row = |node: &KeptNode| {
+    let mut rows = Vec::new();
+    for node in &nodes.kept {
         let room = if node.could_go { "yes" } else { "no" };
-        let cells = [
-            node.name.clone(),
+        // Only a node's first row names it, so that its cost appears once.
+        let mut about = [
+            printable(&node.name),
             format!("{:.2}", node.cost.value()),
             room.to_owned(),
-            format!("{}. {}", node.reasons(), node.fixes()),
         ];
-        cells.map(|cell| printable(&cell))
-    };
-    let rows: Vec<_> = nodes.kept.iter().take(KEPT_SHOWN_MAX).map(row).collect();
+        for blocker in &node.blockers {
+            let [name, cost, room] = std::mem::take(&mut about);
+            let why = printable(&format!("{blocker}. {}", blocker.kind.fix()));
+            rows.push([name, cost, room, why]);
+        }
+    }
     if !rows.is_empty() {
         let cost = format!("{}/MONTH", nodes.saving_now.currency);
         table::print(

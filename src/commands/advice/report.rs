@@ -5,6 +5,7 @@ use crate::commands::table;
 use picket_agent_finops::price::Prices;
 use picket_agent_finops::sizing::Coverage;
 use picket_core::advice::{RequestAdvice, TargetAdvice, WorkloadAdvice};
+use picket_inventory::pluralise;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -45,6 +46,8 @@ struct Row<'a> {
     /// The targets that must change together with the workload's requests.
     autoscaler_targets: &'a [TargetAdvice],
     obstacle: Option<&'a str>,
+    #[serde(skip)]
+    lacks_data: bool,
 }
 
 impl<'a> AdviceReport<'a> {
@@ -66,6 +69,9 @@ impl<'a> AdviceReport<'a> {
                     monthly_saving: has_advice.then(|| saving.value()),
                     autoscaler_targets: &workload.targets,
                     obstacle: workload.obstacle.as_deref(),
+                    lacks_data: !has_advice
+                        && one.memory.used.is_none()
+                        && !workload.is_left_to_vpa,
                 });
             }
         }
@@ -106,17 +112,23 @@ impl<'a> AdviceReport<'a> {
     }
 
     pub fn print_table(&self) {
-        let rows = self.containers.iter();
-        if rows.clone().all(|row| row.memory_request.used.is_none())
-            && let Some(longest) = rows.max_by(|a, b| a.days.total_cmp(&b.days))
-        {
-            let (workload, why) = (longest.workload, &longest.memory_request.why);
-            let sentence = format!("No container has advice yet ({workload}: {why}).");
-            return println!("{}", printable(&sentence));
+        let (unmeasured, rows): (Vec<_>, Vec<_>) =
+            self.containers.iter().partition(|row| row.lacks_data);
+        let longest = unmeasured.iter().max_by(|a, b| a.days.total_cmp(&b.days));
+        let without_advice = longest.map(|row| {
+            printable(&format!(
+                "There is no advice yet for {}, such as that of {} ({}); --csv lists them.",
+                pluralise(unmeasured.len(), "container"),
+                row.workload,
+                row.memory_request.why
+            ))
+        });
+        if let Some(sentence) = without_advice.as_ref().filter(|_| rows.is_empty()) {
+            return println!("{sentence}");
         }
         let cores = |cores: f64| format!("{:.0}m", cores * 1_000.0);
         let bytes = |bytes: f64| format!("{:.0}Mi", bytes / MIB);
-        let rows = self.containers.iter().map(|row| {
+        let rows = rows.into_iter().map(|row| {
             let cells = [
                 row.workload.to_owned(),
                 row.container.to_owned(),
@@ -149,9 +161,9 @@ impl<'a> AdviceReport<'a> {
                 self.total
             ),
         }
-        self.notes
-            .iter()
-            .for_each(|note| println!("{}", printable(note)));
+        for note in without_advice.iter().chain(&self.notes) {
+            println!("{}", printable(note));
+        }
     }
 
     pub fn print_csv(&self) -> anyhow::Result<()> {

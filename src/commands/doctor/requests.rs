@@ -64,7 +64,10 @@ fn check_coverage(coverage: &TelemetryCoverage, names: &[WorkloadNames]) -> Opti
     }
     let mut list = unseen[..unseen.len().min(NAMES_MAX)].join(", ");
     if unseen.len() > NAMES_MAX {
-        list += &format!(" and {} more", unseen.len() - NAMES_MAX);
+        list += &format!(
+            " and {} more, which the dashboard lists under Clusters",
+            unseen.len() - NAMES_MAX
+        );
     }
     Some(CheckResult::warning(
         name,

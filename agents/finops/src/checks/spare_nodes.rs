@@ -1,19 +1,19 @@
 //! Reports the nodes that could go, and what keeps further ones.
 
-use crate::nodes::{self, KEPT_SHOWN_MAX, KeptNode, RemovableNodes};
+use crate::nodes::{self, KeptNode, RemovableNodes};
 use crate::price::Prices;
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
-use picket_inventory::{Kind, ProblemSubject};
+use picket_core::saving::SPARE_NODES_CHECK;
+use picket_inventory::{Kind, ProblemSubject, pluralise};
 
 pub const CHECK: Check = Check {
-    name: "spare-nodes",
+    name: SPARE_NODES_CHECK,
     controls: &[],
     kinds: nodes::NEEDED_KINDS,
     run: |inputs| judge(inputs).unwrap_or_default(),
 };
 
-/// No finding has a saving of its own, which would count the money of the advice twice.
 fn judge(inputs: &CheckInputs<'_>) -> Option<Vec<Found>> {
     let cluster = subject("Cluster", inputs.cluster?.as_str());
     let prices = Prices::of(inputs.supplied);
@@ -22,18 +22,25 @@ fn judge(inputs: &CheckInputs<'_>) -> Option<Vec<Found>> {
         return None;
     }
     let mut all = Vec::new();
-    for node in nodes.kept.iter().take(KEPT_SHOWN_MAX) {
+    for node in &nodes.kept {
         let mut found = Found::new(
             subject(Kind::Node.as_str(), &node.name),
             FindingSeverity::Low,
             summary(node),
         );
         found.part_of = Some(cluster.to_string());
+        found.evidence = node.reasons();
         all.push(found.with_fix(node.fixes()));
     }
     let mut found =
         Found::new(cluster, FindingSeverity::Low, nodes.headline()).with_fix(nodes::HOW_TO_REMOVE);
     found.evidence = nodes.details();
+    if !nodes.unmeasured.is_empty() {
+        found.evidence.push(format!(
+            "Too little is known of their usage, so these keep their requests: {}",
+            nodes.unmeasured.join(", ")
+        ));
+    }
     all.push(found);
     Some(all)
 }
@@ -53,8 +60,8 @@ fn summary(node: &KeptNode) -> String {
         "is also needed for room"
     };
     format!(
-        "It costs {} and {room}. What keeps it: {}",
+        "It costs {} and {room}. It has {}",
         node.cost,
-        node.reasons()
+        pluralise(node.blockers.len(), "blocker")
     )
 }

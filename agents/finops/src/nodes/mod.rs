@@ -35,10 +35,6 @@ pub const KINDS: &[Kind] = workloads_and![
     Kind::LimitRange,
     Kind::ResourceQuota
 ];
-/// A page or a terminal lists this many kept nodes.
-pub const KEPT_SHOWN_MAX: usize = 30;
-/// A line names this many nodes, workloads or blockers.
-const NAMES_SHOWN_MAX: usize = 3;
 pub const HOW_TO_REMOVE: &str = "Let the cluster's autoscaler remove the nodes, or cordon all of them and then drain them. \
     Daily peaks, the minimums of node pools and commitments may lower the saving";
 
@@ -177,13 +173,13 @@ impl RemovableNodes {
         let mut lines = Vec::new();
         for (when, names) in [("Now", &self.now), ("After the advice", &self.after_advice)] {
             if !names.is_empty() {
-                lines.push(format!("{when}: {}", first_of(names, ", ")));
+                lines.push(format!("{when}: {}", names.join(", ")));
             }
         }
         if !self.drain_by_hand.is_empty() {
             lines.push(format!(
                 "By default, an autoscaler keeps a node that is half full or runs a primary of CloudNativePG, so drain these yourself: {}",
-                first_of(&self.drain_by_hand, ", ")
+                self.drain_by_hand.join(", ")
             ));
         }
         if let Some(first) = self.kept.first() {
@@ -201,24 +197,14 @@ impl RemovableNodes {
                 pluralise(self.kept.len(), "node")
             ));
         }
-        if self.kept.len() > KEPT_SHOWN_MAX {
-            lines.push(format!("Only {KEPT_SHOWN_MAX} of those are listed; `picket savings --context NAME --json` has all"));
-        }
-        if !self.unmeasured.is_empty() {
-            lines.push(format!(
-                "Too little is known of their usage, so these keep their requests: {}",
-                first_of(&self.unmeasured, ", ")
-            ));
-        }
         lines
     }
 }
 
 impl KeptNode {
     #[must_use]
-    pub fn reasons(&self) -> String {
-        let reasons: Vec<_> = self.blockers.iter().map(ToString::to_string).collect();
-        first_of(&reasons, "; ")
+    pub fn reasons(&self) -> Vec<String> {
+        self.blockers.iter().map(ToString::to_string).collect()
     }
 
     #[must_use]
@@ -226,19 +212,9 @@ impl KeptNode {
         let mut fixes: Vec<_> = self
             .blockers
             .iter()
-            .take(NAMES_SHOWN_MAX)
             .map(|blocker| blocker.kind.fix())
             .collect();
         fixes.dedup();
         fixes.join(". ")
-    }
-}
-
-fn first_of(all: &[String], separator: &str) -> String {
-    match all.split_at_checked(NAMES_SHOWN_MAX) {
-        Some((first, rest)) if !rest.is_empty() => {
-            format!("{} and {} more", first.join(separator), rest.len())
-        }
-        _ => all.join(separator),
     }
 }

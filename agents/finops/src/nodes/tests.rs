@@ -1,5 +1,8 @@
 use super::*;
+use picket_agent_runtime::CheckInputs;
 use picket_core::advice::{ContainerAdvice, RequestAdvice};
+use picket_core::saving::SPARE_NODES_CHECK;
+use picket_core::time::Timestamp;
 use serde_json::{Value, json};
 
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
@@ -260,7 +263,9 @@ fn a_primary_can_be_drained_by_hand_if_it_has_a_replica() {
     manifests.extend([node("x"), instance("primary", "x"), budget]);
     assert_eq!(
         find(&manifests, &[]).kept[0].reasons(),
-        "shop/PodDisruptionBudget/db-primary allows no eviction, and belongs to an operator (the Cluster db)"
+        [
+            "shop/PodDisruptionBudget/db-primary allows no eviction, and belongs to an operator (the Cluster db)"
+        ]
     );
     manifests.push(instance("replica", "a"));
     let found = find(&manifests, &[]);
@@ -283,4 +288,27 @@ fn only_karpenter_removes_a_node_that_is_half_full() {
     assert_eq!(by_hand(5.0, json!({})), ["x"]);
     assert_eq!(by_hand(4.9, json!({})), [""; 0]);
     assert_eq!(by_hand(5.0, json!({"karpenter.sh/nodepool": "a"})), [""; 0]);
+}
+
+#[test]
+fn findings_name_every_node_and_every_blocker() {
+    let mut manifests = cluster(&["a", "b", "c", "d", "e", "f", "g", "h"], 0.1);
+    for name in ["p", "q", "r", "s", "t"] {
+        let mut bare = pod(name, "a", 0.1);
+        bare["metadata"]["ownerReferences"] = json!([]);
+        manifests.push(bare);
+    }
+    let removable = find(&manifests, &[]).now;
+    assert_eq!(removable.len(), 6);
+    let (objects, east) = (ClusterObjects::of_manifests(&manifests), "east".into());
+    let inputs = CheckInputs::new(Some(&east), &objects, Timestamp(0));
+    let mut checks = crate::checks::ALL.iter();
+    let check = checks
+        .find(|check| check.name == SPARE_NODES_CHECK)
+        .unwrap();
+    let [kept, whole] = &(check.run)(&inputs)[..] else {
+        panic!("one node is kept");
+    };
+    assert_eq!(kept.evidence.len(), 5, "{kept:?}");
+    assert_eq!(whole.evidence[0], format!("Now: {}", removable.join(", ")));
 }

@@ -5,6 +5,9 @@ use picket_core::advice::ContainerAdvice;
 use picket_core::usage_history::UsageHour;
 use serde_json::{Value, json};
 
+/// Stands for the request of a workload that no longer exists.
+const DELETED: f64 = 0.0;
+
 /// Two workloads of two pods, whose requests could be one core, on nodes of two cores.
 struct Cluster {
     records: Vec<FindingRecord>,
@@ -40,6 +43,9 @@ impl Cluster {
         self.now = self.now.plus_ms(DAY_MS);
         let (mut manifests, mut advice) = (self.others.clone(), BTreeMap::new());
         for (name, cores) in ["a", "b"].into_iter().zip(requests) {
+            if cores == DELETED {
+                continue;
+            }
             let metadata = json!({"namespace": "shop", "name": name});
             manifests.push(json!({"kind": "Deployment", "metadata": metadata,
                 "spec": {"template": {"spec": {"containers": [{"resources": {"requests": {"cpu": cores}}}]}}}}));
@@ -86,6 +92,28 @@ fn smaller_requests_are_realised_only_as_far_as_nodes_go() {
     assert_eq!(cluster.day([1.0, 1.0], 7), [0.0, 128.0, 32.0]);
     assert_eq!(cluster.day([1.0, 1.0], 1), [0.0, 128.0, 128.0]);
     assert_eq!(cluster.day([3.0, 1.0], 8), [64.0, 64.0, 0.0]);
+}
+
+#[test]
+fn a_deleted_workload_keeps_what_it_had_saved_and_adds_nothing() {
+    let mut cluster = Cluster::over_requested();
+    cluster.day([3.0, 3.0], 8);
+    assert_eq!(cluster.day([1.0, 3.0], 7), [64.0, 64.0, 32.0]);
+    assert_eq!(cluster.day([DELETED, DELETED], 7), [0.0, 64.0, 32.0]);
+}
+
+#[test]
+fn an_idle_workload_counts_if_it_is_first_seen_at_zero() {
+    let mut cluster = Cluster::new(&[("idle-workload", "shop/Deployment/idle")]);
+    cluster.records[0].finding.idle_pods = Some(3);
+    cluster.records[0].gone_at = Some(Timestamp(DAY_MS));
+    let pod = json!({"containers": [{"resources": {"requests": {"cpu": 1}}}]});
+    cluster.others = vec![
+        json!({"kind": "Deployment", "metadata": {"namespace": "shop", "name": "idle"},
+        "spec": {"replicas": 0, "template": {"spec": pod}}}),
+    ];
+    assert_eq!(cluster.day([1.0, 1.0], 8), [0.0, 48.0, 0.0]);
+    assert_eq!(cluster.day([1.0, 1.0], 7), [0.0, 48.0, 32.0]);
 }
 
 #[test]

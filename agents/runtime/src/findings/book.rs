@@ -15,12 +15,8 @@ const GONE_FINDINGS_MAX: usize = 10_000;
 /// By default, NATS accepts 1 MiB with the headers.
 const PAGE_BYTES_MAX: usize = 1_000_000;
 const SUMMARY_BYTES_MAX: usize = 500;
-const FIX_BYTES_MAX: usize = 1_000;
-const EVIDENCE_LINES_MAX: usize = 5;
-const EVIDENCE_BYTES_MAX: usize = 200;
-const PATHS_MAX: usize = 3;
-const CHAIN_STEPS_MAX: usize = 8;
-const PATCH_BYTES_MAX: usize = 1_000;
+/// The limit for each list, fix and patch of a finding. It holds the names of thousands of nodes.
+const DETAIL_BYTES_MAX: usize = 128_000;
 
 /// The bus drops a topic after a week without a write, so all are written again after this time.
 const REWRITE_INTERVAL_MS: i64 = 86_400_000;
@@ -150,7 +146,7 @@ impl FindingBook {
         }
         let mut new = Vec::new();
         for (id, mut finding) in found {
-            shorten_texts(&mut finding);
+            shorten_texts(&mut finding, DETAIL_BYTES_MAX);
             match self.get(&id).filter(|record| record.gone_at.is_none()) {
                 Some(record) => {
                     // The saving may come from the episode's proposal.
@@ -324,19 +320,25 @@ impl FindingBook {
     }
 }
 
-/// In a page that is too large for the bus, the findings that exceed their share lose their details.
+/// In a page that is too large for the bus, the findings that exceed their share are shortened, and
+/// lose their details if that is not enough.
 fn encode_page(records: &[&FindingRecord]) -> serde_json::Result<Vec<u8>> {
     let whole = serde_json::to_vec(records)?;
     if whole.len() <= PAGE_BYTES_MAX {
         return Ok(whole);
     }
+    let share = PAGE_BYTES_MAX / records.len();
     let mut shortened: Vec<FindingRecord> = records.iter().copied().cloned().collect();
     for record in &mut shortened {
-        if serde_json::to_vec(&*record)?.len() >= PAGE_BYTES_MAX / records.len() {
+        if serde_json::to_vec(&*record)?.len() >= share {
+            shorten_texts(&mut record.finding, share / 4);
+        }
+        if serde_json::to_vec(&*record)?.len() >= share {
             let finding = &mut record.finding;
             finding.evidence = vec!["The details do not fit; run `picket scan`.".to_owned()];
             finding.fix = None;
             finding.brief_fix = None;
+            finding.command = None;
             finding.patch = None;
             finding.paths.clear();
             // Its chain marks a finding as an attack path.
@@ -351,31 +353,44 @@ fn is_applied(record: &FindingRecord) -> bool {
     progress.is_some_and(|progress| progress.applied_at.is_some())
 }
 
-fn shorten_texts(finding: &mut Finding) {
-    let shorten = |text: &mut String, bytes_max: usize| {
-        if text.len() > bytes_max {
-            text.truncate(text.floor_char_boundary(bytes_max));
-            text.push('…');
-        }
-    };
+fn shorten(text: &mut String, bytes_max: usize) {
+    if text.len() > bytes_max {
+        text.truncate(text.floor_char_boundary(bytes_max));
+        text.push('…');
+    }
+}
+
+/// Keeps the lines that begin within the limit, and says how many others there were.
+fn shorten_list(list: &mut Vec<String>, bytes_max: usize) {
+    let (count, mut room) = (list.len(), bytes_max);
+    list.retain_mut(|line| {
+        let begins = room > 0;
+        shorten(line, room);
+        room = room.saturating_sub(line.len());
+        begins
+    });
+    if list.len() < count {
+        list.push(format!("and {} more", count - list.len()));
+    }
+}
+
+fn shorten_texts(finding: &mut Finding, bytes_max: usize) {
     shorten(&mut finding.summary, SUMMARY_BYTES_MAX);
-    for fix in finding.fix.iter_mut().chain(&mut finding.brief_fix) {
-        shorten(fix, FIX_BYTES_MAX);
+    if let Some(exception) = &mut finding.exception {
+        shorten(&mut exception.reason, SUMMARY_BYTES_MAX);
     }
-    finding.evidence.truncate(EVIDENCE_LINES_MAX);
-    finding.paths.truncate(PATHS_MAX);
-    finding.chain.truncate(CHAIN_STEPS_MAX);
-    let lists = [
-        &mut finding.evidence,
-        &mut finding.paths,
-        &mut finding.chain,
-    ];
-    let reason = finding.exception.as_mut().map(|one| &mut one.reason);
-    for line in lists.into_iter().flatten().chain(reason) {
-        shorten(line, EVIDENCE_BYTES_MAX);
+    shorten_list(&mut finding.evidence, bytes_max);
+    shorten_list(&mut finding.paths, bytes_max);
+    shorten_list(&mut finding.chain, bytes_max);
+    // A part of a patch or of a command is of no use.
+    finding.patch.take_if(|patch| patch.len() > bytes_max);
+    if let Some(fix) = finding.fix.as_mut().filter(|fix| fix.len() > bytes_max) {
+        finding.command = None;
+        if let Some(brief) = finding.brief_fix.take() {
+            *fix = brief;
+        }
+        shorten(fix, bytes_max);
     }
-    // A part of a patch is of no use.
-    finding.patch.take_if(|patch| patch.len() > PATCH_BYTES_MAX);
     // NaN differs from itself, so it would be written again and again.
     finding.monthly_saving_usd = finding.monthly_saving_usd.filter(|usd| usd.is_finite());
 }

@@ -538,3 +538,25 @@ fn full_page_of_the_longest_findings_fits_on_the_bus() {
     let read: Vec<FindingRecord> = serde_json::from_slice(&page).unwrap();
     assert_eq!(read.len(), count);
 }
+
+#[test]
+fn lists_reach_the_bus_whole_or_say_how_much_is_missing() {
+    let published = |count: usize| {
+        let (cluster, agent) = ("east".into(), AgentKind::Sre);
+        let subject = ProblemSubject {
+            namespace: String::new(),
+            kind: "Node".into(),
+            name: "a".into(),
+        };
+        let mut found = Found::new(subject, FindingSeverity::Low, String::new());
+        found.evidence = vec!["x".repeat(1_000); count];
+        let finding = found.into_finding(Some(&cluster), agent, "long", &[]);
+        let mut book = FindingBook::new(&cluster, agent, ["long"].into());
+        book.record_result("long", vec![finding], |_| true, Timestamp(0));
+        let page = book.next_unwritten().unwrap().value;
+        let mut read: Vec<FindingRecord> = serde_json::from_slice(&page).unwrap();
+        read.remove(0).finding.evidence
+    };
+    assert_eq!(published(100), vec!["x".repeat(1_000); 100]);
+    assert_eq!(published(2_000)[128..], ["and 1872 more"]);
+}

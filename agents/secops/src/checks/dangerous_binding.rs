@@ -140,5 +140,10 @@ fn describe(binding: &Object, grants: &[Grant<'_>]) -> Option<Found> {
             .skip(1)
             .map(|grant| format!("They may also {grant}")),
     );
+    if names.len() > NAMED_MAX {
+        found
+            .evidence
+            .push(format!("The subjects are {}", names.join(", ")));
+    }
     Some(edits.add_to(found))
 }

@@ -20,9 +20,6 @@ pub const CHECK: Check = Check {
     run,
 };
 
-/// The number of rights that a finding lists.
-const LISTED_MAX: usize = 10;
-
 fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
     let rights = Rights::new(inputs.objects);
     in_each_workload(inputs, |workload| {
@@ -54,15 +51,13 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
         let mut found = Found::new(workload.subject(), worst.severity(), summary)
             .with_fix("Take the rights that the pods do not use out of their roles")
             .with_controls(controls.into_iter().flatten());
-        found
-            .evidence
-            .extend(grants.iter().take(LISTED_MAX).map(|grant| {
-                format!(
-                    "They may {grant}, through {} and role {}",
-                    grant.binding.subject(),
-                    grant.role
-                )
-            }));
+        found.evidence.extend(grants.iter().map(|grant| {
+            format!(
+                "They may {grant}, through {} and role {}",
+                grant.binding.subject(),
+                grant.role
+            )
+        }));
         found.is_system = is_named_as_in_chart(workload, service_account(workload))
             && grants
                 .iter()

@@ -30,6 +30,9 @@ pub fn to_finding(view: &View, record: &FindingRecord) -> Finding {
         .accepted
         .as_ref()
         .filter(|_| state == FindingState::Accepted);
+    let can_accept =
+        state != FindingState::Gone && view.access.may(Permission::Acknowledge, &record.target());
+    let can_take_back = can_accept && accepted.is_some();
     let excepted = finding.exception.map(|exception| Acceptance {
         until_ms: exception.expires.0,
         by: "an annotation".to_owned(),
@@ -51,7 +54,12 @@ pub fn to_finding(view: &View, record: &FindingRecord) -> Finding {
         severity: finding.severity.to_string(),
         state: state.to_string(),
         summary: finding.summary,
-        fix: finding.fix,
+        fix: finding
+            .brief_fix
+            .filter(|_| finding.command.is_some())
+            .or(finding.fix),
+        command: finding.command,
+        is_saving: record.is_saving(),
         evidence: finding.evidence,
         monthly_saving_usd: finding.monthly_saving_usd,
         paths: finding.paths,
@@ -66,8 +74,8 @@ pub fn to_finding(view: &View, record: &FindingRecord) -> Finding {
         first_seen_ms: record.first_seen.0,
         accepted: accepted.or(excepted),
         episode: record.episode.as_ref().map(ToString::to_string),
-        can_accept: state != FindingState::Gone
-            && view.access.may(Permission::Acknowledge, &record.target()),
+        can_accept,
+        can_take_back,
     }
 }
 
@@ -99,8 +107,14 @@ fn select<'a>(
         let (finding, target) = (&record.finding, record.target());
         let text = || {
             format!(
-                "{} {} {} {}",
-                finding.id, finding.check, finding.subject, finding.summary
+                "{} {} {} {} {} {} {}",
+                finding.id,
+                finding.check,
+                title_of(&finding.check),
+                record.cluster,
+                finding.subject,
+                finding.severity,
+                finding.summary
             )
         };
         view.access.sees(&target)
@@ -108,7 +122,7 @@ fn select<'a>(
             && finding.severity >= least
             && (list.check.is_empty() || finding.check == list.check)
             && state.is_none_or(|state| record.state(view.now) == state)
-            && has_saving.is_none_or(|has| finding.monthly_saving_usd.is_some() == has)
+            && has_saving.is_none_or(|has| record.is_saving() == has)
             && (filters.search.is_empty() || filters.is_mentioned_in(&text()))
     });
     Ok(selected.collect())
@@ -275,6 +289,7 @@ pub async fn accept(
             ids: vec![id],
             until_ms,
             why,
+            take_back: false,
         }),
     )
     .await
@@ -303,20 +318,37 @@ pub async fn accept_many(
             "This finding is gone already.",
         ));
     }
+    let until = Timestamp(act.until_ms);
     let acceptance = FindingAcceptance {
-        until: Timestamp(act.until_ms),
+        // An acceptance that has ended replaces the one in force, whatever the agent's clock says.
+        until: if act.take_back { Timestamp(0) } else { until },
         by: caller.access.who.clone(),
         why: reason_or(&act.why, ""),
         at: view.now,
     };
-    if acceptance.why.is_empty() {
+    let (comment, answer) = if act.take_back {
+        let seen_until =
+            |record: &FindingRecord| record.accepted.as_ref().map(|accepted| accepted.until);
+        if records
+            .iter()
+            .any(|record| seen_until(record) != Some(until))
+        {
+            let message =
+                "Someone has changed or ended this acceptance meanwhile. Look at it again.";
+            return Err(Failure::new(StatusCode::CONFLICT, message));
+        }
+        ("taken back".to_owned(), "Taken back")
+    } else if acceptance.why.is_empty() {
         return Err(Failure::bad_request("Say why the finding is acceptable."));
-    }
-    if acceptance.until <= view.now {
+    } else if until <= view.now {
         let now = format_utc(view.now);
         return Err(Failure::bad_request(format!("Choose a date after {now}.")));
-    }
-    let comment = format!("until {}: {}", format_utc(acceptance.until), acceptance.why);
+    } else {
+        (
+            format!("until {}: {}", format_utc(until), acceptance.why),
+            "Accepted",
+        )
+    };
     for record in records {
         let (id, by) = (&record.finding.id, &acceptance.by);
         let topic = FindingAcceptance::topic_prefix(&record.cluster) + id;
@@ -327,5 +359,7 @@ pub async fn accept_many(
             picket_core::access::UserNote::new(by, "accept_finding", id, record.target(), &comment);
         crate::caller::record(&caller.server, note).await;
     }
-    Ok(done("Accepted. The list shows it within a few seconds."))
+    Ok(done(&format!(
+        "{answer}. The list shows it within a few seconds."
+    )))
 }

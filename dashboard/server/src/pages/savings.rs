@@ -4,11 +4,13 @@ use super::findings::unknown_checks;
 use super::{lists, measured};
 use crate::caller::Caller;
 use crate::failure::Reply;
+use crate::view::View;
 use axum::Json;
 use axum::extract::{Path, Query};
 use picket_core::finding_record::FindingRecord;
+use picket_core::ids::ClusterName;
 use picket_core::requests::Requested;
-use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve};
+use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve, spare_nodes};
 use picket_core::usage_history::DAY_MS;
 use picket_dashboard_api::agents::{Amounts, NodeSaving, Saving, Savings};
 use picket_dashboard_api::incidents::{Curve, Point, Unit};
@@ -22,6 +24,18 @@ pub fn to_amounts(amounts: SavingAmounts) -> Amounts {
         applied: amounts.applied,
         realised: amounts.realised,
     }
+}
+
+/// Returns what the caller sees of a cluster's open savings, in each currency.
+pub fn found_in(view: &View, cluster: &ClusterName) -> Vec<Amounts> {
+    let records = view.inventory.findings().filter(|record| {
+        record.cluster == *cluster && record.is_saving() && view.access.sees(&record.target())
+    });
+    let totals = SavingsReport::of(records, view.now).totals.into_iter();
+    totals
+        .filter(|total| total.found > 0.0)
+        .map(to_amounts)
+        .collect()
 }
 
 fn to_curve(usage: &UsageCurve) -> Curve {
@@ -89,21 +103,18 @@ pub async fn show(
 ) -> Reply<Savings> {
     let (agent, view) = (caller.agent(&name)?, caller.view());
     let filters = lists::to_filters(&caller, &list)?;
-    let records = view.inventory.findings().filter(|record| {
-        let target = record.target();
-        record.finding.agent == agent && view.access.sees(&target) && filters.fits(&target)
-    });
-    let records: Vec<_> = records.collect();
-    let is_about_nodes =
-        |record: &&FindingRecord| record.finding.check == "spare-nodes" && record.gone_at.is_none();
-    let mut nodes: Vec<_> = records
-        .iter()
-        .copied()
-        .filter(is_about_nodes)
-        .map(to_node_saving)
-        .collect();
-    nodes.sort_by(|a, b| (&a.cluster, &a.node).cmp(&(&b.cluster, &b.node)));
-    let report = SavingsReport::of(records.into_iter(), view.now);
+    let seen = || {
+        let all = view.inventory.findings();
+        all.filter(|record| record.finding.agent == agent && view.access.sees(&record.target()))
+    };
+    // Nodes belong to no namespace, so only the cluster selects them.
+    let is_in_cluster = |record: &&FindingRecord| {
+        filters.cluster.is_empty() || record.cluster.as_str() == filters.cluster
+    };
+    let nodes = spare_nodes(seen().filter(is_in_cluster));
+    let nodes = nodes.into_iter().map(to_node_saving).collect();
+    let selected = seen().filter(|record| filters.fits(&record.target()));
+    let report = SavingsReport::of(selected, view.now);
     let mut page = lists::slice(report.rows, &list.after, filters.max, |row| {
         Some(to_saving(row))
     })?;

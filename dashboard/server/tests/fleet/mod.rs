@@ -146,6 +146,8 @@ async fn publish_findings(running: &RunningDashboard, cluster: &ClusterName) {
                     is_system: false,
                     part_of: None,
                     brief_fix: None,
+                    command: None,
+                    idle_pods: None,
                     exception: None,
                 },
                 cluster: cluster.clone(),

@@ -200,7 +200,14 @@ pub fn summary() -> AnyView {
                 },
                 figure(Page::Services, of.workloads.to_string()),
                 match of.is_saving_measured {
-                    true => figure(Page::Savings, money(of.monthly_saving_usd, "USD")),
+                    true if of.savings.is_empty() => figure(Page::Savings, "none".to_owned()),
+                    true => {
+                        let amounts = of
+                            .savings
+                            .iter()
+                            .map(|total| money(total.found, &total.currency));
+                        figure(Page::Savings, Vec::from_iter(amounts).join(" + "))
+                    }
                     false => span("quiet", "not measured"),
                 },
                 match of.are_risks_measured {
@@ -277,10 +284,7 @@ fn coverage_row(coverage: &Coverage) -> Vec<AnyView> {
     let gaps = if lacking == 0 {
         span("quiet", "none")
     } else {
-        let mut names = coverage.missing.join(", ");
-        if lacking as usize > coverage.missing.len() {
-            names.push_str(" …");
-        }
+        let names = coverage.missing.join(", ");
         let parts = vec![
             prose("", &coverage.without),
             paragraph("small quiet", &names),

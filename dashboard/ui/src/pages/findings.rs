@@ -1,4 +1,4 @@
-//! The risks by check, and lists of findings with their fixes.
+//! The risks by check, and lists of risks or savings with their fixes.
 
 use crate::app::app;
 use crate::controls::{button, checkbox, copy_button, options};
@@ -7,11 +7,11 @@ use crate::filters::{empty_text, filter, list_query, namespace_filter, page_end,
 use crate::http::Request;
 use crate::remote::{Refresh, remote_rows};
 use crate::router::filtered;
-use crate::table::{Cell, Row, by_number, by_text, sortable, text_cell};
+use crate::table::{Cell, Row, by_number, by_text, shows_all, sortable, text_cell};
 use crate::time::{DAY_MS, day, end_of_day, moment};
 use crate::widgets::{
-    block, bullets, capitalized, captioned, details, facts, link, live, nothing, paragraph, patch,
-    prose, span, tabs, title,
+    block, bullets, capitalized, captioned, code_lines, details, facts, link, live, nothing,
+    paragraph, patch, prose, span, tabs, title,
 };
 use leptos::prelude::*;
 use picket_dashboard_api::findings::{
@@ -36,6 +36,11 @@ fn is_grouped() -> bool {
 }
 
 pub fn page() -> Vec<AnyView> {
+    vec![title("", "Risks"), live(views), list()]
+}
+
+/// Lists the findings that the address selects: risks, unless it names a kind or an id.
+pub fn list() -> AnyView {
     let filters = vec![
         search_box("workload or check"),
         filter("severity", "Severity", || {
@@ -54,20 +59,19 @@ pub fn page() -> Vec<AnyView> {
     let url = || {
         let mut query = list_query();
         query.limit = Some(ITEMS_PER_PAGE_MAX);
+        if query.kind.is_empty() && !query.q.starts_with("f-") {
+            query.kind = "risk".to_owned();
+        }
         if is_grouped() {
-            (query.kind, query.limit) = ("risk".to_owned(), Some(1));
+            query.limit = Some(1);
         }
         query.to_url(routes::FINDINGS.path)
     };
     let selection: Selection = RwSignal::new(Vec::new());
-    vec![
-        title("", "Risks"),
-        live(views),
-        block("filters", filters),
-        remote_rows(url, Refresh::Findings, ids, move |findings| {
-            results(&findings, selection)
-        }),
-    ]
+    let content = remote_rows(url, Refresh::Findings, ids, move |findings| {
+        results(&findings, selection)
+    });
+    block("stack", vec![block("filters", filters), content])
 }
 
 fn views() -> AnyView {
@@ -215,6 +219,10 @@ fn fix(finding: &Finding, caption: &str) -> AnyView {
         .patch
         .as_ref()
         .map(|patch| copy_button("Copy the patch", patch));
+    let command = finding.command.as_ref();
+    let copy = copy
+        .into_iter()
+        .chain(command.map(|command| copy_button("Copy the command", command)));
     let proposal = finding
         .episode
         .clone()
@@ -226,7 +234,13 @@ fn fix(finding: &Finding, caption: &str) -> AnyView {
             if finding.diff.is_empty() { "" } else { caption },
         ),
         patch(&finding.diff),
-        block("answers", copy.into_iter().chain(proposal).collect()),
+        code_lines(
+            command
+                .map(|command| ("", command.clone()))
+                .into_iter()
+                .collect(),
+        ),
+        block("answers", copy.chain(proposal).collect()),
     ];
     block("stack", parts)
 }
@@ -234,7 +248,12 @@ fn fix(finding: &Finding, caption: &str) -> AnyView {
 fn finding_row(finding: &Finding, selection: Option<Selection>) -> Row {
     let accepted = finding.accepted.as_ref().map(|accepted| {
         format!(
-            "Accepted by {} until {}: {}",
+            "{} by {} until {}: {}",
+            if finding.is_saving {
+                "Dismissed"
+            } else {
+                "Accepted"
+            },
             accepted.by,
             day(accepted.until_ms),
             accepted.why
@@ -270,6 +289,7 @@ fn finding_row(finding: &Finding, selection: Option<Selection>) -> Row {
             if finding.state == "gone" { "Gone" } else { "" },
         ),
         span("small quiet", &accepted.unwrap_or_default()),
+        take_back_button(finding),
     ];
     let (place, name) = finding
         .subject
@@ -311,7 +331,32 @@ fn finding_row(finding: &Finding, selection: Option<Selection>) -> Row {
     (finding.id.clone(), cells)
 }
 
-/// Accepts the ticked findings, or all of the list if none is ticked.
+fn take_back_button(finding: &Finding) -> AnyView {
+    let Some(accepted) = finding.accepted.as_ref().filter(|_| finding.can_take_back) else {
+        return nothing();
+    };
+    let body = AcceptManyRequest {
+        ids: vec![finding.id.clone()],
+        until_ms: accepted.until_ms,
+        why: String::new(),
+        take_back: true,
+    };
+    let facts = vec![
+        ("Object", finding.subject.clone()),
+        ("Reason", accepted.why.clone()),
+    ];
+    button("plain", "Take back…", move || {
+        let body = body.clone();
+        let explanation = "The finding returns to the open list, and Picket may propose its fix.";
+        let mut question = Question::new("Open it again?", "Take back", explanation, move |_| {
+            Request::post(routes::ACCEPT_MANY.path, &body)
+        });
+        question.facts = facts.clone();
+        question.ask();
+    })
+}
+
+/// Accepts the ticked findings. If none is ticked, it takes the open ones, but only while all are shown.
 fn accept_button(findings: &[Finding], selection: Selection) -> AnyView {
     let mut chosen: Vec<&Finding> = findings
         .iter()
@@ -321,42 +366,55 @@ fn accept_button(findings: &[Finding], selection: Selection) -> AnyView {
     let scope = if chosen.iter().any(is_ticked) {
         chosen.retain(is_ticked);
         "the ticked"
+    } else if shows_all(findings.len()) || chosen.is_empty() {
+        chosen.retain(|finding| finding.accepted.is_none());
+        "these"
     } else {
-        "all"
+        return span("small quiet", "Tick rows to set them aside, or show all.");
     };
-    let (label, what) = match chosen[..] {
+    // To accept a saving would sound like taking it.
+    let (class, verb, explanation) = if chosen.iter().all(|finding| finding.is_saving) {
+        (
+            "plain",
+            "Dismiss",
+            "A dismissed saving is not taken. Picket neither counts nor proposes it until the end of this day.",
+        )
+    } else {
+        (
+            "",
+            "Accept",
+            "An accepted finding leaves the open list until the end of this day, and returns if it still applies.",
+        )
+    };
+    let label = match chosen[..] {
         [] => return nothing(),
-        [one] => (
-            format!(
-                "Accept {}…",
-                one.subject.rsplit('/').next().unwrap_or_default()
-            ),
-            one.summary.clone(),
+        [one] => format!(
+            "{verb} {}…",
+            one.subject.rsplit('/').next().unwrap_or_default()
         ),
-        _ => (
-            format!("Accept {scope} {}…", chosen.len()),
-            count(chosen.len() as u32, "finding"),
-        ),
+        _ => format!("{verb} {scope} {}…", chosen.len()),
     };
     let ids: Vec<String> = chosen.iter().map(|finding| finding.id.clone()).collect();
-    button("", &label, move || {
-        let ids = ids.clone();
-        let explanation = "An accepted finding leaves the open list until the end of this day, and returns if it still applies.";
-        let mut question = Question::new(
-            "Accept for a while?",
-            "Accept",
-            explanation,
-            move |answers| {
-                let body = AcceptManyRequest {
-                    ids: ids.clone(),
-                    // The server refuses a time in the past.
-                    until_ms: end_of_day(&answers[0]).unwrap_or(0),
-                    why: answers[1].clone(),
-                };
-                Request::post(routes::ACCEPT_MANY.path, &body)
-            },
-        );
-        question.facts = vec![("Accepts", what.clone())];
+    let describe = |finding: &&Finding| {
+        format!(
+            "{}/{}: {}",
+            finding.cluster, finding.subject, finding.summary
+        )
+    };
+    let names: Vec<String> = chosen.iter().map(describe).collect();
+    button(class, &label, move || {
+        let (ids, title) = (ids.clone(), format!("{verb} for a while?"));
+        let mut question = Question::new(&title, verb, explanation, move |answers| {
+            let body = AcceptManyRequest {
+                ids: ids.clone(),
+                // The server refuses a time in the past.
+                until_ms: end_of_day(&answers[0]).unwrap_or(0),
+                why: answers[1].clone(),
+                take_back: false,
+            };
+            Request::post(routes::ACCEPT_MANY.path, &body)
+        });
+        question.lists = vec![("tight", "Findings", names.clone())];
         let until = Field::Day("Until", day(app().now_ms() + ACCEPTED_FOR_MS));
         question
             .field(until)

@@ -1,6 +1,6 @@
 //! Savings: found, applied and realised, with usage against request.
 
-use super::findings::{if_measured, unknown_checks};
+use super::findings::{self, if_measured, unknown_checks};
 use crate::app::app;
 use crate::chart::{chart, time_scale};
 use crate::filters::{list_query, namespace_filter, page_end};
@@ -8,7 +8,7 @@ use crate::remote::{Refresh, remote_rows};
 use crate::table::{Row, by_text, number_cell, sortable, table, text_cell};
 use crate::time::day;
 use crate::widgets::{
-    block, bullets, captioned, details, link, live, panel, paragraph, span, title,
+    block, bullets, captioned, details, link, live, panel, paragraph, span, tabs, title,
 };
 use leptos::prelude::*;
 use picket_dashboard_api::agents::{Amounts, NodeSaving, Saving, Savings};
@@ -17,12 +17,17 @@ use picket_dashboard_api::routes;
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::money;
 
+/// A longer list of names is folded.
+const LINE_BYTES_MAX: usize = 400;
+
 pub fn page() -> Vec<AnyView> {
-    let content = live(|| {
+    let is_list = Memo::new(|_| app().parameter("kind") == "saving");
+    let content = live(move || {
         match app()
             .agents
             .with(|agents| agents.iter().any(|(id, _)| id == "finops"))
         {
+            true if is_list.get() => untrack(findings::list),
             true => untrack(|| tab("finops")),
             false => paragraph(
                 "empty",
@@ -30,7 +35,25 @@ pub fn page() -> Vec<AnyView> {
             ),
         }
     });
-    vec![title("", "Savings"), content]
+    let views = live(move || {
+        let list = Page::Savings.with("kind", "saving");
+        let is_dismissed = is_list.get() && app().parameter("state") == "accepted";
+        let links = vec![
+            (Page::Savings.href(), "Amounts".to_owned(), !is_list.get()),
+            (
+                list.href(),
+                "Changes".to_owned(),
+                is_list.get() && !is_dismissed,
+            ),
+            (
+                list.with("state", "accepted").href(),
+                "Dismissed".to_owned(),
+                is_dismissed,
+            ),
+        ];
+        tabs("Views", links)
+    });
+    vec![title("", "Savings"), views, content]
 }
 
 pub fn tab(name: &str) -> AnyView {
@@ -82,21 +105,30 @@ fn tiles(total: &Amounts) -> AnyView {
 /// Takes the entry of a cluster, and then those of its nodes.
 fn nodes_panel(entries: &[NodeSaving]) -> AnyView {
     let (cluster, kept) = (&entries[0], &entries[1..]);
+    let line = |text: &String| match text.split_once(':') {
+        Some((label, names)) if text.len() > LINE_BYTES_MAX => {
+            details(label, vec![paragraph("", names)])
+        }
+        _ => paragraph("", text),
+    };
     let mut parts = vec![
         paragraph("strong", &cluster.summary),
-        bullets(&cluster.evidence),
+        block("tight", cluster.evidence.iter().map(line).collect()),
         paragraph("small quiet", &cluster.fix),
     ];
     if !kept.is_empty() {
         let row = |node: &NodeSaving| {
             vec![
                 span("strong nowrap", &node.node),
-                span("", &node.summary),
+                block(
+                    "tight",
+                    vec![span("", &node.summary), bullets(&node.evidence)],
+                ),
                 span("", &node.fix),
             ]
         };
         let rows = table(
-            &["Node", "Cost and blocker", "Fix"],
+            &["Node", "Cost and blockers", "Fix"],
             kept.iter().map(row).collect(),
             "",
         );
@@ -141,7 +173,8 @@ fn saving_row(saving: &Saving) -> Row {
             money(amount, &amounts.currency)
         })
     };
-    let finding = Page::Findings
+    let finding = Page::Savings
+        .with("kind", "saving")
         .with("q", &saving.finding)
         .with("state", "all");
     let since = saving

@@ -76,10 +76,16 @@ pub struct Finding {
     /// `fix` without its commands, for lists. `None` if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brief_fix: Option<String>,
+    /// Those commands, as one line for a shell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monthly_saving_usd: Option<f64>,
+    /// For an idle workload: how many pods it had when the check ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_pods: Option<u32>,
     /// The fields that fail the check, such as `spec.template.spec.hostPID`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paths: Vec<String>,

@@ -7,6 +7,30 @@ use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The check that names the nodes which could go. Its findings have no amount, which would count
+/// the money of the advice twice.
+pub const SPARE_NODES_CHECK: &str = "spare-nodes";
+
+impl FindingRecord {
+    /// Returns true for a way to save money, in any currency. Other findings are risks.
+    #[must_use]
+    pub fn is_saving(&self) -> bool {
+        let progress = self.progress.as_deref();
+        self.finding.monthly_saving_usd.is_some()
+            || self.finding.check == SPARE_NODES_CHECK
+            || progress.is_some_and(|progress| progress.found + progress.applied > 0.0)
+    }
+}
+
+/// Returns the present findings about spare nodes: that of each cluster, and then those of its nodes.
+pub fn spare_nodes<'a>(records: impl Iterator<Item = &'a FindingRecord>) -> Vec<&'a FindingRecord> {
+    let mut found: Vec<_> = records
+        .filter(|record| record.finding.check == SPARE_NODES_CHECK && record.gone_at.is_none())
+        .collect();
+    found.sort_by_key(|&record| (&record.cluster, &record.finding.subject));
+    found
+}
+
 /// The course of one finding's saving. Amounts are per month.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

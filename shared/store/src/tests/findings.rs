@@ -37,6 +37,8 @@ pub fn sample_finding(number: u32) -> FindingRecord {
             is_system: false,
             part_of: None,
             brief_fix: None,
+            command: None,
+            idle_pods: None,
             exception: None,
         },
         cluster: "east".into(),

@@ -48,6 +48,7 @@ fn judge(usage: &WorkloadUsage<'_>) -> UsageResult {
             needed.ceil()
         ))
         .with_symptom(usage.subject(), symptom);
+    found.idle_pods = Some(from);
     let stop = Action {
         service: usage.service.clone(),
         remediation: Remediation::Scale { replicas: 0, from },

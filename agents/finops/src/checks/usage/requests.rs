@@ -24,8 +24,6 @@ const CPU_REQUEST_CORES_MIN: f64 = 0.1;
 const FREED_BYTES_MIN: f64 = 128.0 * 1_048_576.0;
 /// The advice varies from week to week, so a smaller difference would come and go.
 const DIFFERENCE_FACTOR_MIN: f64 = 1.2;
-/// The runtime cuts a fix at 1,000 bytes, and half a command is worse than none.
-const FIX_BYTES_MAX: usize = 980;
 
 pub(super) const OVER: UsageCheck = UsageCheck {
     name: "over-requested",
@@ -90,7 +88,7 @@ fn find_waste(usage: &WorkloadUsage<'_>, advice: &WorkloadAdvice) -> Option<Foun
     }
     let mut found = describe(usage, advice, FindingSeverity::Low);
     saving.add_to(&mut found);
-    // A finding keeps only its first lines of evidence, and the prices must be among them.
+    // The prices come first, where a shortened list keeps them.
     found.evidence.rotate_right(1);
     if advice.obstacle.is_some() {
         return Some(found);
@@ -171,17 +169,14 @@ fn describe(
     } else if let Some(why) = &advice.obstacle {
         fix = format!("{fix}. Picket does not apply this, because {why}");
     }
-    let mut brief_fix = None;
-    if let Some(commands) = patch_commands(advice).filter(|_| !changes.is_empty())
-        && fix.len() + commands.len() <= FIX_BYTES_MAX
-    {
-        brief_fix = Some(fix.clone());
-        fix = format!("{fix}. The patch: {commands}");
-    }
     let (days, compared) = (days_of(advice), compared.join(", and "));
     let summary = format!("over {days:.0} days, each pod {compared}");
-    let mut found = Found::new(usage.subject(), severity, summary).with_fix(fix);
-    found.brief_fix = brief_fix;
+    let mut found = Found::new(usage.subject(), severity, summary).with_fix(fix.clone());
+    if let Some(command) = patch_commands(advice).filter(|_| !changes.is_empty()) {
+        found.fix = Some(format!("{fix}. The patch: {command}"));
+        found.brief_fix = Some(fix);
+        found.command = Some(command);
+    }
     found.evidence = evidence;
     found
 }

@@ -35,6 +35,16 @@ fn results(agent: &str, found: &Security) -> AnyView {
         None,
         if_measured(no_path, &found.not_measured),
     );
+    let worst = found
+        .paths
+        .first()
+        .filter(|_| found.path_count as usize > found.paths.len());
+    let rest = worst.map_or_else(nothing, |path| {
+        let all = Page::Findings
+            .with("check", &path.check)
+            .with("namespace", &list_query().namespace);
+        link("", &all.href(), "All attack paths")
+    });
     let time = time_scale(&found.curves, &[]);
     let counted = found
         .curves
@@ -60,7 +70,7 @@ fn results(agent: &str, found: &Security) -> AnyView {
     let namespaces = table(&headers, rows.collect(), empty);
     let parts = vec![
         problem(&found.notice),
-        panel(&heading, vec![paths, unknown_checks(&found.unknown)]),
+        panel(&heading, vec![paths, rest, unknown_checks(&found.unknown)]),
         over_time,
         panel("Open findings by namespace", vec![namespaces]),
     ];
