@@ -84,9 +84,6 @@ pub struct CauseProfile {
     pub size: fn(RemedyTarget<'_>) -> Option<Remediation>,
     /// The symptom whose anomaly names the affected volume claim, certificate or container.
     pub object_symptom: Option<Symptom>,
-    /// True if the remedy, such as a restart or more replicas, does little harm when the diagnosis
-    /// is wrong. It is then offered for approval on the first group of `key` alone.
-    pub has_cheap_remedy: bool,
     /// Returns false if the evidence names the cause but is too weak to act on.
     pub has_enough_evidence: fn(RemedyTarget<'_>, &Incident) -> bool,
     /// Returns why the remedy would not work, given the affected object. The diagnosis appends "so
@@ -132,7 +129,6 @@ impl CauseProfile {
             remedies: &[],
             size: |_| None,
             object_symptom: None,
-            has_cheap_remedy: false,
             has_enough_evidence: |_, _| true,
             obstacle: |_, _| None,
             left_to_person: |_, _, _| None,

@@ -196,13 +196,12 @@ fn score_cause_on_service(
         return None;
     }
     let mut is_confirmed = true;
-    for (place, group) in profile.key.iter().enumerate() {
+    for group in profile.key {
         let seen: Vec<_> = group.iter().map(|sign| answer(*sign).present).collect();
         if !seen.contains(&Some(true)) {
             is_confirmed = false;
-            // A cause for which the data is missing is no candidate. A cheap remedy may still be
-            // offered on the first group alone.
-            if seen.contains(&None) && !(place > 0 && profile.has_cheap_remedy) {
+            // A cause for which the data is missing is no candidate.
+            if seen.contains(&None) {
                 return None;
             }
         }

@@ -112,7 +112,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// A person's request names no symptoms, so those that the observer has seen count.
     fn symptoms_to_end(&self, entry: &LedgerEntry, health: &ServiceHealth) -> Vec<Symptom> {
         if !entry.proposal.is_requested() || entry.parent.is_some() {
-            return entry.proposal.symptoms.clone();
+            // A catalogued remedy answers the workload's own measurements. Alerts, budgets and
+            // the state of nodes lag behind those, or have other causes.
+            let is_own = |symptom: &Symptom| *symptom <= Symptom::MetricUnusual;
+            let symptoms = entry.proposal.symptoms.iter().copied();
+            return symptoms
+                .filter(|symptom| !entry.proposal.cause.is_built_in() || is_own(symptom))
+                .collect();
         }
         let problems = self.listed_problems.iter().flatten();
         problems

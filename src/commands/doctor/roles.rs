@@ -130,14 +130,6 @@ mod tests {
     use picket_core::parts::FailureStreak;
 
     #[test]
-    fn advises_the_notifier_for_chat_once_users_sign_in() {
-        let mut config = Config::default();
-        assert_eq!(start_command(&config, &Part::Chat), "picket dashboard");
-        config.sign_in.enabled = true;
-        assert_eq!(start_command(&config, &Part::Chat), "picket notifier");
-    }
-
-    #[test]
     fn checks_role_by_its_health_report() {
         let now = Timestamp(1_767_600_000_000);
         let ago = |s: i64| now.plus_ms(-s * 1000);
@@ -157,7 +149,7 @@ mod tests {
             instance: "host:7".into(),
         };
         let check_json = |standing| {
-            let check = check_role(&Config::default(), &state(standing), now);
+            let check = check_role(&state(standing), now);
             report::checks_to_json(&[check])["checks"][0].clone()
         };
         let failing = check_json(PartHealth::Failing);

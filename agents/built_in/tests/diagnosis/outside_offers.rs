@@ -7,7 +7,7 @@ use picket_agent_runtime::causes::{
 };
 use picket_agent_runtime::{AgentProfile, Runbook};
 use picket_core::action::{Action, Remediation, RemediationKind};
-use picket_core::approval::{ApprovalReason, NOT_CERTAIN};
+use picket_core::approval::ApprovalReason;
 use picket_core::cause::Cause;
 use picket_core::manifest::PriorityClass;
 use picket_core::proposal::Proposal;
@@ -24,10 +24,6 @@ const UNSURE: CauseProfile = CauseProfile {
         Cause::named("stuck_refresh"),
         "a cache that is not refreshed",
     )
-};
-const CHEAP: CauseProfile = CauseProfile {
-    has_cheap_remedy: true,
-    ..UNSURE
 };
 const DOUBTED: CauseProfile = CauseProfile {
     prior: 3.0,
@@ -110,10 +106,8 @@ fn doubt_makes_an_offer_and_is_told_to_the_approver() {
 }
 
 #[test]
-fn unsure_cause_gets_an_offer_only_for_a_cheap_remedy_and_lasting_harm() {
+fn unsure_cause_gets_no_offer() {
     assert_eq!(diagnose_with(&[UNSURE], 600).verdict.remedy(), None);
-    assert_eq!(diagnose_with(&[CHEAP], 90).verdict.remedy(), None);
-    assert_offer(&diagnose_with(&[CHEAP], 600), NOT_CERTAIN);
 }
 
 #[test]

@@ -22,7 +22,7 @@ use picket_core::ports::PortResult;
 /// Maximum number of causes that are validated.
 const VALIDATED_CAUSES_MAX: usize = 3;
 /// If the best cause is less probable than this, the cause counts as unknown.
-pub(super) const KNOWN_CAUSE_PROBABILITY_MIN: f64 = 0.5;
+const KNOWN_CAUSE_PROBABILITY_MIN: f64 = 0.5;
 /// Two causes are ambiguous if the second is at least this probable and both together
 /// reach `AMBIGUOUS_PAIR_PROBABILITY_MIN`.
 pub(super) const AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN: f64 = 0.2;
@@ -108,12 +108,9 @@ impl Inquiry<'_> {
         if let Some(suspicion) = suspicion {
             return Ok(suspicion);
         }
-        match self.lead_for_cheap_remedy() {
-            Some(lead) => self.follow_lead(lead),
-            None => Ok(Candidate::no_cause(
-                against.unwrap_or_else(|| self.why_none_is_sure()),
-            )),
-        }
+        Ok(Candidate::no_cause(
+            against.unwrap_or_else(|| self.why_none_is_sure()),
+        ))
     }
 
     /// If faults overlap, several causes can be true. Those that this agent handles come first, then a

@@ -1,19 +1,15 @@
 //! Follows the comparisons that point to a cause by themselves.
 
 use super::Inquiry;
-use super::causes::KNOWN_CAUSE_PROBABILITY_MIN;
 use super::choice::{Candidate, Source};
 use super::report::assign_evidence_ids;
 use crate::catalogue::{CauseProfile, Lead};
-use crate::circumstances::may_stop_all_pods;
-use crate::mitigation::{Force, patience_for_guess_ms};
+use crate::mitigation::Force;
 use crate::reason::{ScoredCause, suspected_services};
-use crate::remedy::{choose_remedy, remedy_for_lead};
-use crate::self_healing::{has_recovered, self_healing_reason};
+use crate::remedy::remedy_for_lead;
 use crate::signs::DiagnosticSignEvaluator;
-use crate::validate::{HypothesisRejection, check_no_competing_cause, validate};
-use crate::weights::{DECISIVE_WEIGHT, MODERATE_WEIGHT};
-use picket_core::action::RemediationKind;
+use crate::validate::HypothesisRejection;
+use crate::weights::DECISIVE_WEIGHT;
 use picket_core::approval::NOT_CERTAIN;
 use picket_core::diagnosis::Abstention;
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -61,7 +57,6 @@ impl Inquiry<'_> {
         let (incident, context) = (self.incident, self.context);
         let mut profiles: Vec<_> = self.engine.catalogue.profiles().collect();
         profiles.retain(|profile| !profile.leads.is_empty());
-        profiles.sort_by_key(|profile| !profile.has_cheap_remedy);
         for service in suspected_services(incident).take(SERVICES_MAX) {
             let signs = DiagnosticSignEvaluator::new(service, incident, context);
             for profile in &profiles {
@@ -76,53 +71,6 @@ impl Inquiry<'_> {
             }
         }
         None
-    }
-
-    /// Returns a lead with a doubt, if the most probable cause has a cheap remedy and little speaks
-    /// against it. The built-in agents have mitigations instead.
-    pub(super) fn lead_for_cheap_remedy(&self) -> Option<Lead> {
-        let (incident, context) = (self.incident, self.context);
-        let mut best = self
-            .weighed
-            .first()
-            .filter(|best| best.profile.has_cheap_remedy)?
-            .clone();
-        assign_evidence_ids(&mut best.evidence);
-        let (profile, service) = (best.profile, &best.service);
-        let action = choose_remedy(&best, incident, context)?;
-        let lenient = CauseProfile {
-            key: profile.key.get(..1).unwrap_or_default(),
-            ..*profile
-        };
-        let hypothesis = best.to_hypothesis();
-        validate(
-            &lenient,
-            &hypothesis,
-            None,
-            &best.evidence,
-            &[],
-            incident,
-            context,
-        )
-        .ok()?;
-        check_no_competing_cause(&best).ok()?;
-        let is_worth_trying = self.confidence(&best) >= KNOWN_CAUSE_PROBABILITY_MIN
-            && best.evidence.iter().all(|e| e.weight > -MODERATE_WEIGHT)
-            && action.kind() != RemediationKind::SetReplicaBounds
-            && !(incident.is_mild()
-                || may_stop_all_pods(&action, context)
-                || has_recovered(service, context))
-            && self_healing_reason(incident, context, Some(profile), &self.engine.settings)
-                .is_none();
-        let since = context.readings.get(service)?.harmed_since()?;
-        is_worth_trying.then(|| Lead {
-            clause: (profile.clause)(&service.name),
-            evidence: Vec::new(),
-            act_from: since.plus_ms(patience_for_guess_ms(service, context)),
-            confidence: best.probability,
-            doubt: Some(NOT_CERTAIN),
-            advice: None,
-        })
     }
 
     /// The lead is about the first cause in `weighed`.

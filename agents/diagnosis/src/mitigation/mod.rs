@@ -15,9 +15,7 @@ mod stand_ins;
 
 pub(crate) use candidates::{Candidate, Ground, candidates};
 pub(crate) use facts::Facts;
-pub(crate) use objections::{
-    Force, Objection, objections_to, objections_to_blame, patience_for_guess_ms,
-};
+pub(crate) use objections::{Force, Objection, objections_to, objections_to_blame};
 pub(crate) use offer::{add_costs, announces_erasure, assess, describe_veto, erases_data};
 pub(crate) use request::{objections_as_advice, objections_to_request};
 pub use request::{review_request, size_request};

@@ -369,7 +369,7 @@ impl WatchedAction {
     /// Returns whether the action should end harm. An answer to a forecast only prevents it.
     pub fn is_repair(&self) -> bool {
         let forecasts = [Symptom::DiskFilling, Symptom::CertificateExpiring];
-        // The proposals of 0.1.0 leave these symptoms out.
+        // The symptoms of a catalogued remedy leave out work that is undone.
         let is_undone = self.before.target.leaves_work_undone()
             || self.symptoms.iter().any(|one| WORK_UNDONE.contains(one));
         let is_forecast = forecasts.iter().any(|one| self.symptoms.contains(one))

@@ -6,8 +6,6 @@ mod restart;
 mod rollback;
 mod waits;
 
-pub(crate) use waits::patience_for_guess_ms;
-
 use super::candidates::{Candidate, Ground};
 use super::facts::Facts;
 use crate::circumstances::{is_protected, reason_to_wait, unsupported_workload_kind_reason};

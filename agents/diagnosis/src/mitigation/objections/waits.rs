@@ -49,7 +49,7 @@ fn is_guessed_restart(candidate: &Candidate) -> bool {
 }
 
 /// Returns how long harm must last before an offer that no error supports.
-pub(crate) fn patience_for_guess_ms(one: &ServiceId, context: &DiagnosisContext) -> i64 {
+fn patience_for_guess_ms(one: &ServiceId, context: &DiagnosisContext) -> i64 {
     let least_ms = match context.readings.get(one).and_then(|r| r.clues.as_ref()) {
         Some(clues) if clues.callees_unknown => BLIND_PATIENCE_MS,
         _ => GUESS_PATIENCE_MS,
