@@ -13,9 +13,7 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose,
 };
 use sha2::{Digest as _, Sha256};
-use std::fs::{self, OpenOptions};
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -268,7 +266,8 @@ fn set_life(params: &mut CertificateParams, now: SystemTime, life: Duration) {
 pub fn replace_signing_key(dir: &Path, old_suffix: &str) -> Result<(), PkiError> {
     for name in ["permit-signing.key", "permit-verify.pub"] {
         let (from, to) = (dir.join(name), dir.join(format!("{name}.{old_suffix}")));
-        fs::copy(&from, to).map_err(|error| PkiError::Io { path: from, error })?;
+        let copied = fs::copy(&from, &to).and_then(|_| fs::File::open(to)?.sync_all());
+        copied.map_err(|error| PkiError::Io { path: from, error })?;
     }
     create_signing_key(dir)
 }
@@ -365,19 +364,10 @@ pub fn node_host_name(id: u64) -> String {
 /// # Errors
 /// Returns an error if the folder cannot be written.
 pub fn write_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
-    let partial = path.with_extension(format!("{}.partial", std::process::id()));
-    OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(&partial)
-        .and_then(|mut file| file.write_all(bytes))
-        .and_then(|()| fs::rename(&partial, path))
-        .map_err(|error| PkiError::Io {
-            path: path.to_owned(),
-            error,
-        })
+    picket_files::write_atomically(path, bytes, mode).map_err(|error| PkiError::Io {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 /// Returns true for a demonstration CA.

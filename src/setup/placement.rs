@@ -55,10 +55,7 @@ impl Placement {
     /// Returns an error if the file cannot be written.
     pub fn write(&self, config_file: &Path) -> anyhow::Result<()> {
         let file = Self::file(config_file);
-        // A command that runs meanwhile must not read half a file.
-        let temporary = file.with_extension("new");
-        write_secret(&temporary, &serde_json::to_string_pretty(self)?)
-            .and_then(|()| Ok(std::fs::rename(&temporary, &file)?))
+        write_secret(&file, &serde_json::to_string_pretty(self)?)
             .with_context(|| format!("{}: cannot be written", file.display()))
     }
 

@@ -5,8 +5,8 @@ use crate::log::record;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 const FORMAT_NAME: &str = "picket-backup";
@@ -217,24 +217,9 @@ pub fn read(path: &Path) -> Result<Backup, BackupError> {
 }
 
 /// Writes a backup file atomically: after a power failure, the path holds either the old file or
-/// the whole new one. The content goes to a temporary file that is synced and renamed, then the
-/// directory is synced.
+/// the whole new one.
 pub fn save(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".part");
-    let temporary = PathBuf::from(temporary);
-    let mut file = File::create(&temporary).map_err(BackupError::io(&temporary))?;
-    file.write_all(bytes)
-        .and_then(|()| file.sync_all())
-        .map_err(BackupError::io(&temporary))?;
-    fs::rename(&temporary, path).map_err(BackupError::io(path))?;
-    let folder = path
-        .parent()
-        .filter(|p| !p.as_os_str().is_empty())
-        .unwrap_or_else(|| Path::new("."));
-    File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(BackupError::io(folder))
+    picket_files::write_atomically(path, bytes, 0o666).map_err(BackupError::io(path))
 }
 
 #[cfg(test)]

@@ -52,18 +52,13 @@ impl<E: Embedder> CachedEmbedder<E> {
 
     fn store(&self, text: &str, embedding: &Embedding) -> std::io::Result<()> {
         fs::create_dir_all(&self.folder)?;
-        let file = self.cache_file_path(text);
-        // Another process may store the same text at the same time, so each writes a file of its
-        // own and then renames it.
-        let own = file.with_extension(format!("{}.new", std::process::id()));
         let mut bytes: Vec<u8> = embedding
             .whole
             .iter()
             .flat_map(|f| f.to_le_bytes())
             .collect();
         bytes.extend(embedding.tokens.to_bytes());
-        fs::write(&own, bytes)?;
-        fs::rename(&own, &file)
+        picket_files::write_atomically(&self.cache_file_path(text), &bytes, 0o666)
     }
 }
 

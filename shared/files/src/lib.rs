@@ -1,4 +1,5 @@
-//! Reads files that people write: secret tokens, [texts](text) and [tables](table).
+//! Reads files that people write: secret tokens, [texts](text) and [tables](table). Also
+//! replaces files atomically.
 //!
 //! Tokens change: Kubernetes replaces the mounted token of a service account well before it
 //! expires, and people or secret stores replace others. Callers must therefore ask for the token
@@ -8,8 +9,10 @@
 pub mod spaces;
 pub mod table;
 pub mod text;
+mod write;
 
 pub use text::{read_pem, read_text, read_text_up_to};
+pub use write::{write_atomically, write_atomically_with};
 
 use std::fs::{File, Metadata};
 use std::io::Read as _;

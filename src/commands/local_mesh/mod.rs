@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ports::Coordinator as _;
 use std::net::TcpListener;
-use std::os::unix::fs::{OpenOptionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -101,15 +101,11 @@ pub fn bind_free_port() -> anyhow::Result<TcpListener> {
 /// # Errors
 /// Returns an error if the file cannot be written.
 pub fn write_secret(path: &Path, text: &str) -> anyhow::Result<()> {
-    use std::io::Write as _;
-    let mut file = std::fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(path)?;
-    file.write_all(text.as_bytes())?;
-    Ok(())
+    Ok(picket_files::write_atomically(
+        path,
+        text.as_bytes(),
+        0o600,
+    )?)
 }
 
 /// Generates a random secret token.

@@ -3,7 +3,7 @@
 
 use futures::StreamExt as _;
 use picket_adapters::clock::wall_clock;
-use picket_chatops::bridge::sent_log::{SentMessageLogFile, replace_file_atomically};
+use picket_chatops::bridge::sent_log::SentMessageLogFile;
 use picket_chatops::service::SENT_LOG_FILES;
 use picket_core::ports::Bus;
 use picket_core::time::Timestamp;
@@ -128,7 +128,7 @@ pub async fn take_over(bus: &impl Bus, folder: &Path) -> BTreeMap<&'static str, 
         let changed_at = std::fs::metadata(&path).and_then(|file| file.modified());
         let is_newer = changed_at.is_ok_and(|at| at >= read_at);
         if let Some(text) = records.files.get(name).filter(|_| !is_newer)
-            && let Err(error) = replace_file_atomically(&path, text.as_bytes())
+            && let Err(error) = picket_files::write_atomically(&path, text.as_bytes(), 0o666)
         {
             tracing::warn!(%error, file = name, "cannot write a record of sent messages");
             unwritten.insert(name, text.clone());

@@ -3,9 +3,8 @@
 use picket_inventory::History;
 use picket_kubernetes::SharedHistory;
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufReader, BufWriter};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -52,13 +51,9 @@ impl HistoryFile {
         if let Some(folder) = self.path.parent() {
             std::fs::create_dir_all(folder)?;
         }
-        let draft = self.path.with_extension("new");
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        let file = options.open(&draft)?;
-        self.history.save(BufWriter::new(&file))?;
-        file.sync_all()?;
-        std::fs::rename(draft, &self.path)
+        picket_files::write_atomically_with(&self.path, 0o600, |file| {
+            self.history.save(BufWriter::new(file))
+        })
     }
 }
 

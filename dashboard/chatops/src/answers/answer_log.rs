@@ -1,7 +1,6 @@
 //! Records in a small file which diagnoses were sent in reply to alerts, so that they are not sent
 //! again after a restart.
 
-use crate::bridge::sent_log::replace_file_atomically;
 use picket_core::ports::{PortError, PortResult};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -89,7 +88,7 @@ pub(super) fn write_json<T: serde::Serialize>(path: &Path, value: &T) -> PortRes
         why,
     };
     let bytes = serde_json::to_vec(value).map_err(|e| failed(e.to_string()))?;
-    replace_file_atomically(path, &bytes).map_err(|e| failed(e.to_string()))
+    picket_files::write_atomically(path, &bytes, 0o666).map_err(|e| failed(e.to_string()))
 }
 
 #[cfg(test)]

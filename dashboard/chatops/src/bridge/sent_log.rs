@@ -14,8 +14,8 @@ use picket_core::pages::{Told, ToldState};
 use picket_core::ports::{PortError, PortResult};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -313,7 +313,7 @@ impl SentMessageLogFile {
             what: self.path.display().to_string(),
             why: e.to_string(),
         })?;
-        let saved = replace_file_atomically(&self.path, &bytes);
+        let saved = picket_files::write_atomically(&self.path, &bytes, 0o666);
         self.is_unsaved.store(saved.is_err(), Ordering::Relaxed);
         saved.map_err(|e| file_unavailable_error(&self.path, &e))?;
         Ok(result)
@@ -371,25 +371,4 @@ fn file_unavailable_error(path: &Path, why: &std::io::Error) -> PortError {
         what: path.display().to_string(),
         why: why.to_string(),
     }
-}
-
-/// Replaces a file atomically: after a crash, it has either the old or the new content.
-///
-/// # Errors
-/// Returns an error if the folder cannot be written.
-pub fn replace_file_atomically(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    // Notifiers that share the folder all send while the coordinator has no quorum.
-    let new = path.with_extension(format!("{:08x}.new", rand::random::<u32>()));
-    let mut file = File::create(&new)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all());
-    if let Err(error) = written.and_then(|()| fs::rename(&new, path)) {
-        _ = fs::remove_file(&new);
-        return Err(error);
-    }
-    File::open(
-        path.parent()
-            .filter(|p| !p.as_os_str().is_empty())
-            .unwrap_or(Path::new(".")),
-    )?
-    .sync_all()
 }

@@ -8,7 +8,7 @@ use picket_core::time::Timestamp;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 use std::path::Path;
 
 /// Maximum length of `value` in Slack.
@@ -141,7 +141,7 @@ impl ButtonKey {
                 Ok(Self::new(&bytes))
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                match write_owner_only_file(path, random) {
+                match picket_files::write_atomically(path, random, 0o600) {
                     Err(error) if crate::bridge::sent_log::is_disk_full(&error) => {
                         tracing::error!(%error, "cannot save the button key; buttons work only until a restart");
                     }
@@ -235,20 +235,6 @@ fn signed_bytes(verb: ButtonAction, question: &ApprovalRequest) -> Vec<u8> {
                 .chain(part.iter().copied())
         })
         .collect()
-}
-
-fn write_owner_only_file(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    use std::os::unix::fs::OpenOptionsExt as _;
-    let new = path.with_extension("new");
-    let mut file = std::fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(new, path)
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@ use picket_core::ids::EntryId;
 use picket_core::ports::{Journal, JournalEntry, PortError, PortResult};
 use picket_core::scope::{FencingToken, Scope};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::Write as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -57,18 +56,9 @@ impl FileJournal {
 
     /// Replaces a file atomically, so that a crash leaves either the old or the new content.
     fn replace_file(&self, name: &str, bytes: &[u8]) -> PortResult<()> {
-        let (path, temporary) = (
-            self.folder.join(name),
-            self.folder.join(format!("{name}.new")),
-        );
-        let write = || {
-            let mut file = File::create(&temporary)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            fs::rename(&temporary, &path)?;
-            File::open(&self.folder)?.sync_all()
-        };
-        write().map_err(|e| unavailable_file_error(&path, &e))
+        let path = self.folder.join(name);
+        picket_files::write_atomically(&path, bytes, 0o666)
+            .map_err(|e| unavailable_file_error(&path, &e))
     }
 
     fn entry_file_name(entry: &EntryId) -> String {

@@ -1,8 +1,6 @@
 //! Credentials for a repository. The secrets stay in their files, where git and ssh read them.
 
 use crate::settings::{GitTransport, Repository};
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 /// A script that answers git's prompts for the user name and the password. It reads the password
@@ -38,7 +36,8 @@ impl GitCredentialEnv {
             }
             GitTransport::Https => {
                 let program = folder.join("askpass");
-                write_askpass_script(&program)?;
+                // A running script must not be modified.
+                picket_files::write_atomically(&program, ASKPASS_SCRIPT.as_bytes(), 0o700)?;
                 variables.push(("GIT_ASKPASS".to_owned(), program.display().to_string()));
                 variables.push(("PICKET_GIT_USER".to_owned(), entry.https_user.clone()));
                 variables.push((
@@ -76,20 +75,6 @@ fn ssh_command(key: &str, known_hosts: &str) -> String {
         .map(|option| format!(" -o {option}"))
         .collect();
     format!("ssh -F /dev/null -i '{key}'{options} -o UserKnownHostsFile='\"{known_hosts}\"'")
-}
-
-fn write_askpass_script(at: &Path) -> std::io::Result<()> {
-    // Write to a new file and rename it, because a running script must not be modified.
-    let fresh = at.with_extension("new");
-    let mut file = std::fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o700)
-        .open(&fresh)?;
-    file.write_all(ASKPASS_SCRIPT.as_bytes())?;
-    drop(file);
-    std::fs::rename(&fresh, at)
 }
 
 #[cfg(test)]
