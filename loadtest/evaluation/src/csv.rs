@@ -1,7 +1,7 @@
 //! Reads the tables of data sets. Errors name the line that is wrong.
 
 use crate::DatasetError;
-use picket_files::table::{Table as Cells, TableError};
+use picket_files::table::{Table, TableError, parse_number};
 use std::path::{Path, PathBuf};
 
 /// The cells of a table as text, including the header row.
@@ -11,8 +11,6 @@ pub(crate) struct CsvTable {
     pub rows: Vec<Vec<String>>,
     /// The line of each row.
     lines: Vec<usize>,
-    /// Parses numbers in the format that the table uses.
-    cells: Cells,
 }
 
 impl CsvTable {
@@ -32,16 +30,12 @@ impl CsvTable {
             line,
             why,
         };
-        let mut cells = Cells::parse(text).map_err(malformed)?;
-        let (lines, rows) = std::mem::take(&mut cells.rows)
-            .into_iter()
-            .map(|row| (row.line, row.cells))
-            .unzip();
+        let rows = Table::parse(text).map_err(malformed)?.rows;
+        let (lines, rows) = rows.into_iter().map(|row| (row.line, row.cells)).unzip();
         let table = Self {
             path: path.to_owned(),
             rows,
             lines,
-            cells,
         };
         let width = table.rows.first().map_or(0, Vec::len);
         match table.rows.iter().position(|row| row.len() != width) {
@@ -74,9 +68,7 @@ impl CsvTable {
         if cell.is_empty() || cell.eq_ignore_ascii_case("nan") {
             return Ok(f64::NAN);
         }
-        let value = self
-            .cells
-            .parse_number(cell)
+        let value = parse_number(cell)
             .map_err(|why| self.error_at(row, &format!("column {}: {why}", column + 1)))?;
         Ok(if value.is_finite() { value } else { f64::NAN })
     }
@@ -123,7 +115,7 @@ mod tests {
 
     #[test]
     fn parses_spreadsheet_export() {
-        let table = CsvTable::parse(Path::new("x.csv"), "A;B\r\n\"1\";2,5\r\n").unwrap();
+        let table = CsvTable::parse(Path::new("x.csv"), "A;B\r\n\"1\";2.5\r\n").unwrap();
         assert_eq!(
             (
                 table.column_index("b"),

@@ -25,15 +25,12 @@ pub enum DecodeError {
 /// # Errors
 /// Returns an error if the bytes are neither UTF-8 nor UTF-16.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
+    let wide = |text: Result<String, _>| text.map(Cow::Owned).map_err(|_| DecodeError::Utf16);
     let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(decode_utf16(rest, u16::from_le_bytes)?),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(decode_utf16(rest, u16::from_be_bytes)?),
         // Without a byte-order mark, a zero byte in the first character indicates UTF-16.
-        [first, 0, ..] if *first != 0 => Cow::Owned(decode_utf16(bytes, u16::from_le_bytes)?),
-        [0, second, ..] if *second != 0 => Cow::Owned(decode_utf16(bytes, u16::from_be_bytes)?),
-        _ => Cow::Borrowed(decode_utf8(
-            bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes),
-        )?),
+        [0xff, 0xfe, rest @ ..] | rest @ [1..=0xff, 0, ..] => wide(String::from_utf16le(rest))?,
+        [0xfe, 0xff, rest @ ..] | rest @ [0, 1..=0xff, ..] => wide(String::from_utf16be(rest))?,
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => Cow::Borrowed(decode_utf8(rest)?),
     };
     Ok(if text.contains('\r') {
         Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))
@@ -101,14 +98,6 @@ fn decode_utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
             line: 1 + bytes[..byte].iter().filter(|b| **b == b'\n').count(),
         }
     })
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
-    let (pairs, rest) = bytes.as_chunks();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    text.ok()
-        .filter(|_| rest.is_empty())
-        .ok_or(DecodeError::Utf16)
 }
 
 #[cfg(test)]

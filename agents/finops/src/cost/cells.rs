@@ -2,6 +2,8 @@
 //! an error.
 
 use super::money::PLACES;
+use jiff::civil::{Date, Time};
+use jiff::tz::Offset;
 use picket_core::time::Timestamp;
 use rust_decimal::Decimal;
 
@@ -19,25 +21,14 @@ pub(super) struct Numbers {
 
 impl Numbers {
     pub fn parse(&mut self, cell: &str) -> Result<Decimal, String> {
-        let invalid = || format!("`{cell:.40}` is not an amount; write digits without a unit");
-        let (digits, exponent) = cell.split_once(['e', 'E']).unwrap_or((cell, "0"));
-        let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(digits);
-        let mark = match unsigned.rfind(['.', ',']).map(|at| &unsigned[at..=at]) {
-            None => None,
-            // A sign that repeats separates thousands, so the other one is the mark.
-            Some(last) if (last == ".") == (unsigned.matches(last).count() == 1) => Some('.'),
-            Some(_) => Some(','),
-        };
-        let parts = mark.and_then(|mark| unsigned.split_once(mark));
-        let (whole, fraction) = parts.unwrap_or((unsigned, ""));
-        let groups: Vec<&str> = whole.split(['.', ',', ' ', '\u{a0}', '\u{202f}']).collect();
-        let leads_thousands = (1..=3).contains(&groups[0].len()) && !whole.starts_with('0');
-        let is_grouped = leads_thousands && groups[1..].iter().all(|group| group.len() == 3);
-        let all = groups.concat() + fraction;
-        let is_number = !all.is_empty() && all.bytes().all(|byte| byte.is_ascii_digit());
-        if !is_number || (groups.len() > 1 && !is_grouped) {
-            return Err(invalid());
-        }
+        let mark = cell.chars().rfind(|sign| matches!(sign, '.' | ','));
+        let thousands = if mark == Some(',') { '.' } else { ',' };
+        let (whole, fraction) = cell.rsplit_once(['.', ',']).unwrap_or((cell, ""));
+        let is_grouped = whole.split(thousands).skip(1).all(|group| group.len() == 3);
+        let amount = cell.replace(thousands, "").replace(',', ".").parse();
+        let amount: Decimal = amount.ok().filter(|_| is_grouped).ok_or_else(|| {
+            format!("`{cell:.40}` is not an amount; write it like 1234.5, without a unit")
+        })?;
         if let Some(mark) = mark {
             let (known, first) = self.mark.get_or_insert_with(|| (mark, cell.to_owned()));
             if *known != mark {
@@ -46,16 +37,16 @@ impl Numbers {
                      thousands separators"
                 ));
             }
-            self.is_certain |= groups.len() > 1 || !leads_thousands || fraction.len() != 3;
+            let whole = whole.trim_start_matches(['-', '+']);
+            let leads_thousands = (1..=3).contains(&whole.len()) && !whole.starts_with('0');
+            self.is_certain |= !leads_thousands || fraction.len() != 3;
         }
-        let plain = format!("0{}.{fraction}0e{exponent}", groups.concat());
-        let amount = Decimal::from_scientific_lossy(&plain).map_err(|_| invalid())?;
         let amount = amount.round_dp(PLACES);
-        if amount > Decimal::from(AMOUNT_MAX) {
+        if amount.abs() > Decimal::from(AMOUNT_MAX) {
             return Err(format!("`{cell:.40}` is above the limit of {AMOUNT_MAX}"));
         }
-        let is_negative = digits.starts_with('-') && !amount.is_zero();
-        Ok(if is_negative { -amount } else { amount })
+        // This also drops the sign of a zero.
+        Ok(amount.normalize())
     }
 
     /// Refuses a file in which every comma could separate thousands.
@@ -71,9 +62,11 @@ impl Numbers {
 }
 
 pub(super) const AMBIGUOUS: &str = "leaves the order of day, month and year open";
-const MONTHS: [&str; 12] = [
-    "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
-];
+/// The dates that have one meaning, with `/` for `-`.
+const DATE_FORMATS: [&str; 4] = ["%Y/%m/%d", "%d.%m.%Y", "%d/%b/%Y", "%d/%b/%y"];
+const TIME_FORMATS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
+/// `%Y` also reads one or two digits, which are a day, a month or a short year.
+const YEAR_MIN: i16 = 1000;
 
 /// How a file writes a date that ends with the year.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,58 +92,26 @@ pub(super) fn parse_time(cell: &str, order: Option<DayOrder>) -> Result<Timestam
         return Ok(time);
     }
     let invalid = |why: &str| format!("`{cell:.40}` {why}; write it like 2024-09-18T22:00:00Z");
-    let text = cell.to_lowercase();
-    let hour = text.find(':').map(|at| {
-        text[..at]
-            .trim_end_matches(|c: char| c.is_ascii_digit())
-            .len()
-    });
-    let (date, time) = hour.map_or((text.as_str(), "00:00"), |at| text.split_at(at));
-    let parts = date.trim_end_matches('t').split(['-', '/', '.', ',', ' ']);
-    let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
-    let month_of = |name: &str| {
-        MONTHS
-            .iter()
-            .position(|month| name.starts_with(month))
-            .map(|at| (at + 1).to_string())
-    };
-    let named = parts.iter().find_map(|part| month_of(part));
-    let (year, month, day) = match (
-        &parts[..],
-        named.as_deref(),
-        DayOrder::shown_by(date).or(order),
-    ) {
-        (&[all], ..) if all.len() == 8 && all.is_ascii() => (&all[..4], &all[4..6], &all[6..]),
-        (&[year, month, day], named, _)
-            if year.len() == 4 && !year.starts_with(char::is_alphabetic) =>
-        {
-            (year, named.unwrap_or(month), day)
-        }
-        (&[a, b, year], Some(month), _) => (year, month, if month_of(a).is_some() { b } else { a }),
-        (&[month, day, year], _, Some(DayOrder::MonthFirst)) => (year, month, day),
+    let (date, time) = cell.split_once(' ').unwrap_or((cell, "0:00"));
+    let (date, time) = (date.replace('-', "/"), time.trim_end_matches(" UTC"));
+    let in_order: &[&str] = match DayOrder::shown_by(&date).or(order) {
         // With a short year, `24/09/25` may also begin with the year.
-        (&[day, month, year], _, order)
-            if year.len() == 4 && (date.contains('.') || order.is_some() || day == month) =>
-        {
-            (year, month, day)
-        }
-        (&[_, _, _], ..) => return Err(invalid(AMBIGUOUS)),
-        _ => return Err(invalid("is not a date")),
+        Some(DayOrder::DayFirst) => &["%d/%m/%Y"],
+        Some(DayOrder::MonthFirst) => &["%m/%d/%Y", "%m/%d/%y"],
+        None => &[],
     };
-    let time = time.trim_end_matches("utc").trim();
-    let (hour, rest) = time.split_once(':').unwrap_or_default();
-    let hour = match (
-        hour.parse::<u32>(),
-        rest.ends_with("am"),
-        rest.ends_with("pm"),
-    ) {
-        (Ok(hour @ 1..=12), is_am, is_pm) if is_am || is_pm => hour % 12 + 12 * u32::from(is_pm),
-        (hour, ..) => hour.map_err(|_| invalid("is not a date and time"))?,
-    };
-    let rest = rest.trim_end_matches(['a', 'p', 'm']).trim().to_uppercase();
-    let century = if year.len() == 2 { "20" } else { "" };
-    Timestamp::parse(&format!(
-        "{century}{year}-{month:0>2}-{day:0>2}T{hour:02}:{rest}"
-    ))
-    .ok_or_else(|| invalid("is not a date and time"))
+    let formats = DATE_FORMATS.iter().chain(in_order);
+    let day = formats
+        .filter_map(|format| Date::strptime(format, &date).ok())
+        .find(|day| day.year() >= YEAR_MIN)
+        .ok_or_else(|| match Date::strptime("%d/%m/%Y", &date) {
+            Ok(_) => invalid(AMBIGUOUS),
+            Err(_) => invalid("is not a date"),
+        })?;
+    TIME_FORMATS
+        .iter()
+        .find_map(|format| Time::strptime(format, time).ok())
+        .and_then(|time| Offset::UTC.to_timestamp(day.to_datetime(time)).ok())
+        .map(|time| Timestamp(time.as_millisecond()))
+        .ok_or_else(|| invalid("is not a date and time"))
 }

@@ -94,7 +94,7 @@ fn every_way_to_save_a_bill_gives_the_same_sums() {
             .replace("2024-09-18T00:00:00Z", "9/18/24 12:00:00 AM"),
         plain
             .replace("2024-09-08T02:00:00Z", "8-Sep-2024 2:00")
-            .replace("2024-09-18T00:00:00Z", "20240918")
+            .replace("2024-09-18T00:00:00Z", "2024-09-18")
             .replace("a, b", "a,\u{a0}b"),
         "sep=;\nEFFECTIVECOST;billing_currency;Charge Period Start;servicename\n\
          1.234,50;usd;08.09.2024 2:00;a, b\n;;;\n-8,0E-07;Usd;18.9.2024;\n"
@@ -127,9 +127,13 @@ fn a_bad_bill_names_the_cause() {
         (rows("1,234;USD;2024-09-01"), "separate thousands"),
         (rows("1.234;USD;2024-09-01\n0,5;USD;2024-09-01"), "marks"),
         (rows("1.2.3;USD;2024-09-01"), "`1.2.3` is not an amount"),
+        (rows("1.2,5;USD;2024-09-01"), "`1.2,5` is not an amount"),
+        (rows("1,234,567;USD;2024-09-01"), "is not an amount"),
         (rows("$5;USD;2024-09-01"), "`$5` is not an amount"),
         (rows("1e20;USD;2024-09-01"), "above the limit"),
         (rows("1;USD;9/8/2024 10:00"), "order of day, month"),
+        (rows("1;USD;24/09/25"), "order of day, month"),
+        (rows("1;USD;2024/9/8 10:00 CET"), "is not a date and time"),
         (rows("1;USD;2024-02-30"), "is not a date"),
         (rows("1;USD"), "row 2: it has 2 cells"),
         (cut_off.to_owned(), "the file is cut off"),

@@ -4,7 +4,7 @@
 use super::recording::Point;
 use super::{ReplayError, is_gap};
 use picket_core::time::Timestamp;
-use picket_files::table::{Row, Table};
+use picket_files::table::{Row, Table, parse_number};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -61,15 +61,24 @@ pub(super) fn parse_points(
         else {
             return Err(malformed("the row is shorter than the header".to_owned()));
         };
+        let mut beyond_header = row
+            .cells
+            .iter()
+            .skip(table.rows[columns.header].cells.len());
+        if beyond_header.any(|cell| !cell.trim().is_empty()) {
+            let why = "the row is longer than the header: use a decimal point, and quote cells \
+                       that contain the separator";
+            return Err(malformed(why.to_owned()));
+        }
         if is_gap(value) {
             continue;
         }
-        let at = parse_time(at.trim()).ok_or_else(|| {
+        let Timestamp(at) = Timestamp::parse(at).ok_or_else(|| {
             malformed(format!(
                 "`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS"
             ))
         })?;
-        let value = table.parse_number(value).map_err(malformed)?;
+        let value = parse_number(value).map_err(malformed)?;
         let offset_ms = at - *first_ms.get_or_insert(at);
         points.push(Point {
             at: Timestamp(at),
@@ -86,15 +95,4 @@ pub(super) fn parse_points(
     // go backwards.
     points.retain(|point| point.offset_ms >= 0);
     Ok(points)
-}
-
-/// Parses a time with or without seconds, because spreadsheets may omit them.
-fn parse_time(text: &str) -> Option<i64> {
-    let is_to_the_minute = text.len() == "2026-12-01 09:00".len();
-    if is_to_the_minute {
-        Timestamp::parse(&format!("{text}:00"))
-    } else {
-        Timestamp::parse(text)
-    }
-    .map(|at| at.0)
 }

@@ -4,7 +4,7 @@
 use super::recording::Point;
 use super::{ReplayError, is_gap};
 use picket_core::time::Timestamp;
-use picket_files::table::Table;
+use picket_files::table::{Table, parse_number};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -50,9 +50,7 @@ pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, Rep
         .skip(HEADER_ROW_LABELS.len())
         .filter(|row| row.column_index("unix_timestamp") != Some(0) && !row.cells[0].is_empty())
     {
-        let at_s = table
-            .parse_number(&row.cells[0])
-            .map_err(|why| malformed(row.line, why))?;
+        let at_s = parse_number(&row.cells[0]).map_err(|why| malformed(row.line, why))?;
         let at_ms = (at_s * 1_000.0) as i64;
         let offset_ms = at_ms - *first_ms.get_or_insert(at_ms);
         for (column, cell) in row
@@ -62,9 +60,7 @@ pub(super) fn parse_points(path: &Path, table: &Table) -> Result<Vec<Point>, Rep
             .skip(1)
             .filter(|(_, cell)| !is_gap(cell))
         {
-            let value = table
-                .parse_number(cell)
-                .map_err(|why| malformed(row.line, why))?;
+            let value = parse_number(cell).map_err(|why| malformed(row.line, why))?;
             let (Some(service), Some(metric), Some(statistic)) = (
                 services.get(column),
                 metrics.get(column),

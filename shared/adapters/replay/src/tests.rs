@@ -119,11 +119,7 @@ fn reads_all_spreadsheet_formats() {
         plain
             .replace("timestamp,value", "Timestamp, VALUE")
             .into_bytes(),
-        plain
-            .replace("8.5", "8,5")
-            .replace(",", ";")
-            .replace("8;5", "8,5")
-            .into_bytes(),
+        plain.replace(',', ";").into_bytes(),
         plain.replace(',', "\t").into_bytes(),
         plain
             .replace("timestamp", "Queue\n\ntimestamp")
@@ -139,6 +135,8 @@ fn reads_all_spreadsheet_formats() {
     }
     for (bad, named) in [
         ("at,value\n1,2\n", "begins with `at, value`"),
+        ("timestamp;value\n2026-12-01 09:00;8,5\n", "decimal point"),
+        ("timestamp,value\n2026-12-01 09:00,8,5\n", "decimal point"),
         (
             "timestamp,value\n01/12/2026 09:00,7\n",
             "line 2: `01/12/2026 09:00` is not a valid time",
