@@ -43,8 +43,8 @@ pub use past_runs::PastRuns;
 pub use picket_knowledge::logs::last_messages;
 pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{
-    ContainerLog, FindProblems, Impact, Problem, ProblemReason, format_duration, pluralise,
-    sanitised_first_line, sanitised_message, with_reason,
+    ContainerLog, FindProblems, Impact, Problem, ProblemReason, pluralise, sanitised_first_line,
+    sanitised_message, with_reason,
 };
 pub use reduce::reduce;
 pub use reports::{Failure, Vulnerability};

@@ -354,17 +354,6 @@ pub fn sanitised_message(message: &str) -> String {
     shorten_middle(&line, BYTES_MAX)
 }
 
-/// Formats a duration in the largest suitable unit.
-#[must_use]
-pub fn format_duration(ms: i64) -> String {
-    match ms.max(0) / 1000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7200 => format!("{} min", seconds / 60),
-        seconds @ ..172_800 => format!("{} h", seconds / 3600),
-        seconds => format!("{} days", seconds / 86_400),
-    }
-}
-
 /// Returns `what: why`, or only `what` if there is no reason.
 #[must_use]
 pub fn with_reason(what: String, why: &str) -> String {

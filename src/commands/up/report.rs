@@ -6,11 +6,10 @@ use super::mesh::cluster_name;
 use crate::commands::scan::CheckResults;
 use picket_core::change::{Suspect, WayBack};
 use picket_core::investigation::Investigation;
+use picket_core::parts::format_duration_ms;
 use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
-use picket_inventory::{
-    Impact, Inventory, Kind, ListedProblem, SwitchedOff, Workload, format_duration, pluralise,
-};
+use picket_inventory::{Impact, Inventory, Kind, ListedProblem, SwitchedOff, Workload, pluralise};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -219,7 +218,7 @@ impl<'a> ClusterReport<'a> {
                 write!(
                     text,
                     "  for {}",
-                    format_duration(now.since_ms(problem.since))
+                    format_duration_ms(now.since_ms(problem.since))
                 )?;
             }
             writeln!(text)?;
@@ -268,7 +267,7 @@ impl<'a> ClusterReport<'a> {
                 write!(text, "  by {by}")?;
             }
             if let Some(since) = off.since {
-                write!(text, "  for {}", format_duration(now.since_ms(since)))?;
+                write!(text, "  for {}", format_duration_ms(now.since_ms(since)))?;
             }
             writeln!(text)?;
         }

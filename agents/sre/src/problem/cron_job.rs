@@ -1,8 +1,9 @@
 //! Judges the runs of a CronJob together: whether they fail in a row, never end or never start.
 
 use super::pod::PodContext;
-use super::{Impact, Problem, ProblemReason, format_duration, with_reason};
+use super::{Impact, Problem, ProblemReason, with_reason};
 use picket_core::cluster_problem::Advice;
+use picket_core::parts::format_duration_ms;
 use picket_core::time::Timestamp;
 use picket_inventory::WorkloadObjects;
 use picket_inventory::record::{CronJob, Job, Pod};
@@ -202,7 +203,7 @@ impl<'a> Runs<'a> {
         let age_ms = self.context.now.since_ms(job.created);
         let summary = format!(
             "Job {name} has not ended after {}, although later runs were due",
-            format_duration(age_ms)
+            format_duration_ms(age_ms)
         );
         let advice = "See what its pod waits for, and set activeDeadlineSeconds";
         let reason = ProblemReason::JobNotFinishing;
@@ -220,7 +221,7 @@ impl<'a> Runs<'a> {
         let due = idle_since.map_or(last_start, |at| at.max(last_start));
         let summary = format!(
             "It has not been started for {}, although a run was due",
-            format_duration(self.context.now.since_ms(last_start))
+            format_duration_ms(self.context.now.since_ms(last_start))
         );
         let advice = "See its events, and check startingDeadlineSeconds";
         let reason = ProblemReason::JobNotFinishing;
@@ -235,7 +236,7 @@ impl<'a> Runs<'a> {
             "It is started again and again, and has {} {}",
             self.success
                 .map_or("never succeeded in", |_| "not succeeded for"),
-            format_duration(now.since_ms(self.success.unwrap_or(self.cron_job.created)))
+            format_duration_ms(now.since_ms(self.success.unwrap_or(self.cron_job.created)))
         );
         let advice = if self.cron_job.replaces_runs {
             "Each run replaces the one before (concurrencyPolicy: Replace). See why a run does not \

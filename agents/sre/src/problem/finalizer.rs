@@ -2,7 +2,8 @@
 
 use super::relations::{Fault, RISK_GRACE_MS, Relations};
 use super::service::IndirectSymptom;
-use super::{Impact, ProblemReason, format_duration};
+use super::{Impact, ProblemReason};
+use picket_core::parts::format_duration_ms;
 use picket_core::time::Timestamp;
 use picket_inventory::fields::timestamp_at;
 use picket_inventory::record::pending_finalizers;
@@ -49,7 +50,7 @@ fn symptom(object: &Object, now: Timestamp) -> Option<IndirectSymptom> {
         "{} {} was deleted more than {} ago, but {keeps}",
         subject.kind,
         subject.name,
-        format_duration(grace_ms)
+        format_duration_ms(grace_ms)
     );
     let advice = "Find out what the finalizer waits for, and whether its controller runs";
     let fault = Fault::new(

@@ -28,6 +28,4 @@ mod tests;
 
 pub use merge::find_all_problems;
 
-use picket_inventory::{
-    ContainerLog, Impact, Problem, ProblemReason, format_duration, pluralise, with_reason,
-};
+use picket_inventory::{ContainerLog, Impact, Problem, ProblemReason, pluralise, with_reason};

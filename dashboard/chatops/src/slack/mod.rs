@@ -8,7 +8,7 @@ pub mod interaction;
 pub mod message;
 pub mod press;
 pub mod press_log;
-pub mod rate;
+mod rate;
 pub mod response_url;
 pub mod routes;
 pub mod signature;

@@ -15,7 +15,6 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
 
 /// Rate limit and timeout for incoming requests from Slack.
 #[derive(Copy, Clone, Debug)]
@@ -39,14 +38,10 @@ impl Default for RequestLimits {
     }
 }
 
-/// Maximum number of client addresses that the rate limiter tracks.
-const CLIENT_ADDRESSES_MAX: usize = 4096;
-
 struct InteractionEndpoint<A> {
     handler: Arc<ButtonClickHandler<A>>,
     rate: Mutex<RateLimit>,
     bounds: RequestLimits,
-    since: Instant,
 }
 
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
@@ -54,13 +49,8 @@ struct InteractionEndpoint<A> {
 pub fn router<A: Approver>(handler: Arc<ButtonClickHandler<A>>, bounds: RequestLimits) -> Router {
     let endpoint = InteractionEndpoint {
         handler,
-        rate: Mutex::new(RateLimit::new(
-            bounds.per_s,
-            bounds.burst,
-            CLIENT_ADDRESSES_MAX,
-        )),
+        rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst)),
         bounds,
-        since: Instant::now(),
     };
     Router::new()
         .route("/slack/interactions", post(handle_interaction::<A>))
@@ -83,12 +73,11 @@ impl<A: Approver> InteractionEndpoint<A> {
             .extensions()
             .get::<ConnectInfo<SocketAddr>>()
             .map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |c| c.0.ip());
-        let now_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
         if !self
             .rate
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .allow(from, now_ms)
+            .allow(from)
         {
             return (StatusCode::TOO_MANY_REQUESTS, "too many requests\n");
         }

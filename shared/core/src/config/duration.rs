@@ -1,5 +1,7 @@
 //! Durations with a unit, such as `30s`.
 
+use jiff::SpanRelativeTo;
+use jiff::fmt::friendly::SpanParser;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -66,37 +68,29 @@ impl TryFrom<String> for Span {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        sum_of_parts_ms(&text).map(Self::from_ms).ok_or_else(|| {
+        parse_ms(&text).map(Self::from_ms).ok_or_else(|| {
+            let fractions = if text.contains('.') {
+                "; only a last h, m or s may have a fraction, of whole milliseconds"
+            } else {
+                ""
+            };
             format!(
                 "`{text}` is not a duration: use a number followed by ms, s, m, h or d, as in \
-                 `30s` or `1h30m`"
+                 `30s` or `1h30m`{fractions}"
             )
         })
     }
 }
 
-/// Returns `None` if a part has no unit or is not a whole number of milliseconds.
-fn sum_of_parts_ms(mut text: &str) -> Option<i64> {
-    let mut sum: i64 = 0;
-    loop {
-        let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-        let unit_end = rest.find(|c: char| c.is_ascii_digit());
-        let (unit, rest) = rest.split_at(unit_end.unwrap_or(rest.len()));
-        let (_, size) = MS_PER_UNIT.into_iter().find(|(name, _)| *name == unit)?;
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-        let scale = 10_i64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-        let fraction = fraction.parse::<i64>().ok()?.checked_mul(size)?;
-        if fraction % scale != 0 {
-            return None;
-        }
-        sum = sum
-            .checked_add(whole.parse::<i64>().ok()?.checked_mul(size)?)?
-            .checked_add(fraction / scale)?;
-        if rest.is_empty() {
-            return Some(sum);
-        }
-        text = rest;
+fn parse_ms(text: &str) -> Option<i64> {
+    // jiff would also read `1,500s` as 1.5 seconds, and the time of day `06:00:00` as six hours.
+    if !text.chars().all(|c| "0123456789.dhms".contains(c)) {
+        return None;
     }
+    let span = SpanParser::new().parse_span(text).ok()?;
+    let exact = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    let ms = i64::try_from(exact.as_millis()).ok()?;
+    (exact.subsec_nanos() % 1_000_000 == 0).then_some(ms)
 }
 
 impl std::str::FromStr for Span {
@@ -135,6 +129,8 @@ mod tests {
             "1..5s",
             "1h30",
             "30 s",
+            "1,500s",
+            "06:00:00",
             "99999999999999999d",
         ] {
             assert!(Span::try_from(bad.to_owned()).is_err(), "{bad}");

@@ -12,11 +12,8 @@ use serde_json::{Value, json};
 /// Returns a word that a POSIX shell passes on unchanged.
 #[must_use]
 pub fn quote_for_shell(word: &str) -> String {
-    let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.,:/=@".contains(&b);
-    if !word.is_empty() && word.bytes().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL can be refused").into_owned()
 }
 
 fn is_redacted(value: &FieldValue) -> bool {
@@ -102,7 +99,8 @@ pub(super) fn find<'a>(
     let operations = json_patch(current, patched);
     if !operations.is_empty() {
         let patch = Value::from(operations).to_string();
-        commands.push(kubectl(case, "patch", &["--type=json", "-p", &patch]));
+        let (command, patch) = (kubectl(case, "patch", &[]), quote_for_shell(&patch));
+        commands.push(format!("{command} --type=json -p {patch}"));
     }
     if needs_restart {
         let (kind, id) = (case.target.kind.as_str().to_lowercase(), &case.target.id);
