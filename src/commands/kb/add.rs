@@ -7,6 +7,7 @@ use crate::commands::db::{connect_and_query_store, unexpected_response_error};
 use crate::setup::search_models::load_embedder;
 use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
+use picket_core::action::Digest;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;
 use picket_core::time::Timestamp;
@@ -14,6 +15,7 @@ use picket_diagnosis::team::{QuantisedVector, RunbookParseError, TeamPassage, pa
 use picket_store::{RunbookMetadata, StoreRequest, StoreResponse};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 /// Maximum size of the request that stores one document. The bus accepts messages up to 1 MiB.
 const STORE_REQUEST_BYTES_MAX: usize = 1_000_000;
@@ -88,21 +90,29 @@ pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Resul
 async fn store_runbooks(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<ImportSummary> {
     let found = deduplicate(found)?;
     ensure!(!found.is_empty(), "no Markdown files found");
-    let embedder = tokio::task::block_in_place(|| load_embedder(&wiring.config.diagnostics.rag))
-        .and_then(|embedder| embedder.context("no model is installed; run `picket model pull`"))
-        .inspect(|embedder| embedder.stop_writing())
-        .inspect_err(|error| eprintln!("only keyword search will find these documents: {error:#}"))
-        .ok();
-    let embedder = embedder.as_deref().map(|model| model as &dyn Embedder);
     let stored = super::fetch_documents(wiring).await?.into_iter();
-    let sources = BTreeMap::from_iter(stored.map(|document| (document.id, document.source)));
+    let stored = BTreeMap::from_iter(stored.map(|document| (document.id.clone(), document)));
     let mut summary = ImportSummary::default();
     let bar = indicatif::ProgressBar::new(found.len() as u64);
+    // Unchanged files need no model.
+    let model = LazyLock::new(|| {
+        load_embedder(&wiring.config.diagnostics.rag)
+            .and_then(|model| model.context("no model is installed; run `picket model pull`"))
+            .inspect(|model| model.stop_writing())
+            .inspect_err(|error| {
+                bar.suspend(|| {
+                    eprintln!("only keyword search will find these documents: {error:#}")
+                });
+            })
+            .ok()
+    });
+    let embedder = || model.as_deref().map(|model| model as &dyn Embedder);
     for file in bar.wrap_iter(found.into_iter()) {
-        let stored = sources.get(&file.id);
-        let question = stored
-            .map_or(Ok(()), |stored| check_replacement(&file, stored))
-            .and_then(|()| tokio::task::block_in_place(|| build_store_request(&file, embedder)));
+        let known = stored.get(&file.id);
+        let build = || build_store_request(&file, known, embedder);
+        let question = known
+            .map_or(Ok(()), |known| check_replacement(&file, &known.source))
+            .and_then(|()| tokio::task::block_in_place(build));
         let question = match question {
             Ok(question) => question,
             Err(error) => {
@@ -113,10 +123,12 @@ async fn store_runbooks(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Res
                 continue;
             }
         };
-        let StoreResponse::Document { document } =
-            connect_and_query_store(wiring, &question).await?
-        else {
-            return unexpected_response_error();
+        let document = match question {
+            Some(question) => match connect_and_query_store(wiring, &question).await? {
+                StoreResponse::Document { document } => document,
+                _ => return unexpected_response_error(),
+            },
+            None => stored[&file.id].clone(),
         };
         if document.confirmed_by.is_none() && !document.supports.is_empty() {
             summary.to_confirm.push(document.id);
@@ -142,15 +154,23 @@ fn deduplicate(mut files: Vec<RunbookFile>) -> anyhow::Result<Vec<RunbookFile>> 
     Ok(files)
 }
 
-/// Reads a file, and returns the request that stores it.
-fn build_store_request(
+/// Reads a file, and returns the request that stores it, or `None` if `known` is up to date. The
+/// agents replace vectors that another model has made.
+fn build_store_request<'a>(
     file: &RunbookFile,
-    embedder: Option<&dyn Embedder>,
-) -> anyhow::Result<StoreRequest> {
+    known: Option<&RunbookMetadata>,
+    embedder: impl FnOnce() -> Option<&'a dyn Embedder>,
+) -> anyhow::Result<Option<StoreRequest>> {
     let text = picket_files::read_text(&file.path).context("could not be read")?;
     let name = files::name_without_extensions(&file.path);
     let text = parse_team_runbook(&picket_built_in_agents::built_in_catalogue(), name, &text)?;
     let mut passages = text.passages;
+    let content = serde_json::to_vec(&(&file.source, &text.title, &passages))?;
+    let digest = Digest::of(&content);
+    if known.is_some_and(|known| known.embedded.as_ref() == Some(&digest)) {
+        return Ok(None);
+    }
+    let embedder = embedder();
     if let Some(embedder) = embedder {
         embed_passages(embedder, &text.title, &mut passages)?;
     }
@@ -163,6 +183,7 @@ fn build_store_request(
         confirmed_by: None,
         passages: 0,
         embedding_model: String::new(),
+        embedded: embedder.map(|_| digest),
     };
     let question = StoreRequest::PutDocument { document, passages };
     let bytes = serde_json::to_vec(&question)?.len();
@@ -171,7 +192,7 @@ fn build_store_request(
         "with its embeddings, the document exceeds the limit of {STORE_REQUEST_BYTES_MAX} bytes; \
          split it"
     );
-    Ok(question)
+    Ok(Some(question))
 }
 
 fn embed_passages(
@@ -191,4 +212,30 @@ fn embed_passages(
             passage.embedding = Some(QuantisedVector::quantise(&vector).of_model(embedder.model()))
         });
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_diagnosis::embed_hash::HashEmbedder;
+
+    #[test]
+    fn embeds_only_what_is_new_or_has_no_vectors() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("queue.md");
+        let model = HashEmbedder;
+        let add = |text: &str, known: Option<&RunbookMetadata>, has_model: bool| {
+            std::fs::write(&path, text).unwrap();
+            let file = files::find_runbook_files(&path).unwrap().remove(0);
+            let embedder = || has_model.then_some(&model as &dyn Embedder);
+            match build_store_request(&file, known, embedder).unwrap()? {
+                StoreRequest::PutDocument { document, .. } => Some(document),
+                _ => panic!("not a request to store a document"),
+            }
+        };
+        let without_vectors = add("Drain it.", None, false).unwrap();
+        let with_vectors = add("Drain it.", Some(&without_vectors), true).unwrap();
+        assert_eq!(add("Drain it.", Some(&with_vectors), true), None);
+        assert!(add("Fill it.", Some(&with_vectors), true).is_some());
+    }
 }
