@@ -52,6 +52,17 @@ async fn run_script(
     );
 }
 
+async fn publish_workload(running: &RunningDashboard, service: ServiceId) {
+    let topic = service_topic(&service);
+    let workload = PublishedService {
+        service,
+        facts: Some(Default::default()),
+        readings: Default::default(),
+    };
+    let value = serde_json::to_vec(&workload).unwrap();
+    running.bus.put(&topic, value).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs chromium, node"]
 async fn every_page_is_usable_without_data() {
@@ -71,6 +82,7 @@ async fn every_page_is_usable_without_data() {
 async fn person_acknowledges_mutes_and_requests() {
     let running = fake::start_dashboard().await;
     let record = samples::incident_with_abstention("inc-1", "search");
+    publish_workload(&running, record.incident.service.clone()).await;
     samples::publish_incident(&running.bus, &record).await;
     run_script(
         "steering.mjs",
@@ -118,16 +130,7 @@ async fn team_reads_its_part_and_admin_saves_a_drafted_playbook() {
     ] {
         scenes::change_access(&running, AccessChange::GrantRole { binding }).await;
     }
-    let worker = PublishedService {
-        service: samples::service_id("worker"),
-        facts: Some(Default::default()),
-        readings: Default::default(),
-    };
-    let (topic, value) = (
-        service_topic(&worker.service),
-        serde_json::to_vec(&worker).unwrap(),
-    );
-    running.bus.put(&topic, value).await.unwrap();
+    publish_workload(&running, samples::service_id("worker")).await;
     let when = json!({ "kind": "weekly", "days": ["friday"], "from_minute": 1080, "minutes": 480 });
     let own = json!({
         "places": [{ "namespaces": ["shop", "treasury"], "limits": { "cooldown_ms": 3_600_000 } }],
@@ -174,16 +177,8 @@ async fn two_people_search_what_they_see_and_keep_the_cluster() {
         (1, "west", "shop", "cart"),
         (2, "east", "treasury", "vault"),
     ] {
-        let workload = PublishedService {
-            service: ServiceId::new(cluster, namespace, name),
-            facts: Some(Default::default()),
-            readings: Default::default(),
-        };
-        let (topic, value) = (
-            service_topic(&workload.service),
-            serde_json::to_vec(&workload).unwrap(),
-        );
-        running.bus.put(&topic, value).await.unwrap();
+        let service = ServiceId::new(cluster, namespace, name);
+        publish_workload(&running, service.clone()).await;
         // The first is the healthy twin of the second.
         if number == 0 {
             continue;
@@ -192,11 +187,11 @@ async fn two_people_search_what_they_see_and_keep_the_cluster() {
         let incident = &mut record.incident;
         incident.anomalies.truncate(2);
         for anomaly in &mut incident.anomalies {
-            anomaly.service = workload.service.clone();
+            anomaly.service = service.clone();
         }
         incident.subgraph.clear();
-        incident.services = vec![workload.service.clone()];
-        incident.service = workload.service;
+        incident.services = vec![service.clone()];
+        incident.service = service;
         let record = samples::with_diagnosis(record, "");
         let id = format!("act-{number}");
         running.coordinator.put(samples::entry_for_incident(
