@@ -212,6 +212,9 @@ function __wbg_get_imports() {
             const ret = arg0.checked;
             return ret;
         },
+        __wbg_clear_48fbbff1691892e1: function() { return handleError(function (arg0) {
+            arg0.clear();
+        }, arguments); },
         __wbg_click_b63d30f6f823b30b: function(arg0) {
             arg0.click();
         },
@@ -499,6 +502,10 @@ function __wbg_get_imports() {
             const ret = new Headers();
             return ret;
         }, arguments); },
+        __wbg_new_1d79bc1ca1b5d13f: function(arg0, arg1) {
+            const ret = new Intl.DateTimeFormat(arg0, arg1);
+            return ret;
+        },
         __wbg_new_5c129466051b228f: function() {
             const ret = new Object();
             return ret;
@@ -522,7 +529,7 @@ function __wbg_get_imports() {
                     const a = state0.a;
                     state0.a = 0;
                     try {
-                        return __wasm_bindgen_func_elem_10153(a, state0.b, arg0, arg1);
+                        return __wasm_bindgen_func_elem_10722(a, state0.b, arg0, arg1);
                     } finally {
                         state0.a = a;
                     }
@@ -545,6 +552,13 @@ function __wbg_get_imports() {
             const ret = arg0.open;
             return ret;
         },
+        __wbg_origin_83a1442cb3d91358: function() { return handleError(function (arg0, arg1) {
+            const ret = arg1.origin;
+            const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_export, wasm.__wbindgen_export2);
+            const len1 = WASM_VECTOR_LEN;
+            getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 1, len1, true);
+            getDataViewMemory0().setInt32((arg0 >>> 0) + 4 * 0, ptr1, true);
+        }, arguments); },
         __wbg_parentNode_d6ede7c411c85f3b: function(arg0) {
             const ret = arg0.parentNode;
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
@@ -618,6 +632,10 @@ function __wbg_get_imports() {
         }, arguments); },
         __wbg_resolve_d51a0e2292cabc19: function(arg0) {
             const ret = Promise.resolve(arg0);
+            return ret;
+        },
+        __wbg_resolvedOptions_bc905a89651438e9: function(arg0) {
+            const ret = arg0.resolvedOptions();
             return ret;
         },
         __wbg_respond_f6b04c3de6219150: function() { return handleError(function (arg0, arg1) {
@@ -770,33 +788,33 @@ function __wbg_get_imports() {
             return ret;
         },
         __wbindgen_generic_0000000000000001: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1465, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7953);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1580, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8513);
             return ret;
         },
         __wbindgen_generic_0000000000000002: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1543, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10151);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1657, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10720);
             return ret;
         },
         __wbindgen_generic_0000000000000003: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1466, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7954);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1581, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8514);
             return ret;
         },
         __wbindgen_generic_0000000000000004: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 332, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
-            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_2651);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 333, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
+            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_2883);
             return ret;
         },
         __wbindgen_generic_0000000000000005: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1442, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7552);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1557, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8112);
             return ret;
         },
         __wbindgen_generic_0000000000000006: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1464, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7952);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1579, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8512);
             return ret;
         },
         __wbindgen_generic_0000000000000007: function(arg0) {
@@ -824,34 +842,34 @@ function __wbg_get_imports() {
     };
 }
 
-function __wasm_bindgen_func_elem_7552(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_7552(arg0, arg1);
+function __wasm_bindgen_func_elem_8112(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_8112(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_7952(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_7952(arg0, arg1);
+function __wasm_bindgen_func_elem_8512(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_8512(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_7953(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_7953(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_8513(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_8513(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_7954(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_7954(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_8514(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_8514(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_2651(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_2651(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_2883(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_2883(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_10153(arg0, arg1, arg2, arg3) {
-    wasm.__wasm_bindgen_func_elem_10153(arg0, arg1, arg2, arg3);
+function __wasm_bindgen_func_elem_10722(arg0, arg1, arg2, arg3) {
+    wasm.__wasm_bindgen_func_elem_10722(arg0, arg1, arg2, arg3);
 }
 
-function __wasm_bindgen_func_elem_10151(arg0, arg1, arg2) {
+function __wasm_bindgen_func_elem_10720(arg0, arg1, arg2) {
     try {
         const retptr = wasm.__wbindgen_add_to_stack_pointer(-16) >>> 0;
-        wasm.__wasm_bindgen_func_elem_10151(retptr, arg0, arg1, arg2);
+        wasm.__wasm_bindgen_func_elem_10720(retptr, arg0, arg1, arg2);
         var r0 = getDataViewMemory0().getInt32(retptr + 4 * 0, true);
         var r1 = getDataViewMemory0().getInt32(retptr + 4 * 1, true);
         if (r1) {
