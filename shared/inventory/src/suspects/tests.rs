@@ -498,7 +498,7 @@ fn name_of_a_role_never_becomes_a_flag() {
     shop.put(Kind::Role, "--server=x", role("get"));
     let way_back = only(shop.of_failing_calls(), Kind::Role).way_back;
     assert!(
-        matches!(&way_back, WayBack::Command(text) if text.contains(" patch role/--server=x ")),
+        matches!(&way_back, WayBack::Command(text) if text.contains(" patch 'role/--server=x' ")),
         "{way_back:?}"
     );
 }
