@@ -2,18 +2,19 @@
 
 use super::fake::ledger::{EXPIRY_MS, autonomy_samples::*, world::*};
 use super::fake::{self, RunningDashboard, samples, scenes};
-use super::pages::{get_as, parse, post_as};
+use super::pages::{get_as, parse, post_as, wait_for};
 use picket_core::access::AccessChange;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, EntryId};
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{Outcome, Report};
-use picket_core::phase::Phase;
+use picket_core::phase::{AssistGrant, Phase};
 use picket_core::preview::PreviewUpdate;
 use picket_core::severity::Severity;
 use picket_dashboard_api::agents::AgentDetail;
 use picket_dashboard_api::routes;
 use picket_dashboard_api::wire::Snapshot;
+use picket_dashboard_server::entry_view::to_entry_view;
 use picket_state_machine::{Reply, Settings, State};
 use picket_test_kit::eventually;
 use serde_json::{Value, json};
@@ -238,4 +239,43 @@ async fn page_offers_exactly_what_the_coordinator_accepts() {
         assert_eq!(offered, accepted, "{agent:#?}");
     }
     running.shut_down().await;
+}
+
+#[tokio::test]
+async fn no_phase_and_no_grant_is_in_force_in_a_read_only_cluster() {
+    let running = fake::start_dashboard().await;
+    {
+        let status = &mut running.coordinator.lock().status;
+        status.actuator_epochs.insert("east".into(), 0);
+        let grant = AssistGrant {
+            by: "human:kim".into(),
+            since: fake::now(),
+            why: "a pilot".into(),
+        };
+        let secops = &mut status.phases.get_mut(&AgentKind::SecOps).unwrap().state;
+        secops.assist_in = ["east", "west"]
+            .map(|name| (name.into(), grant.clone()))
+            .into();
+    }
+    let text = wait_for(&running, "", "/api/snapshot", r#"[["west","assist"]]"#).await;
+    let agents = parse::<Snapshot>((200, text)).safety.agents;
+    let agent = |id: &str| agents.iter().find(|agent| agent.id == id).unwrap();
+    assert_eq!(agent("secops").assist_in, ["west"]);
+    assert_eq!(
+        agent("sre").differs_in,
+        [("east".to_owned(), "observe".to_owned())]
+    );
+    running.shut_down().await;
+}
+
+#[test]
+fn request_that_had_nothing_to_repair_is_done() {
+    let record = samples::undiagnosed_incident("inc-1", "cart");
+    let mut entry =
+        samples::entry_for_incident("act-1", &record, EntryState::Settled, Severity::Three);
+    let why = Outcome::NO_FAULT.to_owned();
+    entry.outcome = Some(Outcome::NoEffect { why });
+    let shown = to_entry_view(&entry, None);
+    assert_eq!(shown.state.words, "done");
+    assert!(shown.outcome.starts_with("done as requested"), "{shown:?}");
 }
