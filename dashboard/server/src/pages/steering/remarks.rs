@@ -43,7 +43,16 @@ async fn read_notes(caller: &Caller, view: &View) -> Option<Vec<Remark>> {
     notes.await.ok().map(|notes| notes.kept)
 }
 
-/// Returns the audit records from the incident's time, and whether they are all.
+fn operator_of(scope: AccessScope) -> Access {
+    let role = Role::Operator;
+    Access {
+        who: String::new(),
+        kind: CallerKind::Person,
+        grants: vec![Grant { role, scope }],
+    }
+}
+
+/// Returns all teams' audit records from the incident's time, and whether none is missing.
 async fn read_events(
     caller: &Caller,
     record: &IncidentRecord,
@@ -57,7 +66,7 @@ async fn read_events(
     let query = PageQuery {
         since: incident.onset.plus_ms(-MARGIN_MS),
         after: is_over.then(|| (end.plus_ms(MARGIN_MS), String::new())),
-        ..PageQuery::new(caller.access.clone(), EVENTS_MAX)
+        ..PageQuery::new(operator_of(AccessScope::default()), EVENTS_MAX)
     };
     match tokio::time::timeout(WAIT, EVENTS.read(caller, query, WAIT / 4)).await {
         Ok(Ok(page)) => (page.items, page.next.is_none()),
@@ -74,12 +83,7 @@ fn mute_ids(view: &View, named: &IncidentRef) -> BTreeSet<String> {
     scopes.extend(covering.map(|one| one.scope.clone()));
     let mut ids = BTreeSet::new();
     for scope in scopes {
-        let role = Role::Operator;
-        let author = Access {
-            who: String::new(),
-            kind: CallerKind::Person,
-            grants: vec![Grant { role, scope }],
-        };
+        let author = operator_of(scope);
         for pages in [
             MutedPages::Incident(named.clone()),
             MutedPages::Workloads(mutes::only(&named.service)),
@@ -185,7 +189,11 @@ pub async fn read(
     };
     let mut shown = from_coordinator(view, record, &notes.unwrap_or_default());
     let mute_ids = mute_ids(view, &IncidentRef::from(&record.incident));
-    let done = events.iter().rev().filter(|one| one.result != "refused");
+    // A team sees who muted its workload, even if that person's role is wider than its own.
+    let done = events.iter().rev().filter(|one| {
+        one.result != "refused"
+            && (view.access.sees(&one.target) || mute_ids.contains(&one.subject))
+    });
     for one in done.filter_map(|event| from_audit(view, event, record, entries, &mute_ids)) {
         let is_same = |other: &api::Remark| other.at_ms == one.at_ms && other.words == one.words;
         if !shown.iter().any(is_same) {
