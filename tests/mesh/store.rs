@@ -305,6 +305,11 @@ async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
 
 async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
     wait_for_output(run, &["incident", "show", incident], "seen before: once").await;
+    let rules = stdout_of(run, &["incident", "show", incident, "-v"]);
+    assert!(
+        rules.lines().any(|line| line.starts_with("cause ")),
+        "{rules}"
+    );
     let found = stdout_of(
         run,
         &["incident", "ls", "--since=30d", "--search=yesterday"],

@@ -1,9 +1,11 @@
 //! Faults of running systems, which only a comparison shows.
 
+use super::mitigations::rules_of;
 use super::*;
 use picket_core::action::RemediationKind::{self, Rollback, RolloutRestart};
 use picket_core::anomaly::SHARED_FAULT;
 use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError};
+use picket_core::decided::Question;
 use picket_core::pods::{PodGroup, WorkloadPods};
 use picket_core::revisions::{Revision, TemplateId};
 use picket_diagnosis::self_healing::has_lasting_severe_harm;
@@ -307,21 +309,21 @@ fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
     assert_eq!(slow(167.0).remedy(), None);
     assert_eq!(slow(167.0).with_rollout("index", 590).remedy(), None);
     let logging = |text| slow(1_500.0).with_error("index", ErrorKind::Timeout, text);
-    assert_eq!(
-        logging("GET https://api.stripe.com/v1: timeout").remedy(),
-        None
-    );
-    for own in [
-        "github.com/jackc/pgx: timeout",
-        "java.net.SocketTimeoutException",
-        "db.shop.svc.cluster.local",
+    for (error, veto) in [
+        (
+            "GET https://api.stripe.com/v1: timeout",
+            Some("lies_outside"),
+        ),
+        (
+            "java.net.SocketTimeoutException",
+            Some("error_points_elsewhere"),
+        ),
+        ("github.com/jackc/pgx: timeout", None),
+        ("db.shop.svc.cluster.local", None),
     ] {
-        assert_eq!(
-            logging(own).remedy(),
-            offer("index", RolloutRestart),
-            "{:?}",
-            logging(own).diagnose().details
-        );
+        let vetoes = rules_of(&logging(error), Question::Veto);
+        assert_eq!(vetoes.first().map(String::as_str), veto, "{error}");
+        assert_eq!(logging(error).remedy().is_none(), veto.is_some(), "{error}");
     }
     let recovered = slow(1_500.0).edit_clues("index", |clues| {
         (clues.pods, clues.usual_ms) = (vec![pod("a", 0, WELL, WELL)], Some(15.0))

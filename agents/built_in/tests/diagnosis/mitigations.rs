@@ -247,7 +247,7 @@ fn silent_database_is_next_if_a_restart_does_not_refill_its_clients_pool() {
     );
 }
 
-fn rules_of(scene: &IncidentScene, question: Question) -> Vec<String> {
+pub(super) fn rules_of(scene: &IncidentScene, question: Question) -> Vec<String> {
     let decided = scene.diagnose().details.decided.into_iter();
     let own = decided.filter(|decided| decided.question == question);
     own.map(|decided| decided.rule).collect()
@@ -337,4 +337,71 @@ fn several_errors_that_outnumber_the_requests_are_no_reason_for_a_step() {
             });
         assert_eq!(scene.remedy(), expected);
     }
+}
+
+#[test]
+fn restart_is_not_guessed_for_a_program_that_may_wait_for_a_call() {
+    let calling_mail = || {
+        answering(TIMING_OUT).wired("pricing", |w| {
+            w.hinted_callees = [service_id("mail")].into()
+        })
+    };
+    assert_eq!(
+        rules_of(&calling_mail(), Question::Veto),
+        ["may_wait_for_callee"]
+    );
+    let answered = calling_mail().edit_clues("mail", |c| c.pods = vec![pod("m", 0, WELL, WELL)]);
+    assert_eq!(answered.remedy(), offer("pricing", RolloutRestart));
+
+    for (callees_unknown, expected) in [(false, offer("pricing", RolloutRestart)), (true, None)] {
+        let beside_release = answering(TIMING_OUT)
+            .with_rollout("mail", 590)
+            .edit_clues("pricing", |c| c.callees_unknown = callees_unknown);
+        assert_eq!(beside_release.remedy(), expected);
+    }
+}
+
+#[test]
+fn no_restart_is_offered_if_the_error_points_to_an_unknown_party() {
+    let one_pod_fails = failing(800, &[pod("a", 0, WELL, WELL), pod("b", 0, WELL, FAILING)]);
+    for (scene, error) in [
+        (answering(TIMING_OUT), "TimeoutError: timed out"),
+        (broken(), "FATAL: sorry, too many clients already"),
+        (
+            one_pod_fails,
+            "ValueError: invalid literal for int() with base 10",
+        ),
+    ] {
+        let mut scene = scene.logging(error);
+        scene.context.graph = Arc::default();
+        assert_eq!(scene.remedy(), None, "{error}");
+        let vetoes = rules_of(&scene, Question::Veto);
+        assert!(vetoes.contains(&"error_points_elsewhere".into()), "{error}");
+    }
+}
+
+#[test]
+fn release_that_served_well_is_not_blamed_for_an_unseen_store() {
+    let scene = broken().with_rollout("pricing", 100);
+    assert!(rules_of(&scene, Question::Veto).contains(&"store_may_have_changed".into()));
+    let seen = scene.edit_clues("pricing", |c| c.calls = [(service_id("db"), WELL)].into());
+    assert_eq!(seen.remedy(), offer("pricing", Rollback));
+}
+
+#[test]
+fn rollback_is_not_offered_for_pickets_own_change() {
+    let released = broken().logging(READ_ONLY).with_rollout("db", 590);
+    let repaired = released.edit_readings("db", |known| {
+        known.last_writes.template_by = Some("picket".into());
+    });
+    assert_ne!(repaired.remedy(), offer("db", Rollback));
+}
+
+#[test]
+fn release_that_served_well_is_not_blamed_for_a_failed_call() {
+    let mut scene = broken().with_rollout("pricing", 100);
+    scene.context.graph = Arc::default();
+    assert_eq!(scene.remedy(), offer("pricing", Rollback));
+    let calling = scene.logging("Request to api:8080 failed with status code 500");
+    assert_eq!(calling.remedy(), None);
 }

@@ -239,12 +239,7 @@ impl<'a> Call<'a> {
 type Rules = &'static [Rule<fn(Call<'_>) -> bool>];
 
 /// The callee suffers in a way that explains the caller's harm, so the search goes on from there.
-const PASSES_ON: Rules = rules![
-    callee_fails,
-    callee_hangs,
-    callee_is_slow,
-    proxy_logs_errors
-];
+const PASSES_ON: Rules = rules![callee_fails, callee_is_slow, proxy_logs_errors];
 
 /// The callee is the other end of the failing calls. Later rules break the ties of earlier ones.
 const OTHER_END: Rules = rules![
@@ -261,12 +256,6 @@ fn callee_fails(Call { callee, scene, .. }: Call<'_>) -> bool {
         || scene
             .requests(callee)
             .is_some_and(|recent| !recent.has_few_failures())
-}
-
-fn callee_hangs(Call { callee, scene, .. }: Call<'_>) -> bool {
-    scene
-        .pods(callee)
-        .is_some_and(|pods| pods.current.hangs_since.is_some())
 }
 
 fn callee_is_slow(

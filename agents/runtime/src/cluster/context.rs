@@ -136,7 +136,12 @@ impl ClusterView {
         services.dedup();
         let interval_ms = self.report_interval_ms();
         let before_ms = CHANGE_LOOKBACK_MS.max(CHANGE_LOOKBACK_REPORTS * interval_ms);
-        let mut changes = self.changes_since(&services, incident.onset.plus_ms(-before_ms));
+        // Without traces, any workload of the namespace may be a caller or a callee.
+        let workloads = self.facts_cache.readings.keys();
+        let near = workloads.filter(|other| other.namespace == incident.service.namespace);
+        let watched = BTreeSet::from_iter(near.chain(&services).cloned());
+        let since = incident.onset.plus_ms(-before_ms);
+        let mut changes = self.changes_since(&Vec::from_iter(watched), since);
         changes.extend(
             own.iter()
                 .filter(|c| c.service.cluster == self.cluster)

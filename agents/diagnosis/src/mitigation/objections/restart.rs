@@ -10,11 +10,12 @@ use crate::signs::{DiagnosticSignEvaluator, is_seen_waiting};
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Difference, ErrorKind, WAITING_MS};
 use picket_core::error_runbook::{End, Step};
+use picket_core::ids::ServiceId;
 use picket_core::incident::ChangeKind;
 use picket_core::rules;
 use picket_core::store_state::StoreTrouble::{Full, Locked, OutOfConnections, ReadOnly};
 
-/// A release that is this near to the start of the harm may be that of an unknown caller.
+/// A release that is this near to the start of the harm may be that of an unknown caller or callee.
 const NEARBY_RELEASE_MS: i64 = 120_000;
 const NEARLY_ALL: f64 = 0.9;
 /// With these, a web server in the pod says that the program behind it does not answer.
@@ -32,6 +33,8 @@ pub(super) const UNLESS_LEAKING: Table = &[
             change_explains_it,
             job_began_with_harm,
             answers_with_errors,
+            may_wait_for_callee,
+            error_points_elsewhere,
         ],
     ),
     (
@@ -213,6 +216,67 @@ fn answers_with_errors(facts: &Facts<'_>, candidate: &Candidate) -> Option<Strin
         .then(|| "it answers at once, and shows no error that a restart would end".to_owned())
 }
 
+/// Returns true if the restart is of the origin, and neither a backlog nor old files speak for it.
+fn is_of_serving_origin(facts: &Facts<'_>, candidate: &Candidate) -> bool {
+    let workload = &candidate.action.service;
+    *workload == facts.place.origin
+        && !facts.harm.is_work_undone
+        && !facts.crashes_on_old_files(workload)
+}
+
+/// From outside, a program that waits for a call looks like one that is stuck.
+fn may_wait_for_callee(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, workload) = (facts.scene, &candidate.action.service);
+    if candidate.ground != Ground::Guess || !is_of_serving_origin(facts, candidate) {
+        return None;
+    }
+    let measured = scene.context.graph.callees(workload);
+    let is_unseen = |callee: &ServiceId| !measured.contains(callee) && !facts.answers(callee);
+    if let Some(callee) = scene.callees(workload).into_iter().find(is_unseen) {
+        return Some(format!(
+            "it calls {}, and Picket cannot see whether that answers",
+            callee.workload_name()
+        ));
+    }
+    let may_be_callee = scene.clues(workload)?.callees_unknown;
+    let neighbour = releases_near_harm(facts, workload)
+        .find(|other| may_be_callee && other.namespace == workload.namespace)?;
+    Some(format!(
+        "the trouble began with a release of {}, which it may call",
+        neighbour.workload_name()
+    ))
+}
+
+/// Returns the other workloads that were released as the harm began.
+fn releases_near_harm<'a>(
+    facts: &'a Facts<'_>,
+    workload: &'a ServiceId,
+) -> impl Iterator<Item = &'a ServiceId> {
+    let changes = facts.scene.context.changes.iter();
+    changes
+        .filter(|change| change.kind == ChangeKind::Deployment)
+        .filter(|change| facts.harm.since.since_ms(change.at).abs() <= NEARBY_RELEASE_MS)
+        .map(|change| &change.service)
+        .filter(move |other| *other != workload)
+}
+
+fn error_points_elsewhere(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let runbook = facts.runbook()?;
+    let is_first_step = runbook.helps.first() == Some(&(Step::Restart, End::Own));
+    if is_first_step || !is_of_serving_origin(facts, candidate) {
+        return None;
+    }
+    let is_unproven = matches!(candidate.ground, Ground::Guess | Ground::Runbook);
+    let why = match runbook.end {
+        End::Caller => "its error is about the requests that it gets",
+        End::Dependency | End::OtherClient if is_unproven && facts.place.dependency.is_none() => {
+            "its calls fail, and Picket cannot see their other end"
+        }
+        _ => return None,
+    };
+    Some(why.to_owned())
+}
+
 /// If the store does not answer, Picket offers the restart and warns of the loss.
 fn would_erase_data(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let is_alive = facts.answers(&candidate.action.service) || candidate.ground == Ground::Runbook;
@@ -269,14 +333,11 @@ fn caller_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<St
         let calls = scene.calls(caller, one).or_else(|| scene.requests(caller));
         calls.is_some_and(|calls| calls.failing_share() >= NEARLY_ALL)
     });
-    let may_be_released = scene.context.changes.iter().any(|change| {
-        let may_call = facts.end_of(&change.service) == End::Caller
-            || (!scene.context.graph.has_source() && change.service.namespace == one.namespace);
-        (change.kind == ChangeKind::Deployment && may_call && change.service != *one)
-            && facts.harm.since.since_ms(change.at).abs() <= NEARBY_RELEASE_MS
+    let may_be_released = releases_near_harm(facts, one).any(|other| {
+        facts.end_of(other) == End::Caller
+            || (!scene.context.graph.has_source() && other.namespace == one.namespace)
     });
-    let is_bad_input = facts.kind().is_some_and(|kind| kind.end == End::Caller);
-    (is_pinned || may_be_released || is_bad_input)
+    (is_pinned || may_be_released)
         .then(|| "a caller may be sending bad requests to that pod alone".to_owned())
 }
 

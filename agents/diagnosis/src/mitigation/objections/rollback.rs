@@ -120,7 +120,12 @@ fn dependency_failed_later(facts: &Facts<'_>, candidate: &Candidate) -> bool {
 fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, place, one) = (facts.scene, &facts.place, &candidate.action.service);
     let is_guess = candidate.ground == Ground::Guess;
-    if !(is_guess || served_well(facts, candidate))
+    let is_late_relay = facts.end_of(one) == End::Caller
+        && !pods_fail(facts, candidate)
+        && facts
+            .release(one)
+            .is_some_and(|release| !release.came_with_harm);
+    if !(is_guess || is_late_relay || served_well(facts, candidate))
         || runbook_advises_against(facts, candidate).is_some()
     {
         return None;
@@ -131,10 +136,16 @@ fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
         End::Caller | End::OtherClient => Some(&place.origin),
     };
     let is_recommended = facts.kind().is_some();
+    let has_failed_call = facts
+        .runbook()
+        .is_some_and(|known| known.end == End::Dependency);
     let is_shared = scene.clues(one).is_some_and(|c| c.is_amid_shared_fault);
     let why = match elsewhere {
         Some(other) if !is_recommended || scene.is_down(other) => {
             format!("the failure begins at {}", other.workload_name())
+        }
+        None if is_guess && *one == place.origin && has_failed_call => {
+            "its error is about a service that it calls".into()
         }
         _ if is_guess && scene.shows(one, &[Symptom::TrafficHigh]) => {
             "its load has risen since".into()
