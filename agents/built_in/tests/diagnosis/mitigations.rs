@@ -405,3 +405,17 @@ fn release_that_served_well_is_not_blamed_for_a_failed_call() {
     let calling = scene.logging("Request to api:8080 failed with status code 500");
     assert_eq!(calling.remedy(), None);
 }
+
+#[test]
+fn error_is_no_reason_for_a_restart_while_no_request_fails() {
+    let late = RequestCounts {
+        failed: 0.0,
+        ..TIMING_OUT
+    };
+    let scene = answering(late)
+        .logging(NO_DESCRIPTORS)
+        .edit_last_anomaly(|a| {
+            (a.symptom, a.value, a.expected) = (Symptom::LatencyHigh, 2_000.0, 20.0);
+        });
+    assert!(rules_of(&scene, Question::Veto).contains(&"error_fails_no_request".into()));
+}

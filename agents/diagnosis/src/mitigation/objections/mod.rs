@@ -200,9 +200,17 @@ fn dependency_failed_first(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
             in_time.contains(&since) && !waits_for_caller
         })
     };
-    let callee = scene.callees(caller).into_iter().find(failed_first)?;
+    let mut callees = scene.callees(caller);
+    let is_untraced = scene.clues(caller).is_some_and(|c| c.callees_unknown);
+    let root = &scene.incident.service;
+    let mut calls = "calls";
+    if is_untraced && callees.is_empty() && root != caller {
+        callees.insert(root.clone());
+        calls = "may call";
+    }
+    let callee = callees.into_iter().find(failed_first)?;
     Some(format!(
-        "{}, which it calls, failed first and is still down",
+        "{}, which it {calls}, failed first and is still down",
         callee.workload_name()
     ))
 }

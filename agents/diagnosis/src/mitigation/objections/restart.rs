@@ -35,6 +35,7 @@ pub(super) const UNLESS_LEAKING: Table = &[
             answers_with_errors,
             may_wait_for_callee,
             error_points_elsewhere,
+            error_fails_no_request,
         ],
     ),
     (
@@ -275,6 +276,13 @@ fn error_points_elsewhere(facts: &Facts<'_>, candidate: &Candidate) -> Option<St
         _ => return None,
     };
     Some(why.to_owned())
+}
+
+/// The errors that a restart ends also fail requests. If none fails, the error is about other work.
+fn error_fails_no_request(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let recent = facts.scene.requests(&facts.place.origin)?;
+    (candidate.ground == Ground::Runbook && facts.harm.is_only_delay && recent.has_few_failures())
+        .then(|| "no request fails, so nothing ties its errors to the delay".to_owned())
 }
 
 /// If the store does not answer, Picket offers the restart and warns of the loss.
