@@ -217,7 +217,10 @@ fn old_address(facts: &Facts<'_>) -> Option<Candidate> {
     let mut clients = [&place.origin].into_iter().chain(&place.dependency);
     clients.find_map(|client| {
         let started = scene.wiring(client)?.running_since?;
-        let moved = scene.callees(client).into_iter().find(|callee| {
+        // Traces pass a proxy unseen, so the origin seems to call what lies behind it too.
+        let failing = place.dependency.as_ref().filter(|other| *other != client);
+        let callees = failing.map_or_else(|| scene.callees(client), |other| [other.clone()].into());
+        let moved = callees.into_iter().find(|callee| {
             let at = scene.wiring(callee).and_then(|wiring| wiring.address_since);
             let age_ms = at
                 .filter(|at| *at > started)
