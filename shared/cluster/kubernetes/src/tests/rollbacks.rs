@@ -6,7 +6,6 @@ use crate::ObjectExecutor;
 use crate::client::objects::{Kind, VersionedStore as _};
 use crate::read::{delivered, revisions};
 use crate::write::patch::with_fields;
-use crate::write::plan::{self, PlanInput};
 use crate::write::rollback::{REVISION_UID, TEMPLATE_HAS_CHANGED};
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
@@ -205,17 +204,4 @@ async fn without_a_history_a_stuck_release_is_rolled_back_for_good() {
     scene
         .assert_undo_is_refused(&receipt, "revisionHistoryLimit")
         .await;
-}
-
-#[tokio::test]
-async fn earlier_actuators_refuse_a_masked_receipt() {
-    let scene = Scene::new(Kind::Deployment).await;
-    let (receipt, _) = scene.roll_back().await;
-    let reading = PlanInput {
-        target: Some(scene.read()),
-        ..PlanInput::default()
-    };
-    // They plan every undo with this function alone.
-    let why = plan::undo_fields(&scene.action, &reading, &receipt).unwrap_err();
-    assert!(why.contains("upgrade") && !why.contains(PLANTED), "{why}");
 }

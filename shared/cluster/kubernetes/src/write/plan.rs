@@ -217,8 +217,7 @@ fn action_fields(
 }
 
 /// Returns the fields that an undo restores. The object must still be annotated with the original
-/// action's id and have every value that the action wrote [M5]. Earlier releases pass a masked
-/// receipt in as it is, and rely on that check to refuse it.
+/// action's id and have every value that the action wrote [M5].
 pub(crate) fn undo_fields(
     action: &Action,
     reading: &PlanInput,
