@@ -56,8 +56,9 @@ await run(async (page, context) => {
   await page.goto(base, { waitUntil: "load" });
   await until("the page to start (`cargo xtask dashboard` builds it)", () => isLoaded(page));
   await page.evaluate(() => document.fonts.ready);
-  const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0));
-  console.log(`the first load transferred ${bytes} bytes`);
+  const loaded = await page.evaluate(() => performance.getEntries().filter((entry) => entry.transferSize).map((entry) => [new URL(entry.name).pathname, entry.transferSize]));
+  const bytes = loaded.reduce((sum, [, size]) => sum + size, 0);
+  console.log(`the first load transferred ${bytes} bytes: ${loaded.map((entry) => entry.join(" ")).join(", ")}`);
   const problems = bytes > 0 && bytes < FIRST_LOAD_BYTES_MAX ? [] : [`the first load transferred ${bytes} bytes`];
 
   for (const [title, path] of await addresses(page)) {

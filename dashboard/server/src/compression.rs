@@ -47,7 +47,7 @@ pub async fn compress(request: Request, next: Next) -> Response {
     let Ok(plain) = axum::body::to_bytes(body, usize::MAX).await else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     };
-    let Some(compressed) = gzip(plain.clone(), Compression::fast()).await else {
+    let Some(compressed) = gzip(plain.clone(), Compression::default()).await else {
         return Response::from_parts(parts, Body::from(plain));
     };
     parts.headers.remove(CONTENT_LENGTH);
