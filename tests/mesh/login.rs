@@ -132,7 +132,7 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
         "{answer}"
     );
     print(run, "lee", "savings");
-    print(run, "lee", "incident adjudicate inc-shop --correct");
+    print(run, "lee", "incident judge inc-shop --correct");
 }
 
 /// Calls tools of `picket mcp` with the official Python client.
