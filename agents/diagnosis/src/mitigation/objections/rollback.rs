@@ -144,7 +144,7 @@ fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<S
         Some(other) if !is_recommended || scene.is_down(other) => {
             format!("the failure begins at {}", other.workload_name())
         }
-        None if is_guess && *one == place.origin && has_failed_call => {
+        None if *one == place.origin && has_failed_call && !is_recommended => {
             "its error is about a service that it calls".into()
         }
         _ if is_guess && scene.shows(one, &[Symptom::TrafficHigh]) => {
