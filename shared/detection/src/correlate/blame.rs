@@ -3,7 +3,7 @@
 //! Each step asks two tables, in which the first rule that holds decides: whether the service has a
 //! fault of its own, and otherwise which callee explains it.
 
-use super::evidence::{failing_share, may_explain};
+use super::evidence::{failing_share, has_confirmed_errors, may_explain};
 use super::roots::Roots;
 use super::symptoms::{
     AnomalyRole, anomaly_role, cannot_come_from_callee, is_about_peer, is_only_evidence,
@@ -27,6 +27,9 @@ const EXCESS_ERRORS_MARGIN: f64 = 0.1;
 /// A callee whose latency reaches this multiple of the usual makes its callers time out. Only the
 /// callers count those calls as failed.
 const TIMEOUT_LATENCY_FACTOR: f64 = 3.0;
+/// If a caller waits longer than this multiple of the latency that the callee measures, the delay
+/// arises between them.
+const EXCESS_LATENCY_FACTOR: f64 = 3.0;
 /// Maximum number of hops from caller to callee in the search for a root cause.
 const ROOT_CAUSE_HOPS_MAX: usize = 32;
 
@@ -35,6 +38,7 @@ type CalleeTest = fn(&RootCauseFinder<'_>, &ServiceId) -> Option<ServiceId>;
 
 const OWN_FAULT: &[Rule<OwnTest>] = picket_core::rules![
     no_callee_causes_its_symptom,
+    waits_longer_than_callee_works,
     fails_more_than_its_callees,
     is_worse_since_its_release,
 ];
@@ -274,6 +278,21 @@ impl<'a> RootCauseFinder<'a> {
 
 fn no_callee_causes_its_symptom(finder: &RootCauseFinder<'_>, service: &ServiceId) -> bool {
     finder.by_service.get(service).is_some_and(|one| one.own)
+}
+
+/// The delay arises in the service, or on the way to its callee.
+fn waits_longer_than_callee_works(finder: &RootCauseFinder<'_>, service: &ServiceId) -> bool {
+    let waits = |a: &&Anomaly| {
+        let served = (a.peer.as_ref()).and_then(|p| finder.anomaly_of(p, Symptom::LatencyHigh));
+        a.symptom == Symptom::DependencyLatencyHigh
+            && served.is_some_and(|served| a.value > EXCESS_LATENCY_FACTOR * served.value)
+    };
+    // Calls queue on a busy node, which says nothing about where their errors come from.
+    let inherits_errors = |a: &&Anomaly| has_confirmed_errors(a) && finder.callee_confirms(a);
+    let anomalies = finder.anomalies(service);
+    anomalies.iter().any(waits)
+        && !anomalies.iter().any(inherits_errors)
+        && finder.measuring_callees(service).is_some()
 }
 
 /// The errors arise in the service, or on the way to its callees.
