@@ -210,8 +210,7 @@ pub async fn results(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Res
     let (count, mut times) = (page.items.len() as u32, Vec::new());
     for listed in page.items {
         let incident = &listed.record.incident;
-        let end = incident.anomalies.iter().map(|one| one.last_seen).max();
-        let lasted_ms = end.unwrap_or(incident.updated_at).since_ms(incident.onset);
+        let lasted_ms = incident.updated_at.since_ms(incident.onset).max(0);
         let shown = incidents::to_incident(&view, listed);
         times.extend(
             shown
