@@ -25,9 +25,9 @@ pub enum Standing {
 
 /// One replica in an election.
 ///
-/// Unlike a `LeaseGuard`, it tells a lease that another holds from a coordinator that cannot
-/// answer, and it keeps its lease through an outage of the coordinator. It gives no guarantee that
-/// only one process is active, so it suits work that may be done twice.
+/// It tells a lease that another holds from a coordinator that cannot answer, and it keeps its
+/// lease through an outage of the coordinator. It gives no guarantee that only one process is
+/// active, so it suits work that may be done twice.
 pub struct Candidate<C> {
     coordinator: C,
     scope: Scope,

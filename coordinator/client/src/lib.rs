@@ -7,7 +7,6 @@ mod backup;
 mod client;
 mod connection;
 mod errors;
-pub mod guard;
 mod identity;
 mod membership;
 mod news;
@@ -16,9 +15,6 @@ mod policy;
 mod relay;
 mod route;
 mod steering;
-mod watch;
 
 pub use access::OnBehalfOf;
 pub use client::{ClientConfig, CoordinatorClient};
-pub use guard::{LeaseGuard, LeaseOptions, Loss};
-pub use watch::{LedgerWatch, WatchEvent};

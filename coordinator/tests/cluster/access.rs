@@ -3,15 +3,12 @@
 use crate::group::{
     TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, http_client, test_principals,
 };
-use crate::guard::human_client_config;
-use crate::proxy::StallingProxy;
 use futures::FutureExt as _;
 use picket_coordinator::pki;
 use picket_coordinator::raft::addresses::AddressBook;
 use picket_coordinator::raft::link::{CallError, Dialer, PeerLink};
 use picket_coordinator::raft::wire::{ALPN, Greeting, call_kind};
 use picket_coordinator::tls::TlsIdentity;
-use picket_coordinator_client::CoordinatorClient;
 use picket_coordinator_transport::connection::Connection;
 use picket_core::coordination::{Answer, Command, Request};
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -295,11 +292,19 @@ async fn malformed_and_oversized_requests_are_refused_and_harm_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_share_one_connection() {
-    let group = TestCluster::start().await;
-    let proxy = StallingProxy::start_for_node(&group.addresses[&1]).await;
-    let client =
-        CoordinatorClient::connect(human_client_config(&group, vec![proxy.address.clone()]))
-            .unwrap();
+    let mut group = TestCluster::start().await;
+    let proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = proxy.local_addr().unwrap().to_string();
+    let node = group.addresses.insert(1, address).unwrap();
+    let (accepted, connections) = std::sync::mpsc::channel();
+    tokio::spawn(async move {
+        while let Ok((mut near, _)) = proxy.accept().await {
+            accepted.send(()).unwrap();
+            let mut far = tokio::net::TcpStream::connect(&node).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+        }
+    });
+    let client = group.human_client(&[1]);
     let mut calls = tokio::task::JoinSet::new();
     for n in 0..128 {
         let client = client.clone();
@@ -312,5 +317,5 @@ async fn concurrent_calls_share_one_connection() {
     while let Some(answered) = calls.join_next().await {
         answered.unwrap().unwrap();
     }
-    assert_eq!(proxy.connection_count(), 1);
+    assert_eq!(connections.try_iter().count(), 1);
 }

@@ -5,7 +5,7 @@ use crate::group::{TEST_TIMEOUT, TestCluster};
 use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator::{acceptance, pki};
-use picket_coordinator_client::{CoordinatorClient, LedgerWatch, OnBehalfOf, WatchEvent};
+use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
 use picket_core::access::token::{ConfirmationClaims, TokenClaims};
 use picket_core::access::{AccessChange, Binding, Confirmed, SecondAdmin, Target};
 use picket_core::coordination::{Answer, Command, Decision, LedgerEntry};
@@ -420,11 +420,19 @@ async fn reads_show_only_the_scope_of_a_role() {
         .submit_once(Command::Propose { proposal })
         .await
         .unwrap();
-    let mut watch = LedgerWatch::after(mesh.caller("pay"), 0);
-    let event = tokio::time::timeout(TEST_TIMEOUT, watch.next()).await;
-    let Ok(Ok(WatchEvent::Change(change))) = event else {
-        panic!("{event:?}")
+    let (caller, mut revision) = (mesh.caller("pay"), 0);
+    let first_visible = async {
+        loop {
+            let page = caller.watch(revision, 1_000).await.unwrap();
+            revision = page.revision;
+            if let Some(change) = page.changes.into_iter().next() {
+                break change;
+            }
+        }
     };
+    let change = tokio::time::timeout(TEST_TIMEOUT, first_visible)
+        .await
+        .unwrap();
     assert_eq!(change.entry.proposal.id.as_str(), "in-pay");
 }
 

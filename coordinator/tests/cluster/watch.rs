@@ -2,7 +2,7 @@
 
 use crate::group::TestCluster;
 use picket_coordinator::pki;
-use picket_coordinator_client::{CoordinatorClient, LedgerWatch, WatchEvent};
+use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -188,44 +188,29 @@ async fn watch_survives_failover_and_reports_compaction() {
     let mut group = TestCluster::start().await;
     let now = post_facts_and_enable_autonomy(&group).await;
     let watcher = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    let mut watch = LedgerWatch::after(watcher.clone(), 0);
-    let mut seen = Vec::new();
+    let mut seen: Vec<LedgerChange> = Vec::new();
     for n in 1..=2 {
         propose_for_service(&group, now, n).await;
-        let WatchEvent::Change(change) = watch.next().await.unwrap() else {
-            panic!("compacted")
-        };
-        seen.push(change.revision);
+        let page = watcher.watch(seen.len() as u64, 20_000).await.unwrap();
+        assert!(!page.compacted && !page.changes.is_empty());
+        seen.extend(page.changes);
         let leader = group.wait_for_leader().await;
         group.stop(leader).await;
         propose_for_service(&group, now, n + 10).await;
         group.restart(leader).await.unwrap();
     }
     let all = all_changes(&watcher).await;
-    while seen.len() < all.len() {
-        let WatchEvent::Change(change) = watch.next().await.unwrap() else {
-            panic!("compacted")
-        };
-        assert_eq!(change.entry, all[seen.len()].entry);
-        seen.push(change.revision);
+    seen.extend(watcher.watch(seen.len() as u64, 0).await.unwrap().changes);
+    assert_eq!(seen.len(), all.len());
+    for ((change, again), revision) in seen.iter().zip(&all).zip(1..) {
+        assert_eq!((change.revision, &change.entry), (revision, &again.entry));
     }
-    assert_eq!(seen, (1..=all.len() as u64).collect::<Vec<_>>());
-    assert_eq!(watch.revision(), all.len() as u64);
-    // A watcher with a revision of another ledger gets `Compacted` and continues from the current
-    // revision.
-    let mut elsewhere = LedgerWatch::after(watcher, 1_000_000);
-    assert_eq!(
-        elsewhere.next().await.unwrap(),
-        WatchEvent::Compacted {
-            revision: all.len() as u64
-        }
-    );
+    // A watcher with a revision of another ledger is told to continue from the current revision.
+    let page = watcher.watch(1_000_000, 0).await.unwrap();
+    assert_eq!((page.compacted, page.revision), (true, all.len() as u64));
     propose_for_service(&group, now, 30).await;
-    let next = elsewhere.next().await.unwrap();
-    assert!(
-        matches!(&next, WatchEvent::Change(change) if change.revision == all.len() as u64 + 1),
-        "{next:?}"
-    );
+    let next = watcher.watch(page.revision, 20_000).await.unwrap();
+    assert_eq!(next.changes[0].revision, page.revision + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

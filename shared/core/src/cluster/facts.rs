@@ -71,18 +71,6 @@ impl ClusterFacts {
         FleetTotals::from_services(counted.map(|(_, facts)| facts))
     }
 
-    /// Returns the number of ready pods in the cluster, excluding those of DaemonSets.
-    #[must_use]
-    pub fn fleet_ready(&self) -> u32 {
-        self.fleet_totals().ready
-    }
-
-    /// Returns the number of pods that are not ready for reasons other than Picket's actions.
-    #[must_use]
-    pub fn disrupted_by_others(&self) -> u32 {
-        self.fleet_totals().disrupted_by_others
-    }
-
     /// Returns this snapshot with only the services that are new or changed since `before`, and the
     /// set of services that are gone.
     #[must_use]

@@ -9,7 +9,6 @@ use crate::details::Details;
 use crate::evidence::Evidence;
 use crate::ids::{DocumentId, IncidentId, ServiceId};
 use crate::mitigation::{Assessment, MITIGATION};
-use crate::opinion::ModelOpinion;
 use crate::playbook::PLAYBOOK;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -108,7 +107,7 @@ pub struct Diagnosis {
     pub cost_usd: f64,
     /// Only in stored diagnoses: what models said of it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub opinions: Vec<ModelOpinion>,
+    pub opinions: Vec<serde_json::Value>,
     #[serde(default, skip_serializing_if = "Details::is_empty")]
     pub details: Details,
 }

@@ -1,8 +1,5 @@
-//! Questions to language models, their answers, and how each answer was used. The built-in reasoner
-//! always answers as well.
+//! Questions to language models, and their answers. The built-in reasoner always answers as well.
 
-use crate::cause::Cause;
-use crate::ids::ServiceId;
 use serde::{Deserialize, Serialize};
 
 /// A question to a model. Secrets were removed from it.
@@ -192,100 +189,6 @@ impl UnusableReason {
             Self::TooLong => "too_long",
             Self::HourSpent => "hour_spent",
             Self::IncidentSpent => "incident_spent",
-        }
-    }
-}
-
-/// How a model's answer relates to the built-in reasoner's.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "stance", rename_all = "snake_case")]
-pub enum ModelAgreement {
-    /// The call is in progress.
-    Pending,
-    /// The model names the same cause on the same service.
-    Agrees,
-    /// The model names another cause, but both can be true because faults can overlap.
-    Compatible {
-        /// The cause that the model names.
-        cause: Cause,
-        service: ServiceId,
-    },
-    /// The model names another cause, and the evidence allows it.
-    Disagrees {
-        /// The cause that the model names.
-        cause: Cause,
-        service: ServiceId,
-    },
-    /// The model names no cause.
-    Unknown,
-    /// Only the model names a cause, and the cause passes validation. It is shown as a hint, and
-    /// Picket never acts on it.
-    Suggests {
-        /// The cause that the model names.
-        cause: Cause,
-        service: ServiceId,
-    },
-    /// The answer is not used.
-    Unusable {
-        /// The reason.
-        why: UnusableReason,
-    },
-}
-
-/// What one model contributed to a diagnosis.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ModelOpinion {
-    /// The model's name in the configuration.
-    pub model: String,
-    /// How its answer relates to the built-in reasoner's.
-    #[serde(flatten)]
-    pub stance: ModelAgreement,
-    /// Ids of the evidence and passages that the model cites, as given in the request.
-    pub citations: Vec<String>,
-    /// Tokens that this model has used for this incident so far.
-    pub tokens: u64,
-    /// What this model has cost for this incident so far, in US dollars.
-    pub cost_usd: f64,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn opinion_round_trips() {
-        let service = ServiceId::new("east", "shop", "cart");
-        let stances = [
-            ModelAgreement::Pending,
-            ModelAgreement::Agrees,
-            ModelAgreement::Unknown,
-            ModelAgreement::Disagrees {
-                cause: Cause::MemoryLeak,
-                service,
-            },
-            ModelAgreement::Unusable {
-                why: UnusableReason::Malformed {
-                    why: "no JSON".into(),
-                },
-            },
-            ModelAgreement::Unusable {
-                why: UnusableReason::TimedOut,
-            },
-        ];
-        for stance in stances {
-            let opinion = ModelOpinion {
-                model: "m".into(),
-                stance,
-                citations: vec!["e1".into()],
-                tokens: 3,
-                cost_usd: 0.25,
-            };
-            let text = serde_json::to_string(&opinion).unwrap();
-            assert_eq!(
-                serde_json::from_str::<ModelOpinion>(&text).unwrap(),
-                opinion,
-                "{text}"
-            );
         }
     }
 }

@@ -138,12 +138,6 @@ impl ClaimedAction {
         self.claim.token
     }
 
-    /// Returns the time by which the actuator must report the result, on the coordinator's clock.
-    #[must_use]
-    pub const fn act_deadline(&self) -> Timestamp {
-        self.claim.act_deadline
-    }
-
     /// Returns when the action was claimed (coordinator time).
     #[must_use]
     pub const fn claimed_at(&self) -> Timestamp {

@@ -61,8 +61,8 @@ impl CheckedWorld {
                         || (e.state == EntryState::Claimed && b.state == EntryState::Permitted)
                 })
         });
-        let allowed = budget_pods(0.1, self.w.facts.fleet_ready())
-            .saturating_sub(self.w.facts.disrupted_by_others());
+        let fleet = self.w.facts.fleet_totals();
+        let allowed = budget_pods(0.1, fleet.ready).saturating_sub(fleet.disrupted_by_others);
         assert!(
             !asks_anew || sum <= allowed,
             "{sum} pods are reserved, {allowed} are allowed"
