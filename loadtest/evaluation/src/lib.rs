@@ -2,6 +2,7 @@
 
 mod csv;
 mod dataset;
+mod deviations;
 pub mod grounding;
 pub mod itbench;
 mod live_ranking;
@@ -10,7 +11,6 @@ pub mod nezha;
 pub mod petshop;
 pub mod retrieval;
 mod root_cause;
-pub mod series_ranking;
 
 pub use dataset::{Dataset, DatasetError};
-pub use root_cause::{CaseResult, RootCauseReport, SubsetScore};
+pub use root_cause::{CaseResult, RootCauseReport};

@@ -1,6 +1,6 @@
 //! Runs the correlation that agents use for live incidents on the data of a benchmark.
 
-use crate::series_ranking::{CallGraph, Deviation, MetricKind, WindowEvidence};
+use crate::deviations::{CallGraph, Deviation, MetricKind, WindowEvidence};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;

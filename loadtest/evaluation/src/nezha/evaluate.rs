@@ -1,13 +1,8 @@
-//! Ranks the root-cause candidates for each fault of one day of the Nezha data set, and checks that
-//! no cause is reported for fault-free windows.
+//! Ranks the root-cause candidates for each fault of one day of the Nezha data set.
 
 use super::read::{DayData, read_day};
-use crate::root_cause::{
-    CaseResult, NormalWindowCounts, RootCauseReport, rank_by_largest_z_score, rank_of_node,
-};
-use crate::series_ranking::{
-    Alert, IncidentWindowSize, MetricKind, MetricsPeriod, NormalRanges, rank_suspects,
-};
+use crate::deviations::{IncidentWindowSize, MetricKind, MetricsPeriod, NormalRanges, Series};
+use crate::root_cause::{CaseResult, RootCauseReport, rank_by_largest_z_score};
 use crate::{Dataset, DatasetError, live_ranking};
 
 /// The evaluated window, in one-minute steps: five before the fault as a baseline, and the three
@@ -36,7 +31,7 @@ fn fault_free_row_mask(day: &DayData) -> Vec<bool> {
 /// Returns the eight pod metrics that the largest-z-score baseline uses.
 fn baseline_metrics(period: &MetricsPeriod, services: &[String]) -> MetricsPeriod {
     let drop = ["PodServerLatencyP95(s)", "PodServerLatencyP99(s)"];
-    let of_pods = |s: &&crate::series_ranking::Series| {
+    let of_pods = |s: &&Series| {
         services.contains(&s.node)
             && s.kind != MetricKind::Network
             && !drop.contains(&s.metric.as_str())
@@ -48,12 +43,11 @@ fn baseline_metrics(period: &MetricsPeriod, services: &[String]) -> MetricsPerio
     }
 }
 
-/// Ranks the services for every fault of a day and checks the fault-free windows for false alarms.
-/// `progress` gets the number of finished steps and their total.
+/// Ranks the services for every fault of a day. `progress` gets the number of finished faults and
+/// their total.
 ///
 /// A case counts for top 1, 3 or 5 if the service with the injected fault ranks that high among the
-/// services that have pods. The fault-free windows of each half of the day are checked against the
-/// normal ranges learned from the other half.
+/// services that have pods.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or has the wrong format, or if the
@@ -67,12 +61,7 @@ pub fn evaluate(
     read.period.usable = fault_free_row_mask(&read);
     let day_name = day;
     let day = &read;
-    let total = day.faults.len() + 2;
     let normality = NormalRanges::learn(&day.period, STEPS_BEFORE_AND_DURING_FAULT);
-    let alert = Alert {
-        node: day.front.clone(),
-        kind: None,
-    };
     let is_service = |node: &str| day.services.iter().any(|s| s == node);
     let mut placed = Vec::new();
     let usual = baseline_metrics(&day.period, &day.services);
@@ -82,17 +71,11 @@ pub fn evaluate(
             STEPS_BEFORE_AND_DURING_FAULT.length(),
         );
         let evidence = normality.measure_deviations(&window);
-        let ranking = rank_suspects(&evidence, &day.graph, &alert);
-        let first = ranking.suspects.iter().find(|s| is_service(&s.node));
         let shown = baseline_metrics(&window, &day.services);
         placed.push(CaseResult {
             case: fault.what.clone(),
             part: day_name.to_owned(),
             truth: fault.service.clone(),
-            position: rank_of_node(&ranking, &fault.service, is_service),
-            named: ranking.stands_out,
-            first: first.map(|s| s.node.clone()),
-            reasons: first.map(|s| s.reasons.clone()).unwrap_or_default(),
             by_live_ranking: live_ranking::rank_of_true_cause(
                 &evidence,
                 &day.graph,
@@ -106,45 +89,7 @@ pub fn evaluate(
                 &fault.service,
             ),
         });
-        progress(placed.len(), total);
+        progress(placed.len(), day.faults.len());
     }
-    let rows = day.period.row_count();
-    let mut count = (0, 0);
-    for (done, half) in [0..rows / 2, rows / 2..rows].into_iter().enumerate() {
-        let usable = day
-            .period
-            .usable
-            .iter()
-            .enumerate()
-            .map(|(row, usable)| *usable && !half.contains(&row))
-            .collect();
-        let normality = NormalRanges::learn(
-            &MetricsPeriod {
-                usable,
-                ..day.period.clone()
-            },
-            STEPS_BEFORE_AND_DURING_FAULT,
-        );
-        for from in
-            half.start..(half.end + 1).saturating_sub(STEPS_BEFORE_AND_DURING_FAULT.length())
-        {
-            if !day
-                .period
-                .are_rows_usable(from..from + STEPS_BEFORE_AND_DURING_FAULT.length())
-            {
-                continue;
-            }
-            let evidence = normality.measure_deviations(
-                &day.period
-                    .window(from as i64, STEPS_BEFORE_AND_DURING_FAULT.length()),
-            );
-            count.0 += 1;
-            count.1 += usize::from(rank_suspects(&evidence, &day.graph, &alert).stands_out);
-        }
-        progress(day.faults.len() + done + 1, total);
-    }
-    Ok(RootCauseReport::new(
-        placed,
-        &NormalWindowCounts::from([(day_name.to_owned(), count)]),
-    ))
+    Ok(RootCauseReport::new(placed))
 }

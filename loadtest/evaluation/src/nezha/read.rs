@@ -7,7 +7,7 @@
 
 use super::clock::parse_unix_seconds;
 use crate::csv::CsvTable;
-use crate::series_ranking::{CallGraph, MetricKind, MetricsPeriod, Series};
+use crate::deviations::{CallGraph, MetricKind, MetricsPeriod, Series};
 use crate::{Dataset, DatasetError};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,8 +28,6 @@ pub(super) struct InjectedFault {
 /// The data of one day.
 pub(super) struct DayData {
     pub graph: CallGraph,
-    /// Name of the front-end node in the call graph, which has the user-facing metrics.
-    pub front: String,
     /// Services that have pods; only these can be the cause.
     pub services: Vec<String>,
     pub period: MetricsPeriod,
@@ -356,7 +354,6 @@ pub(super) fn read_day(set: &Dataset, day: &str) -> Result<DayData, DatasetError
     let faults = read_faults(set, day, &grid)?;
     Ok(DayData {
         graph,
-        front,
         services,
         period: MetricsPeriod {
             series,

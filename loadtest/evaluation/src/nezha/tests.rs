@@ -90,16 +90,8 @@ fn finds_busy_pod_with_and_without_graph() {
         let home = tempfile::tempdir().unwrap();
         write_dataset(home.path(), calls);
         let report = evaluate(&Dataset::open(home.path()).unwrap(), DAY, |_, _| ()).unwrap();
-        assert_eq!(
-            (report.top1, report.cases, report.top1_named),
-            (1.0, 1, 1.0),
-            "{report:?}"
-        );
-        assert_eq!(report.placed[0].first.as_deref(), Some("big-store"));
-        assert!(
-            report.specificity > 0.9 && report.normal_windows > 350,
-            "{report:?}"
-        );
+        assert_eq!((report.live_ranking, report.cases), ([1.0; 3], 1));
+        assert_eq!(report.placed[0].truth, "big-store");
     }
 }
 

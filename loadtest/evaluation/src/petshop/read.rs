@@ -4,7 +4,7 @@
 //! content, not by their names.
 
 use crate::csv::CsvTable;
-use crate::series_ranking::CallGraph;
+use crate::deviations::CallGraph;
 use crate::{Dataset, DatasetError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -36,8 +36,6 @@ pub(super) struct Incident {
 
 /// A call graph with its normal period and its incidents.
 pub(super) struct Scenario {
-    /// The scenario's folder, relative to the data set.
-    pub name: String,
     pub graph: CallGraph,
     pub normal: MetricsTable,
     pub incidents: Vec<Incident>,
@@ -250,7 +248,6 @@ pub(super) fn read_scenarios(set: &Dataset) -> Result<Vec<Scenario>, DatasetErro
             ))
         })?;
         scenarios.push(Scenario {
-            name: relative(&home),
             graph: parse_graph(table)?,
             normal: parse_metrics(normal)?,
             incidents,

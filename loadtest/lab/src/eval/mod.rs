@@ -22,7 +22,7 @@ pub enum EvalCommand {
     Week(week::WeekOptions),
     /// Evaluate the whole pipeline on simulated clusters, in one process on virtual time.
     Scenarios(scenarios::ScenarioOptions),
-    /// Evaluate root-cause ranking on PetShop: top 1, 3, 5 and specificity.
+    /// Evaluate root-cause ranking on PetShop: top 1, 3 and 5.
     #[command(name = "petshop")]
     PetShop(root_cause::PetShopOptions),
     /// Evaluate root-cause ranking on one day of Nezha, using only metrics.

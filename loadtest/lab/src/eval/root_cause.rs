@@ -80,70 +80,28 @@ async fn run(
     Ok(())
 }
 
-fn format_percent(share: f64) -> String {
-    if share.is_nan() {
-        "-".to_owned()
-    } else {
-        format!("{:.1} %", share * 100.0)
-    }
-}
-
 fn print_report(report: &RootCauseReport) {
-    let top = |[one, three, five]: [f64; 3]| {
-        format!(
-            "{}, {}, {}",
-            format_percent(one),
-            format_percent(three),
-            format_percent(five)
-        )
+    let top = |shares: [f64; 3]| {
+        shares
+            .map(|share| format!("{:.1} %", share * 100.0))
+            .join(", ")
     };
-    println!("Live ranking, which agents use");
     println!(
-        "  {:<32} {}",
+        "{:<32} {}",
         "true cause in top 1, 3, 5",
         top(report.live_ranking)
     );
-    println!("Series ranking, which only this evaluation uses");
     println!(
-        "  {:<32} {}",
-        "true cause in top 1, 3, 5",
-        top([report.top1, report.top3, report.top5])
-    );
-    println!(
-        "  {:<32} {}",
+        "{:<32} {}",
         "the same by largest z-score",
         top(report.largest_z)
     );
-    println!(
-        "  {:<32} {}",
-        "first and named",
-        format_percent(report.top1_named)
-    );
-    println!(
-        "  {:<32} {} ({} windows)",
-        "no cause in normal windows",
-        format_percent(report.specificity),
-        report.normal_windows
-    );
-    println!("  {:<32} {}", "cases", report.cases);
-    for (name, part) in report.parts.iter().filter(|(_, part)| part.cases > 0) {
-        println!(
-            "  {name:<32} {} of {}",
-            top([part.top1, part.top3, part.top5]),
-            part.cases
-        );
-    }
-    for case in report.placed.iter().filter(|case| case.position != Some(1)) {
-        let place = case.position.map_or_else(
-            || "not among the suspects".to_owned(),
-            |at| format!("rank {at}"),
-        );
-        let first = case.first.as_deref().unwrap_or("none");
-        println!(
-            "  {}: {} at {place}; first {first} ({})",
-            case.case,
-            case.truth,
-            case.reasons.join("; ")
-        );
+    println!("{:<32} {}", "cases", report.cases);
+    for case in &report.placed {
+        match case.by_live_ranking {
+            Some(1) => {}
+            Some(rank) => println!("  {}: {} at rank {rank}", case.case, case.truth),
+            None => println!("  {}: {} not among the suspects", case.case, case.truth),
+        }
     }
 }

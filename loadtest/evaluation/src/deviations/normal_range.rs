@@ -29,10 +29,6 @@ pub(crate) struct WindowDeviation {
     pub down: f64,
     /// `down` divided by the limit that 98 % of normal windows stay below.
     pub down_sigma: f64,
-    /// -log10 of the share of normal windows with a mean as high.
-    pub surprise: f64,
-    /// First step of the incident outside the normal range, in either direction.
-    pub onset: Option<usize>,
 }
 
 /// How much one series varies in a period without faults.
@@ -46,8 +42,6 @@ pub(crate) struct NormalRange {
     usual: f64,
     up_unit: f64,
     down_unit: f64,
-    /// The sorted means of normal windows.
-    means: Vec<f64>,
 }
 
 fn median(values: &mut [f64]) -> Option<f64> {
@@ -65,11 +59,6 @@ fn median(values: &mut [f64]) -> Option<f64> {
 
 fn finite_values(values: &[f64]) -> Vec<f64> {
     values.iter().copied().filter(|v| v.is_finite()).collect()
-}
-
-fn mean(values: &[f64]) -> Option<f64> {
-    let there = finite_values(values);
-    (!there.is_empty()).then(|| there.iter().sum::<f64>() / there.len() as f64)
 }
 
 /// Fits a line by least squares. Returns `None` if the values do not rise with the traffic.
@@ -132,7 +121,6 @@ impl NormalRange {
             usual: 0.0,
             up_unit: 0.0,
             down_unit: 0.0,
-            means: Vec::new(),
         };
         let scaled = learned.normalise_values(readings, traffic);
         let mut usual: Vec<_> = (0..scaled.len())
@@ -141,10 +129,8 @@ impl NormalRange {
             .collect();
         learned.usual = median(&mut usual)?;
         let (mut ups, mut downs) = (Vec::new(), Vec::new());
-        let excess = learned.excess_over_expected(readings, traffic);
         for from in 0..(readings.len() + 1).saturating_sub(shape.length()) {
-            let incident = from + shape.before..from + shape.length();
-            if !incident.clone().all(usable) {
+            if !(from + shape.before..from + shape.length()).all(usable) {
                 continue;
             }
             if let Some((up, down)) =
@@ -153,7 +139,6 @@ impl NormalRange {
                 ups.push(up);
                 downs.push(down);
             }
-            learned.means.extend(mean(&excess[incident]));
         }
         if ups.len() < WINDOWS_MIN {
             return None;
@@ -163,7 +148,7 @@ impl NormalRange {
         } else {
             EFFECT_MIN
         };
-        for list in [&mut ups, &mut downs, &mut learned.means] {
+        for list in [&mut ups, &mut downs] {
             list.sort_by(f64::total_cmp);
         }
         learned.up_unit = quantile(&ups, SIGNIFICANCE_QUANTILE).max(floor);
@@ -204,15 +189,6 @@ impl NormalRange {
         )
     }
 
-    /// Returns the residuals: each value minus the value predicted from the traffic.
-    fn excess_over_expected(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
-        readings
-            .iter()
-            .enumerate()
-            .map(|(row, v)| v - self.expected_from_traffic(row, traffic).unwrap_or(0.0))
-            .collect()
-    }
-
     /// Returns the largest rise and fall of the two-step moving average during the incident,
     /// relative to the usual level and the level just before the incident.
     fn rise_and_fall(&self, scaled: &[f64], shape: IncidentWindowSize) -> Option<(f64, f64)> {
@@ -247,22 +223,11 @@ impl NormalRange {
     ) -> Option<WindowDeviation> {
         let scaled = self.normalise_values(readings, traffic);
         let (up, down) = self.rise_and_fall(&scaled, shape)?;
-        let during = shape.before.min(scaled.len());
-        let level = mean(&self.excess_over_expected(readings, traffic)[during..]);
-        let as_high = level.map_or(self.means.len(), |level| {
-            self.means.len() - self.means.partition_point(|m| *m < level)
-        });
-        let surprise = -((as_high + 1) as f64 / (self.means.len() + 1) as f64).log10();
-        let onset = scaled[during..]
-            .iter()
-            .position(|v| v - self.usual >= self.up_unit || self.usual - v >= self.down_unit);
         Some(WindowDeviation {
             up,
             up_sigma: up / self.up_unit,
             down,
             down_sigma: down / self.down_unit,
-            surprise,
-            onset,
         })
     }
 }

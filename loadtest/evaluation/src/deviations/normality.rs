@@ -1,6 +1,6 @@
 //! Learns what is normal for every series.
 
-use super::evidence::{NodeEvidence, WindowEvidence};
+use super::evidence::WindowEvidence;
 use super::normal_range::NormalRange;
 use super::series::{IncidentWindowSize, MetricKind, MetricsPeriod, Series};
 use std::collections::BTreeMap;
@@ -55,11 +55,6 @@ impl NormalRanges {
         }
     }
 
-    #[must_use]
-    pub const fn window_size(&self) -> IncidentWindowSize {
-        self.shape
-    }
-
     /// Returns each node's largest deviation per kind of metric in the window. A node that is
     /// absent from the normal period gets no deviations, because its caller is responsible for the
     /// new calls.
@@ -68,23 +63,10 @@ impl NormalRanges {
         let traffic = traffic_of(window);
         let mut evidence = WindowEvidence::default();
         for series in &window.series {
-            let node = evidence
-                .nodes
-                .entry(series.node.clone())
-                .or_insert_with(NodeEvidence::default);
+            let node = evidence.nodes.entry(series.node.clone()).or_default();
             let traffic = traffic
                 .get(&(series.node.as_str(), series.instance.as_str()))
                 .copied();
-            if series.kind == MetricKind::Traffic {
-                let during: Vec<_> = series
-                    .readings
-                    .iter()
-                    .skip(self.shape.before)
-                    .copied()
-                    .filter(|v| v.is_finite())
-                    .collect();
-                node.traffic += during.iter().sum::<f64>() / during.len().max(1) as f64;
-            }
             let normal_range = self.ranges.get(&series.key());
             if let Some(measured) = normal_range
                 .and_then(|y| y.measure_deviation(&series.readings, traffic, self.shape))

@@ -16,8 +16,6 @@ pub struct Deviation {
     pub sigma: f64,
     /// The name of the metric that deviated.
     pub metric: String,
-    /// First step of the incident at which the metric left its normal range.
-    pub onset: Option<usize>,
 }
 
 impl Deviation {
@@ -34,10 +32,6 @@ pub struct NodeEvidence {
     /// The largest deviation of each kind of metric. For [`MetricKind::Traffic`], it
     /// is the loss of traffic.
     pub deviations: BTreeMap<MetricKind, Deviation>,
-    /// For each kind of metric, -log10 of the share of normal windows with values at least as high.
-    pub surprises: BTreeMap<MetricKind, f64>,
-    /// Mean number of requests during the incident, in the unit of the traffic series.
-    pub traffic: f64,
 }
 
 impl NodeEvidence {
@@ -52,39 +46,8 @@ impl NodeEvidence {
                 effect,
                 sigma,
                 metric: series.metric.clone(),
-                onset: measured.onset,
             };
         }
-        let surprise = self.surprises.entry(series.kind).or_default();
-        *surprise = surprise.max(measured.surprise);
-    }
-
-    #[must_use]
-    pub fn deviation(&self, kind: MetricKind) -> Option<&Deviation> {
-        self.deviations.get(&kind)
-    }
-
-    /// Returns an anomaly score for the node: Fisher's sum of the log tail probabilities of its
-    /// latency, errors, network time, and the CPU time and sent bytes that traffic does not
-    /// explain. Deviations within the normal range count too, because several small ones can add
-    /// up.
-    #[must_use]
-    pub fn anomaly_score(&self) -> f64 {
-        self.sum_anomaly_scores(&[MetricKind::Latency, MetricKind::Errors])
-            + self.local_anomaly_score()
-    }
-
-    /// Same as [`Self::surprise`], but without metrics that the node's callees can cause.
-    #[must_use]
-    pub fn local_anomaly_score(&self) -> f64 {
-        self.sum_anomaly_scores(&[MetricKind::Cpu, MetricKind::Sent, MetricKind::Network])
-    }
-
-    fn sum_anomaly_scores(&self, kinds: &[MetricKind]) -> f64 {
-        kinds
-            .iter()
-            .filter_map(|kind| self.surprises.get(kind))
-            .sum()
     }
 }
 
