@@ -4,14 +4,12 @@ use crate::planted::{Fault, is_planted};
 use picket_core::action::{Digest, Reversibility};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
-use picket_core::ledger::EntryState;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::permit::PermitBody;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::scope::Scope;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// An operator's approval. It is valid for one action digest and one stop epoch.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -148,39 +146,7 @@ impl Entry {
 
 /// Creates an entry for a proposal, before any decision.
 pub(crate) fn new_entry(id: EntryId, work: Work, proposal: Proposal) -> Entry {
-    let digest = work.digest();
-    let view = LedgerEntry {
-        id,
-        state: EntryState::Denied,
-        parent: None,
-        child: None,
-        digest,
-        severity: proposal.severity,
-        work,
-        proposal,
-        cost_pods: 0,
-        violations: Vec::new(),
-        approved_by: None,
-        first_approved_by: None,
-        requested_by: None,
-        suggestion: None,
-        playbook: None,
-        standing_approval_by: None,
-        choices: None,
-        obstacle: None,
-        by_others: None,
-        preview: None,
-        tokens: BTreeMap::new(),
-        actuator_epoch: None,
-        claim: None,
-        asked: None,
-        fenced: false,
-        report: None,
-        outcome: None,
-        paging: false,
-        history: Vec::new(),
-        deadline: None,
-    };
+    let view = LedgerEntry::new(id, work, proposal);
     let evidence_echo = view.proposal.evidence_echo;
     Entry {
         view,

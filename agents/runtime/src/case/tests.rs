@@ -150,40 +150,15 @@ fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
         action: proposal("i").action,
     };
     LedgerEntry {
-        id: "act-1".into(),
         state: EntryState::Cancelled,
-        parent: None,
-        child: None,
-        digest: work.digest(),
-        work,
-        proposal: proposal("i"),
         severity: Severity::Three,
-        cost_pods: 0,
         violations: vec![Violation::new(
             rule,
             None,
             "the HorizontalPodAutoscaler cart sets its replicas",
         )],
         approved_by: approved_by.map(Into::into),
-        first_approved_by: None,
-        requested_by: None,
-        suggestion: None,
-        playbook: None,
-        standing_approval_by: None,
-        choices: None,
-        obstacle: None,
-        tokens: BTreeMap::new(),
-        actuator_epoch: None,
-        claim: None,
-        fenced: false,
-        asked: None,
-        report: None,
-        outcome: None,
-        by_others: None,
-        preview: None,
-        paging: false,
-        history: Vec::new(),
-        deadline: None,
+        ..LedgerEntry::new("act-1".into(), work, proposal("i"))
     }
 }
 

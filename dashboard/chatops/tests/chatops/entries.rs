@@ -9,7 +9,6 @@ use picket_core::ledger::EntryState;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 pub use picket_test_kit::{APPROVAL_TTL_MS, move_to};
 
@@ -25,54 +24,31 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
     let work = Work::Do {
         action: action.clone(),
     };
+    let proposal = Proposal {
+        id: format!("p-{id}").as_str().into(),
+        agent: AgentKind::Sre,
+        incident: "inc-3".into(),
+        cause: Cause::MemoryLeak,
+        severity: Severity::Three,
+        confidence: 0.937,
+        services_degraded: 1,
+        symptoms: vec![Symptom::MemoryHigh, Symptom::LatencyHigh],
+        action,
+        evidence_echo: START_TIME.plus_ms(-20_000),
+        replay: false,
+        monthly_saving_usd: None,
+        sentence: "cart leaks memory since 09:40; a restart gives it back".to_owned(),
+        model: None,
+        approval_reasons: Vec::new(),
+        awaits_model: false,
+    };
     LedgerEntry {
-        id: id.into(),
         state: EntryState::AwaitingApproval,
-        parent: None,
-        child: None,
-        digest: work.digest(),
-        work,
-        proposal: Proposal {
-            id: format!("p-{id}").as_str().into(),
-            agent: AgentKind::Sre,
-            incident: "inc-3".into(),
-            cause: Cause::MemoryLeak,
-            severity: Severity::Three,
-            confidence: 0.937,
-            services_degraded: 1,
-            symptoms: vec![Symptom::MemoryHigh, Symptom::LatencyHigh],
-            action,
-            evidence_echo: START_TIME.plus_ms(-20_000),
-            replay: false,
-            monthly_saving_usd: None,
-            sentence: "cart leaks memory since 09:40; a restart gives it back".to_owned(),
-            model: None,
-            approval_reasons: Vec::new(),
-            awaits_model: false,
-        },
         severity: Severity::Two,
         cost_pods: 2,
-        violations: Vec::new(),
-        approved_by: None,
-        first_approved_by: None,
-        requested_by: None,
-        suggestion: None,
-        playbook: None,
-        standing_approval_by: None,
-        choices: None,
-        obstacle: None,
-        by_others: None,
-        preview: None,
-        tokens: BTreeMap::new(),
-        actuator_epoch: None,
-        claim: None,
-        fenced: false,
-        asked: None,
-        report: None,
-        outcome: None,
-        paging: false,
         history: vec![(START_TIME, EntryState::AwaitingApproval)],
         deadline: Some(START_TIME.plus_ms(APPROVAL_TTL_MS)),
+        ..LedgerEntry::new(id.into(), work, proposal)
     }
 }
 

@@ -346,39 +346,17 @@ pub fn entry_for_incident(
     };
     let waits = state == EntryState::AwaitingApproval;
     LedgerEntry {
-        id: EntryId::from(id),
         state,
-        parent: None,
-        child: None,
-        digest: work.digest(),
-        work,
-        proposal,
         severity,
         cost_pods: 1,
-        violations: vec![],
-        approved_by: None,
-        first_approved_by: None,
-        requested_by: None,
-        suggestion: None,
-        playbook: None,
-        standing_approval_by: None,
-        obstacle: None,
-        by_others: None,
-        choices: None,
-        preview: None,
         tokens: if waits {
             BTreeMap::new()
         } else {
             BTreeMap::from([(namespace_scope("shop"), fencing_token(57))])
         },
-        actuator_epoch: None,
-        claim: None,
-        fenced: false,
-        asked: None,
-        report: None,
-        outcome: None,
         paging: waits,
         history: vec![(now(), state)],
         deadline: waits.then(|| now().plus_ms(15 * 60_000)),
+        ..LedgerEntry::new(EntryId::from(id), work, proposal)
     }
 }

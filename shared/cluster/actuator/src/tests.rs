@@ -118,36 +118,11 @@ struct Claims {
 fn permitted_entry(permit: &Permit) -> LedgerEntry {
     let body = &permit.body;
     LedgerEntry {
-        id: body.entry.clone(),
         state: EntryState::Permitted,
-        parent: None,
-        child: None,
-        work: body.work.clone(),
-        digest: body.digest.clone(),
-        proposal: sample_proposal(),
         severity: Severity::Three,
         cost_pods: 1,
-        violations: Vec::new(),
-        approved_by: None,
-        first_approved_by: None,
-        requested_by: None,
-        suggestion: None,
-        playbook: None,
-        standing_approval_by: None,
-        choices: None,
-        obstacle: None,
-        by_others: None,
-        preview: None,
         tokens: body.tokens.clone(),
-        actuator_epoch: None,
-        claim: None,
-        fenced: false,
-        asked: None,
-        report: None,
-        outcome: None,
-        paging: false,
-        history: Vec::new(),
-        deadline: None,
+        ..LedgerEntry::new(body.entry.clone(), body.work.clone(), sample_proposal())
     }
 }
 

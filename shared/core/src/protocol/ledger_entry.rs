@@ -120,6 +120,43 @@ pub struct Choices {
 }
 
 impl LedgerEntry {
+    /// Creates an entry before any decision. It is denied until a decision says otherwise.
+    #[must_use]
+    pub fn new(id: EntryId, work: Work, proposal: Proposal) -> Self {
+        Self {
+            id,
+            state: EntryState::Denied,
+            parent: None,
+            child: None,
+            digest: work.digest(),
+            severity: proposal.severity,
+            work,
+            proposal,
+            cost_pods: 0,
+            violations: Vec::new(),
+            approved_by: None,
+            first_approved_by: None,
+            requested_by: None,
+            suggestion: None,
+            playbook: None,
+            standing_approval_by: None,
+            choices: None,
+            obstacle: None,
+            by_others: None,
+            preview: None,
+            tokens: BTreeMap::new(),
+            actuator_epoch: None,
+            claim: None,
+            asked: None,
+            fenced: false,
+            report: None,
+            outcome: None,
+            paging: false,
+            history: Vec::new(),
+            deadline: None,
+        }
+    }
+
     /// Returns true if a write of the entry may still land, whatever was reported or decided. The
     /// entry then keeps its scopes and budget, because a late write would otherwise land during the
     /// lease of the next action.
