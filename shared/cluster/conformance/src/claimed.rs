@@ -2,7 +2,9 @@
 
 use ed25519_dalek::SigningKey;
 use picket_core::claim::{ClaimBody, ClaimConfirmation, ClaimedAction};
+use picket_core::outcome::Receipt;
 use picket_core::permit::{Permit, PermitBody};
+use picket_core::ports::{ActionEffectStatus, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -49,3 +51,33 @@ pub fn signed_claim(entry: &str, work: &Work, token: u64) -> ClaimedAction {
     )
     .expect("signed with one key")
 }
+
+/// The steps that tests take with an executor. The first claim is `act-1` with the token 7.
+#[expect(async_fn_in_trait, reason = "the only implementation is the one below")]
+pub trait ExecutorSteps: RemediationExecutor {
+    /// Prepares `work` and executes it under a claim. Both must succeed.
+    async fn apply(&self, entry: &str, work: &Work, token: u64) -> Receipt {
+        let before = self.prepare(work).await.expect("prepare succeeds");
+        let claim = signed_claim(entry, work, token);
+        let done = self.execute(&claim, &before, NOW).await;
+        done.expect("execute succeeds")
+    }
+
+    /// Executes `work` under the first claim.
+    async fn execute_first(&self, work: &Work, before: &TargetSnapshot) -> PortResult<Receipt> {
+        let claim = signed_claim("act-1", work, 7);
+        self.execute(&claim, before, NOW).await
+    }
+
+    /// Finds out whether the write of the first claim has landed.
+    async fn prove_first(
+        &self,
+        work: &Work,
+        before: &TargetSnapshot,
+    ) -> PortResult<ActionEffectStatus> {
+        let entry = "act-1".into();
+        self.prove(&entry, FencingToken(7), work, before, NOW).await
+    }
+}
+
+impl<E: RemediationExecutor> ExecutorSteps for E {}

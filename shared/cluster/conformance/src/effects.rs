@@ -1,21 +1,13 @@
 //! Tests that a claimed action takes effect once, and only if its target has not changed since
 //! `prepare` read it.
 
-use crate::{ExecutorFixture, NOW, signed_claim};
+use crate::{ExecutorFixture, NOW, prepare, signed_claim};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 
 pub(crate) async fn preparing_changes_nothing<S: ExecutorFixture>(sink: &S) {
     let before = (sink.state().await, sink.changes().await);
-    let first = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
-    let again = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare can be repeated");
+    let first = prepare(sink).await;
+    let again = prepare(sink).await;
     assert_eq!((sink.state().await, sink.changes().await), before);
     assert_eq!(
         first.digest(),
@@ -26,11 +18,7 @@ pub(crate) async fn preparing_changes_nothing<S: ExecutorFixture>(sink: &S) {
 
 pub(crate) async fn write_takes_effect_once<S: ExecutorFixture>(sink: &S) {
     let (untouched, changes) = (sink.state().await, sink.changes().await);
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     let claim = signed_claim("act-1", &sink.act(), 7);
     let receipt = sink
         .executor()
@@ -68,11 +56,7 @@ pub(crate) async fn rejects_no_op<S: ExecutorFixture>(sink: &S) {
     if sink.act().action().kind().reversibility() == picket_core::action::Reversibility::None {
         return; // A restart can always be done again.
     }
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     sink.executor()
         .execute(&signed_claim("act-1", &sink.act(), 7), &before, NOW)
         .await
@@ -85,11 +69,7 @@ pub(crate) async fn rejects_no_op<S: ExecutorFixture>(sink: &S) {
 }
 
 pub(crate) async fn conflicts_with_concurrent_change<S: ExecutorFixture>(sink: &S) {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
     let answer = sink

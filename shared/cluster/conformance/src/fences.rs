@@ -1,16 +1,12 @@
 //! Fences: after a fence, a write with a lower token has no effect, and a write with a higher token
 //! does (I3).
 
-use crate::{ExecutorFixture, NOW, signed_claim};
+use crate::{ExecutorFixture, NOW, prepare, signed_claim};
 use picket_core::ports::{PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
 pub(crate) async fn fence_rejects_lower_tokens<S: ExecutorFixture>(sink: &S) {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     let state = (sink.state().await, sink.changes().await);
     for token in [9, 8, 9] {
         sink.executor()
@@ -27,11 +23,7 @@ pub(crate) async fn fence_rejects_lower_tokens<S: ExecutorFixture>(sink: &S) {
 }
 
 pub(crate) async fn fence_all_rejects_lower_tokens<S: ExecutorFixture>(sink: &S) {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     let state = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         sink.executor()
@@ -63,11 +55,7 @@ async fn assert_only_higher_token_can_write<S: ExecutorFixture>(sink: &S, before
         refused(&late),
         "a write prepared before the fence must be rejected: {late:?}"
     );
-    let fresh = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare still succeeds");
+    let fresh = prepare(sink).await;
     let lower = sink
         .executor()
         .execute(&signed_claim("act-2", &sink.act(), 8), &fresh, NOW)
@@ -77,11 +65,7 @@ async fn assert_only_higher_token_can_write<S: ExecutorFixture>(sink: &S, before
         "a write with a token below the fence must be rejected: {lower:?}"
     );
     assert_eq!((sink.state().await, sink.changes().await), state);
-    let fresh = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare still succeeds");
+    let fresh = prepare(sink).await;
     sink.executor()
         .execute(&signed_claim("act-3", &sink.act(), 10), &fresh, NOW)
         .await

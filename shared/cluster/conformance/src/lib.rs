@@ -11,9 +11,9 @@ mod fences;
 mod proofs;
 mod undo;
 
-pub use claimed::{NOW, signed_claim};
+pub use claimed::{ExecutorSteps, NOW, signed_claim};
 
-use picket_core::ports::RemediationExecutor;
+use picket_core::ports::{RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use serde_json::Value;
 
@@ -61,4 +61,10 @@ pub async fn run_suite<S: ExecutorFixture, F: Future<Output = S> + Send>(make: i
     undo::refuses_after_external_change(&make().await).await;
     fences::fence_rejects_lower_tokens(&make().await).await;
     fences::fence_all_rejects_lower_tokens(&make().await).await;
+}
+
+/// Prepares the fixture's action with a new executor.
+async fn prepare<S: ExecutorFixture>(sink: &S) -> TargetSnapshot {
+    let prepared = sink.executor().prepare(&sink.act()).await;
+    prepared.expect("prepare succeeds")
 }

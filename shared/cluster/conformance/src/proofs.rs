@@ -1,41 +1,24 @@
 //! Tests `prove`, which determines whether a write landed after its actuator crashed or its
 //! response was lost. The result must be correct, and no delayed write may invalidate it.
 
-use crate::{ExecutorFixture, NOW, signed_claim};
+use crate::{ExecutorFixture, ExecutorSteps as _, NOW, prepare, signed_claim};
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _, TargetSnapshot};
-use picket_core::scope::FencingToken;
-
-const FENCING_TOKEN: u64 = 7;
 
 async fn prove_with_new_executor<S: ExecutorFixture>(
     sink: &S,
     before: &TargetSnapshot,
 ) -> ActionEffectStatus {
     sink.executor()
-        .prove(
-            &"act-1".into(),
-            FencingToken(FENCING_TOKEN),
-            &sink.act(),
-            before,
-            NOW,
-        )
+        .prove_first(&sink.act(), before)
         .await
         .expect("prove succeeds")
 }
 
 pub(crate) async fn detects_landed_write_after_lost_response<S: ExecutorFixture>(sink: &S) {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     let receipt = sink
         .executor()
-        .execute(
-            &signed_claim("act-1", &sink.act(), FENCING_TOKEN),
-            &before,
-            NOW,
-        )
+        .execute_first(&sink.act(), &before)
         .await
         .expect("execute succeeds");
     let made = (sink.state().await, sink.changes().await);
@@ -56,11 +39,7 @@ pub(crate) async fn detects_landed_write_after_lost_response<S: ExecutorFixture>
 }
 
 pub(crate) async fn unsent_write_is_not_reported_as_landed<S: ExecutorFixture>(sink: &S) {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     let untouched = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove_with_new_executor(sink, &before).await {
@@ -75,14 +54,7 @@ pub(crate) async fn unsent_write_is_not_reported_as_landed<S: ExecutorFixture>(s
         "`prove` must not change the action's fields"
     );
     // The write was delayed and arrives now.
-    let late = sink
-        .executor()
-        .execute(
-            &signed_claim("act-1", &sink.act(), FENCING_TOKEN),
-            &before,
-            NOW,
-        )
-        .await;
+    let late = sink.executor().execute_first(&sink.act(), &before).await;
     assert!(
         matches!(
             late,
@@ -92,41 +64,22 @@ pub(crate) async fn unsent_write_is_not_reported_as_landed<S: ExecutorFixture>(s
     );
     assert_eq!((sink.state().await, sink.changes().await), untouched);
     // The next claim has a higher token and succeeds.
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare still succeeds");
+    let before = prepare(sink).await;
     sink.executor()
-        .execute(
-            &signed_claim("act-2", &sink.act(), FENCING_TOKEN + 2),
-            &before,
-            NOW,
-        )
+        .execute(&signed_claim("act-2", &sink.act(), 9), &before, NOW)
         .await
         .expect("a write with a token above the fence must succeed");
     assert_eq!(sink.changes().await, untouched.1 + 1);
 }
 
 pub(crate) async fn external_change_is_not_mistaken_for_own_write<S: ExecutorFixture>(sink: &S) {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
+    let before = prepare(sink).await;
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
     let proof = prove_with_new_executor(sink, &before).await;
     assert!(!matches!(proof, ActionEffectStatus::Effect(_)), "{proof:?}");
     assert_eq!((sink.state().await, sink.changes().await), theirs);
-    let late = sink
-        .executor()
-        .execute(
-            &signed_claim("act-1", &sink.act(), FENCING_TOKEN),
-            &before,
-            NOW,
-        )
-        .await;
+    let late = sink.executor().execute_first(&sink.act(), &before).await;
     assert!(
         late.is_err(),
         "a write must fail after `prove`, whatever outcome it reported: {late:?}"

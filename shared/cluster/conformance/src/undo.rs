@@ -1,35 +1,22 @@
 //! An undo restores the previous state, but only if the values that the action wrote are still
 //! there [M5].
 
-use crate::{ExecutorFixture, NOW, signed_claim};
+use crate::{ExecutorFixture, ExecutorSteps as _, NOW, signed_claim};
 use picket_core::action::Reversibility;
-use picket_core::outcome::Receipt;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 
-async fn apply_action<S: ExecutorFixture>(sink: &S) -> Receipt {
-    let before = sink
-        .executor()
-        .prepare(&sink.act())
-        .await
-        .expect("prepare succeeds");
-    sink.executor()
-        .execute(&signed_claim("act-1", &sink.act(), 7), &before, NOW)
-        .await
-        .expect("execute succeeds")
-}
-
-fn undo_of_fixture_action<S: ExecutorFixture>(sink: &S, receipt: Receipt) -> Work {
+async fn apply_and_get_undo<S: ExecutorFixture>(sink: &S) -> Work {
     Work::Undo {
         action: sink.act().action().clone(),
-        receipt,
+        receipt: sink.executor().apply("act-1", &sink.act(), 7).await,
     }
 }
 
 pub(crate) async fn restores_previous_state<S: ExecutorFixture>(sink: &S) {
     let untouched = sink.state().await;
-    let undo = undo_of_fixture_action(sink, apply_action(sink).await);
+    let undo = apply_and_get_undo(sink).await;
     let prepared = sink.executor().prepare(&undo).await;
     if sink.act().action().kind().reversibility() == Reversibility::None {
         assert!(
@@ -61,7 +48,7 @@ pub(crate) async fn refuses_after_external_change<S: ExecutorFixture>(sink: &S) 
     if sink.act().action().kind().reversibility() == Reversibility::None {
         return;
     }
-    let undo = undo_of_fixture_action(sink, apply_action(sink).await);
+    let undo = apply_and_get_undo(sink).await;
     sink.change_externally().await;
     let theirs = sink.state().await;
     let answer = sink.executor().prepare(&undo).await;

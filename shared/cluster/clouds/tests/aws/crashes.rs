@@ -5,8 +5,7 @@ use crate::fixture::{ACTION_KINDS, ActionKind, Fixture, MockAws};
 use crate::gate::Fault;
 use picket_clouds::CloudExecutor;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _, TargetSnapshot};
-use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
+use picket_executor_conformance::{ExecutorFixture as _, ExecutorSteps as _};
 
 const CALLS_MAX: usize = 12;
 
@@ -15,15 +14,7 @@ async fn prove(
     fixture: &Fixture<'_>,
     before: &TargetSnapshot,
 ) -> Result<ActionEffectStatus, PortError> {
-    executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &fixture.act(),
-            before,
-            NOW,
-        )
-        .await
+    executor.prove_first(&fixture.act(), before).await
 }
 
 /// Injects the fault into the action's call number `at`, and cancels the action there to simulate a
@@ -38,11 +29,7 @@ async fn crash_at_call(
     gate.schedule_fault(at, fault);
     let (executor, work) = (fixture.executor(), fixture.act());
     let ended = gate
-        .run_until_fault(async {
-            executor
-                .execute(&signed_claim("act-1", &work, 7), before, NOW)
-                .await
-        })
+        .run_until_fault(executor.execute_first(&work, before))
         .await;
     gate.clear_fault();
     match ended {
@@ -112,12 +99,7 @@ async fn reports_correct_outcome_after_crash_at_any_call() {
                     replicas: 6,
                     from: 3,
                 });
-                let before = fixture.executor().prepare(&next).await.unwrap();
-                fixture
-                    .executor()
-                    .execute(&signed_claim("act-2", &next, 9), &before, NOW)
-                    .await
-                    .unwrap();
+                fixture.executor().apply("act-2", &next, 9).await;
             }
             // The executor reads, tags, reads again and changes the resource. Each read of an Auto
             // Scaling group takes two calls.
@@ -233,9 +215,7 @@ async fn reports_correct_outcome_after_lost_response_or_server_error() {
             let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
             cloud.proxy.gate.schedule_fault(last, fault);
             let executor = fixture.executor_with_short_timeouts();
-            let done = executor
-                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
-                .await;
+            let done = executor.execute_first(&fixture.act(), &before).await;
             assert!(
                 matches!(done, Err(PortError::Timeout { .. })),
                 "{kind:?} {fault:?}: {done:?}: the outcome must be unknown"
@@ -251,9 +231,7 @@ async fn reports_correct_outcome_after_lost_response_or_server_error() {
                 effects == 1,
                 "{kind:?} {fault:?}: `prove` must report exactly the writes that landed"
             );
-            let again = executor
-                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
-                .await;
+            let again = executor.execute_first(&fixture.act(), &before).await;
             assert!(
                 matches!(again, Err(PortError::Refused { .. })),
                 "a second attempt to execute a claim must be refused: {again:?}"

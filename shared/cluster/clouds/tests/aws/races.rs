@@ -6,7 +6,7 @@ use picket_core::action::Remediation;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
+use picket_executor_conformance::{ExecutorFixture as _, ExecutorSteps as _, NOW, signed_claim};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs python"]
@@ -48,12 +48,7 @@ async fn fence_blocks_stale_actuator() {
                 replicas: 7,
                 from: 3,
             });
-            let before = fixture.executor().prepare(&second).await.unwrap();
-            fixture
-                .executor()
-                .execute(&signed_claim("act-2", &second, 9), &before, NOW)
-                .await
-                .unwrap();
+            fixture.executor().apply("act-2", &second, 9).await;
             cloud.proxy.gate.release_delayed_call().await;
             let woken = waking.await.unwrap();
             assert!(woken.is_err(), "{kind:?} at {at}: {woken:?}");
@@ -104,12 +99,7 @@ async fn undo_requires_unchanged_resource() {
     let cloud = MockAws::start().await;
     for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
         let fixture = cloud.fixture(kind).await;
-        let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let receipt = fixture
-            .executor()
-            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
-            .await
-            .unwrap();
+        let receipt = fixture.executor().apply("act-1", &fixture.act(), 7).await;
         let undo = Work::Undo {
             action: fixture.act().action().clone(),
             receipt,
@@ -129,12 +119,7 @@ async fn undo_requires_unchanged_resource() {
             replicas: 5,
             from: 6,
         });
-        let before = fixture.executor().prepare(&third).await.unwrap();
-        fixture
-            .executor()
-            .execute(&signed_claim("act-3", &third, 9), &before, NOW)
-            .await
-            .unwrap();
+        fixture.executor().apply("act-3", &third, 9).await;
         let answer = fixture.executor().prepare(&undo).await;
         assert!(
             matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("action_id")),
@@ -162,40 +147,26 @@ async fn sender_knows_immediately_that_refused_write_did_not_land() {
                 .proxy
                 .gate
                 .schedule_fault(at, Fault::Answer(400, "AccessDeniedException"));
-            let done = executor
-                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
-                .await;
+            let done = executor.execute_first(&fixture.act(), &before).await;
             assert!(
                 matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("AccessDenied")),
                 "{done:?}"
             );
-            let prove = |executor: picket_clouds::CloudExecutor| {
-                let (fixture, before) = (&fixture, &before);
-                async move {
-                    executor
-                        .prove(
-                            &"act-1".into(),
-                            FencingToken(7),
-                            &fixture.act(),
-                            before,
-                            NOW,
-                        )
-                        .await
-                }
-            };
             assert!(
-                prove(fixture.non_waiting_executor()).await.is_err(),
+                fixture
+                    .non_waiting_executor()
+                    .prove_first(&fixture.act(), &before)
+                    .await
+                    .is_err(),
                 "`prove` must fail in another process, which did not see the refusal"
             );
             assert_eq!(
-                prove(executor.clone()).await,
+                executor.prove_first(&fixture.act(), &before).await,
                 Ok(ActionEffectStatus::Absence),
                 "{kind:?} at {at}"
             );
             assert_eq!(fixture.changes().await, 0);
-            let again = executor
-                .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
-                .await;
+            let again = executor.execute_first(&fixture.act(), &before).await;
             assert!(matches!(again, Err(PortError::Refused { .. })), "{again:?}");
             assert_eq!(
                 fixture.changes().await,
@@ -216,21 +187,10 @@ async fn intervening_action_makes_write_outcome_unknown() {
         replicas: 7,
         from: 3,
     });
-    let other = fixture.executor().prepare(&second).await.unwrap();
-    fixture
-        .executor()
-        .execute(&signed_claim("act-2", &second, 9), &other, NOW)
-        .await
-        .unwrap();
+    fixture.executor().apply("act-2", &second, 9).await;
     let proof = fixture
         .executor()
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &fixture.act(),
-            &before,
-            NOW,
-        )
+        .prove_first(&fixture.act(), &before)
         .await
         .unwrap();
     assert!(

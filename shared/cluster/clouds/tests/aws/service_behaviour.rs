@@ -5,7 +5,7 @@ use crate::gate::Fault;
 use picket_clouds::AwsCredentialsFrom;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
+use picket_executor_conformance::{ExecutorFixture as _, ExecutorSteps as _, NOW, signed_claim};
 use serde_json::json;
 
 /// The cases share one server, because it takes seconds to start.
@@ -92,10 +92,7 @@ async fn waits_for_outdated_reads(cloud: &MockAws) {
     let (executor, act) = (fixture.executor(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = 2;
-    executor
-        .execute(&signed_claim("act-1", &act, 7), &before, NOW)
-        .await
-        .unwrap();
+    executor.execute_first(&act, &before).await.unwrap();
     assert_eq!(
         (fixture.state().await, fixture.changes().await),
         (json!(5), 1)
@@ -114,10 +111,7 @@ async fn sends_no_change_until_action_tags_are_visible(cloud: &MockAws) {
     let (executor, act) = (fixture.executor_with_short_timeouts(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = u32::MAX;
-    let error = executor
-        .execute(&signed_claim("act-1", &act, 7), &before, NOW)
-        .await
-        .unwrap_err();
+    let error = executor.execute_first(&act, &before).await.unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
     assert_eq!(fixture.changes().await, 0);
 }

@@ -16,7 +16,7 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
+use picket_executor_conformance::{ExecutorFixture as _, ExecutorSteps as _, NOW, signed_claim};
 use serde_json::json;
 
 const CALLS_MAX: usize = 6;
@@ -26,15 +26,7 @@ async fn prove(
     fixture: &Fixture,
     before: &TargetSnapshot,
 ) -> PortResult<ActionEffectStatus> {
-    executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &fixture.act(),
-            before,
-            NOW,
-        )
-        .await
+    executor.prove_first(&fixture.act(), before).await
 }
 
 #[tokio::test]
@@ -57,11 +49,7 @@ async fn reports_correct_outcome_after_crash_at_any_call() {
                 let ended = fixture
                     .arm
                     .gate
-                    .run_until_fault(async {
-                        executor
-                            .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-                            .await
-                    })
+                    .run_until_fault(executor.execute_first(&work, &before))
                     .await;
                 fixture.arm.gate.clear_fault();
                 if let Some(done) = ended {
@@ -125,12 +113,7 @@ async fn stale_actuator_gets_conflict() {
             replicas: 7,
             from: 3,
         });
-        let before = fixture.executor().prepare(&second).await.unwrap();
-        fixture
-            .executor()
-            .execute(&signed_claim("act-2", &second, 9), &before, NOW)
-            .await
-            .unwrap();
+        fixture.executor().apply("act-2", &second, 9).await;
         fixture.arm.gate.release_delayed_call().await;
         let woken = waking.await.unwrap();
         assert!(
@@ -193,7 +176,7 @@ async fn running_operation_blocks_further_writes() {
         let hasty = fixture.executor_with(&settings);
         let before = hasty.prepare(&fixture.act()).await.unwrap();
         let receipt = hasty
-            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
+            .execute_first(&fixture.act(), &before)
             .await
             .expect("`execute` must succeed while the accepted operation is still running");
         let answer = hasty
@@ -229,7 +212,7 @@ async fn failed_operation_makes_write_outcome_unknown() {
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let done = fixture
             .executor()
-            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
+            .execute_first(&fixture.act(), &before)
             .await;
         assert!(
             matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("QuotaExceeded")),
@@ -309,12 +292,7 @@ async fn prepare_rejects_impossible_actions() {
 async fn undo_requires_unchanged_resource() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
-        let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let receipt = fixture
-            .executor()
-            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
-            .await
-            .unwrap();
+        let receipt = fixture.executor().apply("act-1", &fixture.act(), 7).await;
         let undo = Work::Undo {
             action: fixture.act().action().clone(),
             receipt,
@@ -337,7 +315,7 @@ async fn recovered_receipt_omits_version_written_by_another_client() {
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         let receipt = fixture
             .executor()
-            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
+            .execute_first(&fixture.act(), &before)
             .await
             .unwrap();
         let proven = async || match prove(&fixture.executor(), &fixture, &before).await.unwrap() {
@@ -396,7 +374,7 @@ async fn maps_azure_errors() {
             .schedule_fault(0, Fault::Answer(status, code));
         let error = fixture
             .executor()
-            .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
+            .execute_first(&fixture.act(), &before)
             .await
             .unwrap_err();
         assert!(

@@ -6,7 +6,7 @@ use crate::repository::{
 use picket_core::action::Remediation;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::signed_claim;
+use picket_executor_conformance::{ExecutorSteps as _, signed_claim};
 use picket_gitops::GitOpsError;
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
@@ -97,13 +97,7 @@ async fn reports_correct_outcome_after_crash_at_any_point() {
         }
         let proof = repository
             .executor()
-            .prove(
-                &"act-1".into(),
-                FencingToken(7),
-                &scale_action(5),
-                &before,
-                NOW,
-            )
+            .prove_first(&scale_action(5), &before)
             .await
             .unwrap();
         match &proof {
@@ -146,13 +140,7 @@ async fn reports_correct_outcome_after_crash_at_any_point() {
         assert_eq!(
             repository
                 .executor()
-                .prove(
-                    &"act-1".into(),
-                    FencingToken(7),
-                    &scale_action(5),
-                    &before,
-                    NOW
-                )
+                .prove_first(&scale_action(5), &before)
                 .await
                 .unwrap(),
             proof
@@ -175,12 +163,12 @@ async fn executes_from_fresh_mirror() {
         .unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
     let receipt = elsewhere
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap();
     let again = repository
         .executor()
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(
@@ -196,18 +184,12 @@ async fn finds_action_commit_behind_later_commits() {
     let executor = repository.executor();
     let before = executor.prepare(&scale_action(5)).await.unwrap();
     let receipt = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap();
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(3, 9))]);
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(receipt));
@@ -221,32 +203,18 @@ async fn push_outcome_is_unknown_after_history_rewrite() {
     let before = executor.prepare(&scale_action(5)).await.unwrap();
     repository.rewrite_last_commit();
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert!(
         matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("rewritten")),
         "{proof:?}"
     );
-    let late = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
-        .await;
+    let late = executor.execute_first(&scale_action(5), &before).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert!(
@@ -264,13 +232,7 @@ async fn ignores_forged_action_id_and_fence_trailers() {
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
     repository.commit(forged, &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert!(
@@ -344,7 +306,7 @@ async fn protected_branch_refuses_with_reason() {
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
     let answer = repository
         .executor()
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
@@ -353,13 +315,7 @@ async fn protected_branch_refuses_with_reason() {
     // The server refuses the fence commit too, so `prove` must return an error that can be retried.
     let proof = repository
         .executor()
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await;
     assert!(
         matches!(proof, Err(PortError::Unavailable { .. })),
@@ -368,13 +324,7 @@ async fn protected_branch_refuses_with_reason() {
     std::fs::remove_file(&hook).unwrap();
     let proof = repository
         .executor()
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(proof, ActionEffectStatus::Absence);
@@ -397,21 +347,13 @@ async fn detects_push_that_landed_despite_timeout() {
     let mut settings = repository.settings();
     settings.git_timeout_s = 2;
     let executor = repository.executor_with(&settings, "state");
-    let answer = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
-        .await;
+    let answer = executor.execute_first(&scale_action(5), &before).await;
     assert!(
         matches!(answer, Err(PortError::Timeout { .. })),
         "{answer:?}"
     );
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert!(matches!(proof, ActionEffectStatus::Effect(_)), "{proof:?}");
@@ -485,7 +427,7 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_action(5)).await.unwrap();
     let receipt = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert!(
@@ -494,13 +436,7 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
             .contains("BEGIN SSH SIGNATURE")
     );
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(receipt));

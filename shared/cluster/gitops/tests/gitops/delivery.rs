@@ -3,7 +3,7 @@
 use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_action};
 use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_executor_conformance::signed_claim;
+use picket_executor_conformance::ExecutorSteps as _;
 use picket_gitops::{
     ControllerKind, ControllerSettings, DeliveryController as _, FluxClient, GitOpsSettings,
 };
@@ -85,7 +85,7 @@ async fn syncs_argo_cd_and_reads_status() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_action(5)).await.unwrap();
     let commit = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap()
         .resource_version_after;
@@ -218,11 +218,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
         {"kind": "Service", "namespace": "shop", "name": "cart", "status": "Synced"}]}}),
     );
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
-    executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-1", &scale_action(5), 7).await;
     server
         .wait_until_answered(|asked| asked.query.ends_with("refresh=normal"))
         .await;
@@ -245,11 +241,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
             ..scale_action(5).action().clone()
         },
     };
-    let before = executor.prepare(&second).await.unwrap();
-    executor
-        .execute(&signed_claim("act-2", &second, 8), &before, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-2", &second, 8).await;
     assert_ne!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 5),
@@ -269,7 +261,7 @@ async fn syncs_flux_and_reads_status() {
     let executor = repository.executor_with(&settings, "state");
     let before = executor.prepare(&scale_action(5)).await.unwrap();
     let commit = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap()
         .resource_version_after;
@@ -347,11 +339,7 @@ async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
     .await;
     settings.entries[0].controller.url.clone_from(&server.url);
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
-    executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-1", &scale_action(5), 7).await;
     action_ended.notify_one();
     server
         .wait_until_answered(|asked| asked.method == "POST")

@@ -9,7 +9,7 @@ use picket_core::action::Remediation;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::signed_claim;
+use picket_executor_conformance::{ExecutorSteps as _, signed_claim};
 use picket_gitops::{ForgeKind, ForgeSettings, GitOpsExecutor, GitOpsSettings, RoutingExecutor};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -310,7 +310,7 @@ async fn opens_pull_request_once_and_merges_after_checks() {
         assert_eq!(before.resource_version, head);
         let receipt = forge
             .executor()
-            .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+            .execute_first(&scale_action(5), &before)
             .await
             .unwrap();
         assert_eq!(
@@ -330,13 +330,7 @@ async fn opens_pull_request_once_and_merges_after_checks() {
         );
         let proof = forge
             .executor()
-            .prove(
-                &"act-1".into(),
-                FencingToken(7),
-                &scale_action(5),
-                &before,
-                NOW,
-            )
+            .prove_first(&scale_action(5), &before)
             .await
             .unwrap();
         assert_eq!(proof, ActionEffectStatus::Effect(receipt));
@@ -419,12 +413,7 @@ async fn rebuilds_pull_request_after_file_change() {
         .repository
         .git(&work_tree, &["commit", "--quiet", "-a", "-m", "slipped in"]);
     forge.repository.git(&work_tree, &["push", "--quiet"]);
-    let before = forge.executor().prepare(&scale_action(5)).await.unwrap();
-    forge
-        .executor()
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
-        .await
-        .unwrap();
+    forge.executor().apply("act-1", &scale_action(5), 7).await;
     assert_eq!(
         (
             forge.repository.read_file("README.md").unwrap(),

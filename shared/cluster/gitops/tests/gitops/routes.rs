@@ -2,7 +2,7 @@
 
 use crate::delivery::{application, start_mock_controller};
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, action_on_service, cart_manifest, scale_action,
+    CART_MANIFEST_PATH, TestRepository, action_on_service, cart_manifest, scale_action,
 };
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
@@ -14,7 +14,7 @@ use picket_core::ports::{
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_executor_conformance::signed_claim;
+use picket_executor_conformance::ExecutorSteps as _;
 use picket_gitops::{ControllerKind, GitOpsSettings, Merger, Repository, Route, RoutingExecutor};
 use serde_json::{Value, json};
 use std::sync::Mutex;
@@ -150,31 +150,18 @@ async fn git_route_only_reads_the_cluster() {
     let before = routed.prepare(&scale_action(5)).await.unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
     let receipt = routed
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(
-        routed
-            .prove(
-                &"act-1".into(),
-                FencingToken(7),
-                &scale_action(5),
-                &before,
-                NOW
-            )
-            .await
-            .unwrap(),
+        routed.prove_first(&scale_action(5), &before).await.unwrap(),
         ActionEffectStatus::Effect(receipt.clone())
     );
     let undo = Work::Undo {
         action: scale_action(5).action().clone(),
         receipt,
     };
-    let before = routed.prepare(&undo).await.unwrap();
-    routed
-        .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
-        .await
-        .unwrap();
+    routed.apply("act-2", &undo, 8).await;
     assert_eq!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 3)
@@ -210,19 +197,10 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
         );
         let before = routed.prepare(&scale_action(5)).await.unwrap();
         let receipt = routed
-            .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+            .execute_first(&scale_action(5), &before)
             .await
             .unwrap();
-        routed
-            .prove(
-                &"act-1".into(),
-                FencingToken(7),
-                &scale_action(5),
-                &before,
-                NOW,
-            )
-            .await
-            .unwrap();
+        routed.prove_first(&scale_action(5), &before).await.unwrap();
         let undo = Work::Undo {
             action: scale_action(5).action().clone(),
             receipt,
@@ -406,11 +384,7 @@ async fn rolls_back_to_the_proposed_revision() {
             .unwrap_err();
         assert!(error.to_string().contains("fits the revision"), "{error}");
         let routed = with_revision("cart:v1");
-        let before = routed.prepare(&rollback).await.unwrap();
-        routed
-            .execute(&signed_claim("act-1", &rollback, 7), &before, NOW)
-            .await
-            .unwrap();
+        routed.apply("act-1", &rollback, 7).await;
         assert_eq!(
             repository.read_file(CART_MANIFEST_PATH).unwrap(),
             cart_manifest(1, 3),

@@ -4,7 +4,7 @@ use crate::forges::MockForge;
 use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_action};
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::signed_claim;
+use picket_executor_conformance::{ExecutorSteps as _, signed_claim};
 use picket_gitops::{ForgeKind, GitOpsSettings};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -125,7 +125,7 @@ async fn ssh_uses_only_configured_keys() {
             )
         });
     let receipt = executor
-        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
+        .execute_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(
@@ -133,13 +133,7 @@ async fn ssh_uses_only_configured_keys() {
         cart_manifest(2, 5)
     );
     let proof = executor
-        .prove(
-            &"act-1".into(),
-            FencingToken(7),
-            &scale_action(5),
-            &before,
-            NOW,
-        )
+        .prove_first(&scale_action(5), &before)
         .await
         .unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(receipt));

@@ -26,7 +26,7 @@ use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_policy_spec;
 use picket_core::requests::{RequestChange, Requested};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture, NOW, signed_claim};
+use picket_executor_conformance::{ExecutorFixture, ExecutorSteps as _, NOW, signed_claim};
 use serde_json::{Value, json};
 
 /// A cluster that the tests can also access without the executor.
@@ -413,10 +413,7 @@ fn target_in_snapshot(before: &TargetSnapshot) -> &Value {
 async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediation: &Remediation) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
+    let receipt = executor.execute_first(&work, &before).await.unwrap();
     let undo = undo_of_action(remediation.clone(), receipt.clone());
     let prepared = executor.prepare(&undo).await;
     if remediation.kind().reversibility() == picket_core::action::Reversibility::None {
@@ -464,10 +461,7 @@ async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
     };
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
+    let receipt = executor.execute_first(&work, &before).await.unwrap();
     let undo = undo_of_action(remediation, receipt);
     let mut theirs = world.read(&before.object).unwrap();
     theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =

@@ -58,9 +58,7 @@ async fn outcome_check_blocks_delayed_status_write<W: TestCluster>(world: &W) {
         .patch(&certificate_ref(), &first, WriteMode::Commit)
         .await
         .unwrap();
-    let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
-        .await;
+    let proof = executor.prove_first(&work, &before).await;
     assert!(
         matches!(proof, Ok(ActionEffectStatus::Neither(_))),
         "{proof:?}"
@@ -79,16 +77,11 @@ async fn outcome_check_blocks_delayed_status_write<W: TestCluster>(world: &W) {
 async fn detects_renewal_after_issuance_has_ended<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(renew_remediation()));
     let before = executor.prepare(&work).await.unwrap();
-    executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
+    executor.execute_first(&work, &before).await.unwrap();
     let mut issued = world.read(&certificate_ref()).unwrap();
     issued["status"] = json!({"revision": 2});
     world.put_external(issued);
-    let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
-        .await;
+    let proof = executor.prove_first(&work, &before).await;
     assert!(
         matches!(proof, Ok(ActionEffectStatus::Effect(_))),
         "{proof:?}"

@@ -27,9 +27,7 @@ pub(super) async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output =
         .unwrap();
         world.put_external(theirs);
         let stands = world.read(&before.object);
-        let answer = executor
-            .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-            .await;
+        let answer = executor.execute_first(&work, &before).await;
         assert!(
             matches!(answer, Err(PortError::Conflict { .. })),
             "{field}: {answer:?}"
@@ -47,10 +45,7 @@ pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
         }),
     );
     let before = executor.prepare(&first).await.unwrap();
-    executor
-        .execute(&signed_claim("act-1", &first, 7), &before, NOW)
-        .await
-        .unwrap();
+    executor.execute_first(&first, &before).await.unwrap();
     let stands = world.read(&before.object);
     let objects = world.objects();
     for annotations in [
@@ -126,27 +121,18 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
         fenced,
         "{remediation:?}: an existing fence is not written again"
     );
-    let late = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await;
+    let late = executor.execute_first(&work, &before).await;
     assert!(
         matches!(late, Err(PortError::Conflict { .. })),
         "{remediation:?}: {late:?}"
     );
-    let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
-        .await
-        .unwrap();
+    let proof = executor.prove_first(&work, &before).await.unwrap();
     assert_eq!(
         proof,
         ActionEffectStatus::Absence,
         "{remediation:?}: `prove` must still report that the write did not land"
     );
-    let before = executor.prepare(&work).await.unwrap();
-    executor
-        .execute(&signed_claim("act-2", &work, 10), &before, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-2", &work, 10).await;
 }
 
 pub(super) async fn cluster_fence_rejects_only_lower_tokens<W: TestCluster>(
@@ -184,11 +170,7 @@ pub(super) async fn cluster_fence_rejects_only_lower_tokens<W: TestCluster>(
         .await
         .unwrap();
     assert_eq!(proof, ActionEffectStatus::Absence, "{remediation:?}");
-    let before = executor.prepare(&work).await.unwrap();
-    executor
-        .execute(&signed_claim("act-2", &work, 10), &before, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-2", &work, 10).await;
 }
 
 /// `forged` may be the very token of the fence, far above it, or no token at all.

@@ -8,15 +8,9 @@ pub(super) async fn detects_landed_write_after_lost_response<W: TestCluster>(
 ) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let answer = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
+    let answer = executor.execute_first(&work, &before).await.unwrap();
     let made = world.read(&before.object).unwrap();
-    let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
-        .await
-        .unwrap();
+    let proof = executor.prove_first(&work, &before).await.unwrap();
     assert_eq!(
         proof,
         ActionEffectStatus::Effect(answer),
@@ -58,9 +52,7 @@ pub(super) async fn reports_unsent_write_as_not_landed<W: TestCluster>(
         ActionEffectStatus::Absence,
         "{remediation:?}: a second call of `prove` must return the same result"
     );
-    let late = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await;
+    let late = executor.execute_first(&work, &before).await;
     assert!(
         matches!(late, Err(PortError::Conflict { .. })),
         "{remediation:?}: {late:?}"
@@ -89,17 +81,12 @@ pub(super) async fn reports_write_as_not_landed_unless_spec_changed<W: TestClust
     let mut theirs = world.read(&before.object).unwrap();
     theirs["status"]["readyReplicas"] = json!(2);
     world.put_external(theirs.clone());
-    let answer = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await;
+    let answer = executor.execute_first(&work, &before).await;
     assert!(
         matches!(answer, Err(PortError::Conflict { .. })),
         "{answer:?}"
     );
-    let proof = executor
-        .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
-        .await
-        .unwrap();
+    let proof = executor.prove_first(&work, &before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Absence);
     assert_eq!(
         annotation(&world.read(&before.object).unwrap(), FENCING_TOKEN).as_deref(),

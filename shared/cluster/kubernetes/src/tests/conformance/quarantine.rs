@@ -12,16 +12,9 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
 async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
+    let receipt = executor.execute_first(&work, &before).await.unwrap();
     let lift = undo_of_action(Remediation::Quarantine, receipt);
-    let second = executor.prepare(&lift).await.unwrap();
-    executor
-        .execute(&signed_claim("act-2", &lift, 8), &second, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-2", &lift, 8).await;
     let third = executor.prepare(&work).await.unwrap();
     let receipt = executor
         .execute(&signed_claim("act-3", &work, 9), &third, NOW)
@@ -55,10 +48,7 @@ async fn excludes_canary_pods_or_is_refused<W: TestCluster>(world: &W) {
     world.put_external(cart.clone());
     let (executor, work) = (executor(world), work(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
-    executor
-        .execute(&signed_claim("act-1", &work, 7), &before, NOW)
-        .await
-        .unwrap();
+    executor.execute_first(&work, &before).await.unwrap();
     let policy = world.read(&before.object).unwrap();
     assert_eq!(policy["spec"]["podSelector"], cart["spec"]["selector"]);
 }
