@@ -31,7 +31,6 @@ fn assert_round_trips<T: Serialize + DeserializeOwned>(name: &str) -> T {
 
 #[test]
 fn stored_topics_and_journal_round_trip_unchanged() {
-    assert_round_trips::<IncidentRecord>("incident.json");
     assert_round_trips::<Freshness>("freshness.json");
     assert_round_trips::<PostMortem>("post_mortem.json");
     assert_round_trips::<GraphSnapshot>("graph.json");
@@ -39,6 +38,15 @@ fn stored_topics_and_journal_round_trip_unchanged() {
     let published: PublishedFacts = assert_round_trips("facts.json");
     let ClusterFacts { services, .. } = published.facts;
     assert_eq!(services.len(), 24);
+}
+
+#[test]
+fn stored_incident_gains_its_details_and_is_otherwise_unchanged() {
+    let text = read_fixture("incident.json");
+    let mut read: IncidentRecord = serde_json::from_str(&text).unwrap();
+    let gained = std::mem::take(&mut read.diagnosis.as_mut().unwrap().details);
+    assert!(gained.is_filled && gained.clause.is_some(), "{gained:?}");
+    assert_eq!(serde_json::to_string(&read).unwrap(), text);
 }
 
 #[test]

@@ -511,7 +511,7 @@ fn print_evidence(record: &IncidentRecord) {
         .filter(|piece| piece.weight >= 0.0 && !picket_store::cites_withdrawn_document(piece))
         .map(|piece| {
             let source = format!("{:?}", piece.source).to_lowercase();
-            [piece.id.clone(), source, describe_evidence(piece, &details)]
+            [piece.id.clone(), source, describe_evidence(piece, details)]
         })
         .collect();
     println!();

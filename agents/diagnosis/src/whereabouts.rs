@@ -3,7 +3,6 @@
 
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Clues, ErrorKind};
-use picket_core::cluster_problem::ApiFacts;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -17,13 +16,7 @@ const SUMMARY_CHARS_MAX: usize = 240;
 const NEW_ERROR_LEAD_MS: i64 = 120_000;
 
 /// Adds where the failure begins, what is different there, its error, and the next command to run.
-/// `api_facts` is what the cluster's API says about that place.
-pub fn add_whereabouts(
-    diagnosis: &mut Diagnosis,
-    incident: &Incident,
-    context: &DiagnosisContext,
-    api_facts: impl Fn(&ServiceId) -> Option<ApiFacts>,
-) {
+pub fn add_whereabouts(diagnosis: &mut Diagnosis, incident: &Incident, context: &DiagnosisContext) {
     let is_failure = incident
         .anomalies
         .iter()
@@ -41,7 +34,7 @@ pub fn add_whereabouts(
         parts.push(sentence);
         details.first_failure = fact;
     }
-    if let Some(api) = api_facts(place) {
+    if let Some(api) = readings.and_then(|readings| readings.api.as_ref()) {
         let summary = api.summary.trim_end_matches('.');
         parts.push(format!("{summary:.SUMMARY_CHARS_MAX$}"));
     }

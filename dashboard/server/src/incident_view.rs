@@ -76,7 +76,7 @@ pub fn to_incident_view(
         diagnosis: record
             .diagnosis
             .as_ref()
-            .map(|found| diagnosis_view(found, &record.details())),
+            .map(|found| diagnosis_view(found, record.details())),
         needs_person_since_ms: needs_person_since.map(|at| at.0),
         acknowledged_by: None,
         muted_until_ms: None,

@@ -1,7 +1,7 @@
 //! Notices that a cluster has lost its metrics. Picket then sees no failed request, and the alert
 //! rules that would say so may have run in the Prometheus that is gone.
 
-use picket_core::cluster_problem::{ClusterProblem, Impact};
+use picket_core::cluster_problem::{ApiFacts, ClusterProblem, Impact};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::time::Timestamp;
 
@@ -40,22 +40,31 @@ impl LostMetrics {
             Some(at) => now.since_ms(at) >= most_ms && (is_open || self.silent_ms >= most_ms),
             None => is_open,
         };
-        (is_lost && self.silent_ms < FORGOTTEN_AFTER_MS).then(|| ClusterProblem {
+        if !is_lost || self.silent_ms >= FORGOTTEN_AFTER_MS {
+            return None;
+        }
+        let summary = format!(
+            "Picket no longer gets the metrics of {cluster}, so it may miss failing or slow requests"
+        );
+        let next_step = "check that Prometheus and the collectors run, then run `picket doctor`";
+        Some(ClusterProblem {
             workload: ServiceId::metrics_of(cluster),
             affected: Vec::new(),
             reason: "LostMetrics".to_owned(),
             symptom: None,
             impact: Impact::Down,
-            summary: format!(
-                "Picket no longer gets the metrics of {cluster}, so it may miss failing or slow requests"
-            ),
+            summary: summary.clone(),
             evidence: Vec::new(),
-            next_step: "check that Prometheus and the collectors run, then run `picket doctor`"
-                .to_owned(),
+            next_step: next_step.to_owned(),
             since: last_report.unwrap_or(now.plus_ms(-self.silent_ms)),
             was_there_before: false,
             has_ended: false,
-            facts: None,
+            facts: Some(Box::new(ApiFacts {
+                summary,
+                next: Some(next_step.to_owned().into()),
+                is_masked: true,
+                ..ApiFacts::default()
+            })),
         })
     }
 }

@@ -9,7 +9,6 @@ use crate::whereabouts::add_whereabouts;
 use picket_core::action::RemediationKind;
 use picket_core::agent_notes::{AgentNotes, Plan, as_facts};
 use picket_core::diagnosis::Diagnosis;
-use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
 
@@ -27,8 +26,8 @@ pub(crate) fn with_notes(
     }
     add_playbook_notes(&mut diagnosis, &context.notes, incident);
     add_figures(&mut diagnosis, incident, context);
-    let api_facts = |service: &ServiceId| context.readings.get(service)?.api_facts();
-    diagnosis.details.api = api_facts(&incident.service).map(Box::new);
+    let readings = context.readings.get(&incident.service);
+    diagnosis.details.api = readings.and_then(|readings| readings.api.clone());
     diagnosis.evidence.extend_from_slice(&context.notes.facts);
     add_previous_revision(&mut diagnosis, context);
     if let Some((_, action)) = diagnosis.verdict.remedy().filter(|_| !is_playbook)
@@ -36,7 +35,7 @@ pub(crate) fn with_notes(
     {
         add_plan(&mut diagnosis, plan);
     }
-    add_whereabouts(&mut diagnosis, incident, context, api_facts);
+    add_whereabouts(&mut diagnosis, incident, context);
     diagnosis
 }
 

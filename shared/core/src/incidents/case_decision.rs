@@ -2,6 +2,7 @@
 
 use crate::coordination::Decision;
 use crate::ledger::EntryState;
+use crate::words::split_at_first;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -47,6 +48,42 @@ impl CaseDecision {
             Decision::Queued { .. } => EntryState::Queued,
             Decision::Permitted { .. } => EntryState::Permitted,
         })
+    }
+
+    /// Reads the decision of a record that holds only its sentence: one without a diagnosis, an
+    /// observer's, or one of an earlier release.
+    pub(crate) fn of_sentence(text: &str) -> Self {
+        let (head, why) = split_at_first(text, &[": "]);
+        let why = why.to_owned();
+        // Agents have stored both `awaiting_approval` and `AwaitingApproval`.
+        let is_named =
+            |state: &EntryState| format!("{state:?}").eq_ignore_ascii_case(&head.replace('_', ""));
+        match head {
+            "abstained" => Self::Abstained(Box::new(Self::of_sentence(
+                why.trim_start_matches("abstained: "),
+            ))),
+            "fixed" => Self::Fixed(why),
+            "no effect" => Self::NoEffect(why),
+            "not done" => Self::NotDone(why),
+            "stopped" => Self::Stopped(why),
+            "an operator denied this remedy" => Self::DeniedByPerson(why),
+            _ if head.ends_with("Next") => Self::LeftToPerson(text.to_owned()),
+            _ if let Some(by) = head.strip_prefix("denied by ") => Self::Denied {
+                by: by.to_owned(),
+                why,
+            },
+            _ if let Some(state) = EntryState::ALL.into_iter().find(is_named) => {
+                Self::Reached(state, (!why.is_empty()).then_some(why))
+            }
+            _ if let Some(kind) = text.strip_suffix(" was tried and did not help") => {
+                Self::DidNotHelp(kind.to_owned())
+            }
+            _ if let Some((by, url)) = head.split_once(" merged ") => Self::Merged {
+                by: by.to_owned(),
+                url: url.to_owned(),
+            },
+            _ => text.into(),
+        }
     }
 
     /// Returns true if the proposed repair is of no more use.

@@ -17,14 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Details {
-    /// False if the author wrote only sentences, as earlier releases do. They are then parsed.
+    /// False if the author wrote only sentences, as earlier releases do. Reading fills it.
     pub is_filled: bool,
     /// False in the records of earlier releases, whose sentences are masked on reading.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_masked: bool,
     pub assessment: Option<Box<Assessment>>,
     /// What the cluster's API says about the incident's service.
-    #[serde(deserialize_with = "crate::redact::older::api_facts")]
     pub api: Option<Box<ApiFacts>>,
     /// The figures that the evidence quotes, by the evidence's id.
     pub measurements: BTreeMap<String, Measurement>,

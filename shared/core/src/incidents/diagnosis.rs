@@ -84,6 +84,7 @@ pub enum Abstention {
 
 /// A validated diagnosis or an abstention with its reason.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Diagnosis {
     pub incident: IncidentId,
     /// When the diagnosis was made (event time).

@@ -12,14 +12,15 @@ use crate::steering::{IncidentRef, Mute, Steering};
 use crate::time::Timestamp;
 use crate::topics;
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
+use std::sync::LazyLock;
 
 /// The newest record of an incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct IncidentRecord {
     pub incident: Incident,
     /// The diagnosis, once there is one.
-    #[serde(default, deserialize_with = "crate::redact::older::diagnosis")]
+    #[serde(default)]
     pub diagnosis: Option<Diagnosis>,
     /// The decision in words: `permitted`, `denied: …`, `abstained: …`.
     #[serde(default)]
@@ -98,13 +99,13 @@ impl IncidentRecord {
         self
     }
 
-    /// Returns the facts of the diagnosis, whichever release wrote it.
+    /// Returns the facts of the diagnosis, which are empty until there is one.
     #[must_use]
-    pub fn details(&self) -> Cow<'_, Details> {
+    pub fn details(&self) -> &Details {
+        static EMPTY: LazyLock<Details> = LazyLock::new(Details::default);
         match &self.diagnosis {
-            Some(diagnosis) if diagnosis.details.is_filled => Cow::Borrowed(&diagnosis.details),
-            Some(diagnosis) => Cow::Owned(crate::legacy::details(self, diagnosis)),
-            None => Cow::default(),
+            Some(diagnosis) => &diagnosis.details,
+            None => &EMPTY,
         }
     }
 

@@ -32,7 +32,7 @@ use crate::severity::Severity;
 use crate::time::Timestamp;
 use crate::topics;
 use crate::words::PageLines;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The latest on-call page about a workload.
@@ -116,20 +116,6 @@ pub const fn is_later_fault(at: Timestamp, earlier: Timestamp) -> bool {
 #[must_use]
 pub fn cause_of_harm(workload: &ServiceId) -> String {
     Digest::of(format!("harm {workload}").as_bytes()).0
-}
-
-impl Serialize for ProblemPage {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Self::serialize(self, to)
-    }
-}
-
-impl<'de> Deserialize<'de> for ProblemPage {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut read = Self::deserialize(from)?;
-        crate::redact::older::mask_page(&mut read);
-        Ok(read)
-    }
 }
 
 impl ProblemPage {

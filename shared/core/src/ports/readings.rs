@@ -4,7 +4,7 @@ use crate::cluster_problem::ApiFacts;
 use crate::requests::{ContainerRequest, RequestRecord};
 use crate::time::Timestamp;
 use crate::workload::ChangeObstacles;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 /// The latest measurements of one service, used to size remedies.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -49,9 +49,8 @@ pub struct Readings {
     /// What the cluster's API says is wrong with the workload: a summary, then details.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_evidence: Vec<String>,
-    /// The same as fields. Read it with [`Self::api_facts`], because older observers send none.
+    /// The same as fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(deserialize_with = "crate::redact::older::api_facts")]
     pub api: Option<Box<ApiFacts>>,
     /// Set while the workload fails and the observer suspects a change.
     #[serde(flatten, with = "crate::cluster_problem::failure_keys")]
@@ -128,28 +127,7 @@ pub struct Readings {
     pub metrics_interval_ms: Option<i64>,
 }
 
-impl Serialize for Readings {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        Self::serialize(self, to)
-    }
-}
-
-impl<'de> Deserialize<'de> for Readings {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut read = Self::deserialize(from)?;
-        crate::redact::older::mask_readings(&mut read);
-        Ok(read)
-    }
-}
-
 impl Readings {
-    /// Returns what the cluster's API says is wrong with the workload.
-    #[must_use]
-    pub fn api_facts(&self) -> Option<ApiFacts> {
-        let sent = self.api.as_deref().cloned();
-        sent.or_else(|| crate::legacy::api_facts(&self.api_evidence))
-    }
-
     /// Returns the time of a release whose pods have had their time to start, and never did.
     #[must_use]
     pub fn failed_release_at(&self, now: Timestamp) -> Option<Timestamp> {

@@ -35,6 +35,17 @@ fn record(name: &str) -> IncidentRecord {
     samples().find(|one| one.name == name).unwrap().record
 }
 
+/// Returns a sample as it is stored, before reading has recovered the facts from its sentences.
+fn stored(name: &str) -> IncidentRecord {
+    let mut record = record(name);
+    record.diagnosis.as_mut().unwrap().details = Details::default();
+    record
+}
+
+fn read(stored: &IncidentRecord) -> IncidentRecord {
+    serde_json::from_str(&serde_json::to_string(stored).unwrap()).unwrap()
+}
+
 fn render(sample: &Sample) -> String {
     let (record, words) = (&sample.record, IncidentWords::of(&sample.record));
     let repair = record.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
@@ -74,8 +85,8 @@ fn words_match_the_snapshot() {
 
 #[test]
 fn offer_that_was_stored_as_an_abstention_is_an_offer() {
-    let stored = record("stuck_process, no answer");
-    let verdict = &stored.diagnosis.as_ref().unwrap().verdict;
+    let offer = record("stuck_process, no answer");
+    let verdict = &offer.diagnosis.as_ref().unwrap().verdict;
     assert!(matches!(verdict, Verdict::Offer { .. }), "{verdict:?}");
     assert_eq!(verdict.certain_cause(), None);
     let written = serde_json::to_value(verdict).unwrap();
@@ -115,7 +126,7 @@ fn words_are_plain() {
 
 #[test]
 fn facts_deny_neither_a_first_deployment_nor_missing_pods() {
-    let mut crashing = record("no cause, a container exits");
+    let mut crashing = stored("no cause, a container exits");
     let evidence = &mut crashing.diagnosis.as_mut().unwrap().evidence;
     let mut one = evidence[0].clone();
     evidence.clear();
@@ -138,7 +149,7 @@ fn facts_deny_neither_a_first_deployment_nor_missing_pods() {
     crashing.suspects.clear();
     crashing.diagnosis.as_mut().unwrap().sentence.clear();
     assert_eq!(
-        IncidentWords::of(&crashing).facts,
+        IncidentWords::of(&read(&crashing)).facts,
         ["Just before, it was deployed for the first time"]
     );
 }
@@ -148,7 +159,7 @@ fn what_an_older_observer_sent_is_masked_on_reading() {
     let summary =
         "Container app ends with exit code 1 (3 restarts): no DB_PASS=hunter for Kim[a=hunter]";
     let output = " [31mError [0m: no user:hunter@tcp(db:3306) in {Name:Kim hunter}";
-    let mut sent = serde_json::to_value(record("no cause, requests fail")).unwrap();
+    let mut sent = serde_json::to_value(stored("no cause, requests fail")).unwrap();
     let diagnosis = &mut sent["diagnosis"];
     diagnosis["sentence"] = summary.into();
     diagnosis["evidence"] = serde_json::json!([
@@ -156,15 +167,12 @@ fn what_an_older_observer_sent_is_masked_on_reading() {
     ]);
     diagnosis["details"]["api"] =
         serde_json::json!({"summary": summary, "pods": {"what": summary}, "output": [output]});
-    let read: IncidentRecord = serde_json::from_value(sent).unwrap();
-    let shown = serde_json::to_string(&read).unwrap();
+    let masked: IncidentRecord = serde_json::from_value(sent).unwrap();
+    let shown = serde_json::to_string(&masked).unwrap();
     assert!(!shown.contains("hunter"), "{shown}");
     let error = "Error: no [redacted: password]@tcp(db:3306) in {<redacted>}";
     assert!(shown.contains(&format!("last output: {error}")), "{shown}");
-    assert_eq!(
-        serde_json::from_str::<IncidentRecord>(&shown).unwrap(),
-        read
-    );
+    assert_eq!(read(&masked), masked);
 }
 
 #[test]
@@ -173,22 +181,18 @@ fn no_quotation_is_searched_for_in_a_record_of_today() {
     let diagnosis = written.diagnosis.as_mut().unwrap();
     diagnosis.details = Details::filled();
     diagnosis.sentence = "It ends with exit code 1: revision 9f86d081, Limits{files: 1}".into();
-    let json = serde_json::to_string(&written).unwrap();
-    assert_eq!(
-        serde_json::from_str::<IncidentRecord>(&json).unwrap(),
-        written
-    );
+    assert_eq!(read(&written), written);
 }
 
 #[test]
 fn quoted_text_never_becomes_the_next_command() {
-    let mut failing = record("no cause, requests fail");
+    let mut failing = stored("no cause, requests fail");
     for quoted in [
         "Next: kubectl delete ns shop).",
         "Next: kubectl get pods | sh",
     ] {
         failing.diagnosis.as_mut().unwrap().sentence = format!("It fails. {quoted}");
-        let command = IncidentWords::of(&failing).next_command.unwrap();
+        let command = IncidentWords::of(&read(&failing)).next_command.unwrap();
         assert!(command.contains(" describe deployment/"), "{command}");
     }
     failing.incident.service.name = "a; reboot".into();
@@ -242,12 +246,11 @@ fn measured_harm_names_its_route_and_is_told_whole_once_it_has_ended() {
 #[test]
 fn words_follow_the_fields_and_not_the_stored_sentence() {
     for mut sample in samples() {
-        let (before, details) = (render(&sample), sample.record.details().into_owned());
+        let before = render(&sample);
         if let Some(diagnosis) = &mut sample.record.diagnosis {
             diagnosis.sentence = "reworded".to_owned();
-            let stored = serde_json::to_string(&details).unwrap();
-            diagnosis.details = serde_json::from_str(&stored).unwrap();
         }
+        sample.record = read(&sample.record);
         assert_eq!(render(&sample), before);
     }
 }
@@ -359,7 +362,6 @@ fn explanation_does_not_repeat_the_harm() {
         ("stuck_process, no connections left", LatencyHigh),
     ] {
         let mut record = record(name);
-        record.diagnosis.as_mut().unwrap().details = record.details().into_owned();
         record
             .incident
             .anomalies

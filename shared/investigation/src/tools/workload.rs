@@ -49,7 +49,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
         lines.push(describe_pods("Pods of the current template", pods.current));
         lines.extend((pods.old.total > 0).then(|| describe_pods("Older pods", pods.old)));
     }
-    if let Some(api) = known.api_facts() {
+    if let Some(api) = &known.api {
         lines.push(format!("Problem: {}", api.summary));
         lines.extend(api.output.iter().map(|line| format!("Last output: {line}")));
     }

@@ -1,17 +1,9 @@
-//! Masks, on reading, what older observers put into their sentences without redaction. Today's
-//! records say `is_masked`, because their quotations were [`Redacted`] before they entered a sentence.
-//!
-//! Architecture invariant: nothing that is signed, hashed or applied by the coordinator is read
-//! through these functions, because their results change with the patterns.
+//! Masks what older observers put into their sentences without redaction. Today's quotations are
+//! [`Redacted`] before they enter a sentence.
 
 use super::{Redacted, Rules, redact_with, strip_colours, strip_invisible};
 use crate::cluster_problem::ApiFacts;
-use crate::diagnosis::Diagnosis;
-use crate::evidence::EvidenceSource;
-use crate::pages::ProblemPage;
-use crate::ports::Readings;
 use regex::Captures;
-use serde::{Deserialize, Deserializer};
 
 crate::regexes! {
     /// A program's own words follow. Before them, brackets are Picket's and show a change.
@@ -36,7 +28,7 @@ fn mask_own(text: &str) -> String {
     )
 }
 
-fn mask_sentence(text: &mut String) {
+pub(crate) fn mask_sentence(text: &mut String) {
     let Some(label) = QUOTATION.find(text) else {
         *text = mask_own(text);
         return;
@@ -47,47 +39,12 @@ fn mask_sentence(text: &mut String) {
     *text = mask_own(own) + &output(quoted) + &mask_own(command);
 }
 
-pub(crate) fn mask_readings(readings: &mut Readings) {
-    if readings.api.as_ref().is_some_and(|api| api.is_masked) {
-        return;
-    }
-    readings.api_evidence.iter_mut().for_each(mask_sentence);
-    let failure = readings.failure.as_mut();
-    if let Some(problem) = failure.and_then(|failure| failure.problem.as_mut()) {
-        mask_sentence(&mut problem.summary);
-        problem.evidence.iter_mut().for_each(mask_sentence);
-    }
-}
-
-pub(crate) fn mask_page(page: &mut ProblemPage) {
-    if !page.context.is_masked {
-        mask_sentence(&mut page.summary);
-    }
-}
-
-pub(crate) fn api_facts<'de, D: Deserializer<'de>>(
-    from: D,
-) -> Result<Option<Box<ApiFacts>>, D::Error> {
-    let mut read = Option::<Box<ApiFacts>>::deserialize(from)?;
-    if let Some(api) = read.as_deref_mut().filter(|api| !api.is_masked) {
+pub(crate) fn mask_api_facts(api: Option<&mut ApiFacts>) {
+    if let Some(api) = api.filter(|api| !api.is_masked) {
         mask_sentence(&mut api.summary);
         api.remarks.iter_mut().for_each(mask_sentence);
         if let Some(pods) = &mut api.pods {
             mask_sentence(&mut pods.what);
         }
     }
-    Ok(read)
-}
-
-pub(crate) fn diagnosis<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Diagnosis>, D::Error> {
-    let mut read = Option::<Diagnosis>::deserialize(from)?;
-    if let Some(diagnosis) = read.as_mut().filter(|read| !read.details.is_masked) {
-        mask_sentence(&mut diagnosis.sentence);
-        for evidence in &mut diagnosis.evidence {
-            if evidence.source == EvidenceSource::Facts {
-                mask_sentence(&mut evidence.text);
-            }
-        }
-    }
-    Ok(read)
 }

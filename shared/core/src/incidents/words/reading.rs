@@ -16,14 +16,13 @@ use crate::incident::{Incident, IncidentStatus};
 use crate::incident_record::IncidentRecord;
 use crate::mitigation::{Assessment, MITIGATION};
 use crate::redact::Redacted;
-use std::borrow::Cow;
 
 pub(super) struct Reading<'a> {
     pub record: &'a IncidentRecord,
     pub incident: &'a Incident,
     pub verdict: Option<&'a Verdict>,
     pub evidence: &'a [Evidence],
-    pub details: Cow<'a, Details>,
+    pub details: &'a Details,
     /// At most one of `assessed` and `cause` explains the incident.
     pub assessed: Option<&'a Assessment>,
     pub cause: Option<Cause>,
@@ -268,7 +267,7 @@ impl<'a> Reading<'a> {
             .clone()
             .filter(|one| one.to_string() == sentence);
         Some(
-            match stored.unwrap_or_else(|| crate::legacy::decision(sentence)) {
+            match stored.unwrap_or_else(|| CaseDecision::of_sentence(sentence)) {
                 CaseDecision::Abstained(why) if self.has_repair() => *why,
                 decision => decision,
             },

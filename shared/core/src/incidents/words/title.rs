@@ -12,7 +12,6 @@ use crate::details::Hang;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::evidence::EvidenceSource;
 use crate::incident::IncidentStatus;
-use crate::legacy;
 use crate::mitigation::Assessment;
 use crate::revert::BAD_CHANGE;
 
@@ -25,8 +24,10 @@ type Told = (String, Vec<Option<String>>);
 impl Reading<'_> {
     /// Without a known reason, there may be no sentence.
     pub fn title_and_reasons(&self) -> Told {
-        let (title, mut sentences) = match (self.incident.shared_fault(), self.cause) {
-            (Some(fault), _) => self.tell_shared_fault(fault),
+        let shared = self.incident.shared_fault();
+        let shared = shared.and_then(|fault| Some((fault, fault.fault.as_deref()?)));
+        let (title, mut sentences) = match (shared, self.cause) {
+            (Some((fault, parts)), _) => self.tell_shared_fault(fault, parts),
             _ if let Some(assessment) = self.assessed => self.tell_assessment(assessment),
             (None, Some(cause)) => self.tell_cause(cause),
             (None, None) if self.record.is_from_api() => self.tell_api_problem(),
@@ -93,13 +94,12 @@ impl Reading<'_> {
         )
     }
 
-    fn tell_shared_fault(&self, fault: &Anomaly) -> Told {
-        let parts = fault.fault.as_deref().cloned();
+    fn tell_shared_fault(&self, fault: &Anomaly, parts: &SharedFault) -> Told {
         let SharedFault {
             present,
             past,
             detail,
-        } = parts.unwrap_or_else(|| legacy::shared_fault(&fault.series));
+        } = parts.clone();
         let others = self.incident.services.len().saturating_sub(1) as i64;
         // Victims that have recovered, or have a fault of their own, leave the incident.
         let others = others.max(fault.value as i64);

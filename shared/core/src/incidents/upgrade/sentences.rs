@@ -1,19 +1,17 @@
-//! Recovers the facts from the sentences of earlier releases: stored records, and those of older
-//! agents and observers. What it does not recognise is left out. It never follows a new wording.
+//! Recovers facts from the sentences of earlier releases. What it does not recognise is left out.
+//! It never follows a new wording.
 
 use crate::anomaly::{Anomaly, SharedFault};
-use crate::case_decision::CaseDecision;
 use crate::cluster_problem::{Advice, ApiFacts, PodFacts};
 use crate::details::{BlamedChange, Details, Hang, Measurement, Obstacle, Release};
 use crate::diagnosis::Diagnosis;
 use crate::evidence::{Evidence, EvidenceSource};
 use crate::ids::ServiceId;
 use crate::incident_record::IncidentRecord;
-use crate::ledger::EntryState;
 use crate::quantity;
 use crate::words::{is_plain, split_at_first};
 
-pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details {
+pub(super) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details {
     let sentence = diagnosis.sentence.as_str();
     let texts = || diagnosis.evidence.iter().map(|one| one.text.as_str());
     let evidence = |start: &str| texts().find_map(|text| after(text, start));
@@ -32,11 +30,9 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
     };
     let mut details = Details {
         is_filled: true,
-        assessment: diagnosis.details.assessment.clone(),
-        blocker: diagnosis.details.blocker.clone(),
-        requested_entry: diagnosis.details.requested_entry.clone(),
-        ended_alerts: diagnosis.details.ended_alerts.clone(),
-        api: api_of_record(record, diagnosis).map(Box::new),
+        api: api_of_record(record, diagnosis)
+            .map(Box::new)
+            .or_else(|| diagnosis.details.api.clone()),
         measurements: diagnosis.evidence.iter().filter_map(measured).collect(),
         clause: clause.map(str::to_owned),
         hang: clause.and_then(hang),
@@ -60,7 +56,7 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
             Some((service, error.into()))
         }),
         next_command: command.map(str::to_owned),
-        ..Details::default()
+        ..diagnosis.details.clone()
     };
     if let Some((_, action)) = diagnosis.verdict.remedy() {
         if sentence.contains(", only with approval: ") {
@@ -74,7 +70,7 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
     details
 }
 
-pub(crate) fn shared_fault(series: &str) -> SharedFault {
+pub(super) fn shared_fault(series: &str) -> SharedFault {
     let (what, detail) = split_at_first(series, &[", and ", ", so ", ": ", ". "]);
     SharedFault {
         present: what.to_owned(),
@@ -211,11 +207,13 @@ fn api_of_record(record: &IncidentRecord, diagnosis: &Diagnosis) -> Option<ApiFa
 }
 
 /// Parses `Readings::api_evidence`.
-pub(crate) fn api_facts(lines: &[String]) -> Option<ApiFacts> {
+pub(super) fn api_facts(lines: &[String]) -> Option<ApiFacts> {
     let (summary, rest) = lines.split_first()?;
     let mut facts = ApiFacts {
         summary: summary.clone(),
         pods: pods(summary),
+        // The lines were masked before.
+        is_masked: true,
         ..ApiFacts::default()
     };
     for line in rest {
@@ -269,39 +267,6 @@ fn advice(decision: &str) -> Option<Advice> {
         .more
         .extend((!more.is_empty()).then(|| more.to_owned()));
     Some(advice)
-}
-
-pub(crate) fn decision(text: &str) -> CaseDecision {
-    use CaseDecision as D;
-    let (head, why) = split_at_first(text, &[": "]);
-    let why = why.to_owned();
-    // Agents have stored both `awaiting_approval` and `AwaitingApproval`.
-    let is_named =
-        |state: &EntryState| format!("{state:?}").eq_ignore_ascii_case(&head.replace('_', ""));
-    match head {
-        "abstained" => D::Abstained(Box::new(decision(why.trim_start_matches("abstained: ")))),
-        "fixed" => D::Fixed(why),
-        "no effect" => D::NoEffect(why),
-        "not done" => D::NotDone(why),
-        "stopped" => D::Stopped(why),
-        "an operator denied this remedy" => D::DeniedByPerson(why),
-        _ if head.ends_with("Next") => D::LeftToPerson(text.to_owned()),
-        _ if let Some(by) = head.strip_prefix("denied by ") => D::Denied {
-            by: by.to_owned(),
-            why,
-        },
-        _ if let Some(state) = EntryState::ALL.into_iter().find(is_named) => {
-            D::Reached(state, (!why.is_empty()).then_some(why))
-        }
-        _ if let Some(kind) = text.strip_suffix(" was tried and did not help") => {
-            D::DidNotHelp(kind.to_owned())
-        }
-        _ if let Some((by, url)) = head.split_once(" merged ") => D::Merged {
-            by: by.to_owned(),
-            url: url.to_owned(),
-        },
-        _ => text.into(),
-    }
 }
 
 fn after<'a>(text: &'a str, start: &str) -> Option<&'a str> {
