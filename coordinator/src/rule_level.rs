@@ -1,5 +1,8 @@
 //! Rolling upgrades: the leader switches the group to a newer version of the state machine's logic
 //! (a higher "rule level") once every member supports it.
+//!
+//! A new group gets its level in the same way, before its first client is served. The level is in
+//! the log and not in the settings, so that a node which is too old for it stops.
 
 use crate::api::Node;
 use crate::api::peer_calls::PeerCalls as _;
@@ -14,6 +17,16 @@ use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const FOUNDING_CHECK_INTERVAL: Duration = Duration::from_millis(25);
+/// Seats join within a second of their founder. After this time the group serves at the first level,
+/// because the command that replaces a lost member must get through.
+const FOUNDING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns true while clients have to wait for the first raise.
+pub(crate) fn is_founding<C: NodeEnvironment>(node: &Node<C>) -> bool {
+    C::now() < node.started_at + FOUNDING_TIMEOUT
+        && node.machine.read(|state| state.rule_level()) == RuleLevel::FIRST
+}
 
 /// Checks periodically whether the rule level can be raised, and raises it. Runs until dropped. A
 /// member that is unreachable or runs an older version prevents it.
@@ -21,7 +34,12 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// `boot` makes request ids unique across restarts of this node.
 pub async fn raise_when_supported<C: NodeEnvironment>(node: Arc<Node<C>>, boot: String) {
     for turn in 0..u64::MAX {
-        C::sleep(CHECK_INTERVAL).await;
+        let pause = if is_founding(&node) {
+            FOUNDING_CHECK_INTERVAL
+        } else {
+            CHECK_INTERVAL
+        };
+        C::sleep(pause).await;
         let now = node.machine.read(|state| state.rule_level());
         if now >= RuleLevel::NEWEST || !node.raft.is_leader() {
             continue;

@@ -10,8 +10,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A snapshot is started after this many bytes of commands, regardless of the number of entries.
-const SNAPSHOT_THRESHOLD_BYTES: u64 = 64 << 20;
 /// How far the replicated clock of an idle, lone node may fall behind before the next tick.
 const IDLE_LAG_MS_MAX: i64 = 900;
 
@@ -29,9 +27,7 @@ pub async fn propose_ticks<C: NodeEnvironment>(node: Arc<Node<C>>, every_ms: u64
         C::sleep_until(next).await;
         node.machine
             .read(|state| export_violation_counts(state.violations()));
-        // Also trigger snapshots by size: commands can be large, so with `snapshot_every` alone a
-        // restart might have to replay gigabytes.
-        if node.machine.bytes_since_snapshot() > SNAPSHOT_THRESHOLD_BYTES
+        if node.machine.is_snapshot_due()
             && let Err(error) = node.raft.trigger().snapshot().await
         {
             tracing::debug!(%error, "failed to start a snapshot");

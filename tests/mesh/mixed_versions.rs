@@ -129,6 +129,19 @@ impl NodeGroup {
         .await
     }
 
+    async fn grant_autonomy(&self) {
+        let grant = Ask::SetPhase {
+            agent: AgentKind::Sre,
+            phase: Phase::Autonomous,
+            stop_epoch: 0,
+            why: "a test".into(),
+        };
+        assert_eq!(
+            self.submit(&user_principal(), "grant", grant).await,
+            Answer::Done
+        );
+    }
+
     /// Sends the requests of an observer, an agent and a user to the current leader.
     async fn send_requests(&mut self, turn: usize) {
         let (observer, agent) = (
@@ -320,6 +333,11 @@ impl Drop for NodeGroup {
     }
 }
 
+fn old_program() -> OsString {
+    std::env::var_os(OLD_BINARY_VARIABLE)
+        .unwrap_or_else(|| panic!("{OLD_BINARY_VARIABLE} names the program of an earlier release"))
+}
+
 fn user_principal() -> Principal {
     Principal::Human("operator".into())
 }
@@ -328,23 +346,13 @@ fn user_principal() -> Principal {
 #[ignore = "runs on request, with the program of an earlier release: PICKET_OLD_BINARY=FILE"]
 async fn rolling_upgrade_loses_nothing() {
     picket_tls::install();
-    let old: OsString = std::env::var_os(OLD_BINARY_VARIABLE)
-        .unwrap_or_else(|| panic!("{OLD_BINARY_VARIABLE} names the program of an earlier release"));
+    let old = old_program();
     let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));
     let mut group = NodeGroup::new();
     for id in NODE_IDS {
         group.start_node(id, &old);
     }
-    let grant = Ask::SetPhase {
-        agent: AgentKind::Sre,
-        phase: Phase::Autonomous,
-        stop_epoch: 0,
-        why: "a test".into(),
-    };
-    assert_eq!(
-        group.submit(&user_principal(), "grant", grant).await,
-        Answer::Done
-    );
+    group.grant_autonomy().await;
     group.send_requests(0).await;
     assert!(!group.takes_offer().await);
     group.wait_for_agreement().await;
@@ -373,5 +381,20 @@ async fn rolling_upgrade_loses_nothing() {
     })
     .await;
     group.send_requests(4).await;
+    group.wait_for_agreement().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs on request, with the program of an earlier release: PICKET_OLD_BINARY=FILE"]
+async fn group_that_both_versions_found_keeps_the_older_rules() {
+    picket_tls::install();
+    let new = OsStr::new(env!("CARGO_BIN_EXE_picket"));
+    let mut group = NodeGroup::new();
+    group.start_node(1, new);
+    group.start_node(2, new);
+    group.start_node(3, &old_program());
+    group.grant_autonomy().await;
+    group.send_requests(0).await;
+    assert!(!group.takes_offer().await);
     group.wait_for_agreement().await;
 }

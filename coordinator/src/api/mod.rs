@@ -29,6 +29,8 @@ use axum::Router;
 use ed25519_dalek::SigningKey;
 use error::Problem;
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::type_config::TypeConfigExt as _;
+use openraft::type_config::alias::InstantOf;
 use picket_core::coordination::Proposer;
 use picket_core::ids::Principal;
 use picket_core::time::Clock;
@@ -67,6 +69,7 @@ pub struct Node<C: NodeEnvironment = TypeConfig> {
     pub clock: Clock,
     /// The user's Cedar rules.
     pub rules: rules::RuleCache,
+    pub(crate) started_at: InstantOf<C>,
     /// Set once this node learns that it was removed from the group.
     pub removed: OnceLock<()>,
     /// On the node that founded the group: the ticket of each seat at that time.
@@ -105,6 +108,7 @@ impl<C: NodeEnvironment> Node<C> {
             cluster_id,
             clock,
             rules: rules::RuleCache::default(),
+            started_at: C::now(),
             removed: OnceLock::new(),
             founders: OnceLock::new(),
             backing_up: Semaphore::new(1),

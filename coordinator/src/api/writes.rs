@@ -6,6 +6,7 @@ use super::{Node, SUBMIT_TIMEOUT};
 use crate::planted::{Fault, is_planted};
 use crate::raft::wire::ForwardedCommand;
 use crate::raft::{ApplyOutcome, EncodedRequest, LogCommand, NodeEnvironment};
+use crate::rule_level;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::type_config::alias::InstantOf;
@@ -114,6 +115,14 @@ pub async fn propose<C: NodeEnvironment>(
     principal: Principal,
     encoded: EncodedRequest,
 ) -> Result<Answer, Problem> {
+    let until = C::now() + LEADER_WAIT_TIMEOUT;
+    while rule_level::is_founding(node) {
+        if C::now() >= until {
+            let why = "the new group waits for all its nodes";
+            return Err(Problem::unavailable(CALL_NAME, why));
+        }
+        C::sleep(rule_level::FOUNDING_CHECK_INTERVAL).await;
+    }
     if RuleLevel::required_for(&principal, &encoded.request().command)
         > node.machine.read(|state| state.rule_level())
     {

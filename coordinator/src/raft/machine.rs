@@ -26,6 +26,8 @@ use tokio::sync::watch;
 
 /// Maximum number of entries applied before the lock is released for readers.
 const APPLY_BATCH_ENTRIES_MAX: usize = 64;
+/// Commands can be large, so with `snapshot_every` alone a restart might have to replay gigabytes.
+const SNAPSHOT_THRESHOLD_BYTES: u64 = 64 << 20;
 
 struct AppliedState {
     last: Option<LogId>,
@@ -33,6 +35,8 @@ struct AppliedState {
     state: State,
     /// Bytes of commands applied since the last snapshot was started.
     bytes: u64,
+    /// True if the rule level has risen since then.
+    was_raised: bool,
     progress: Progress,
 }
 
@@ -60,7 +64,9 @@ impl AppliedState {
                         .map_err(io::Error::other)?;
                 }
                 let stop_epoch = self.state.stop_epoch();
+                let level = self.state.rule_level();
                 let response = picket_state_machine::apply(&mut self.state, &attributed, at);
+                self.was_raised |= self.state.rule_level() > level;
                 let index = entry.log_id.index;
                 self.progress
                     .follow(index, &attributed, &response, &self.state, stop_epoch);
@@ -139,6 +145,7 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
                 membership: StoredMembership::default(),
                 state: State::new(settings),
                 bytes: 0,
+                was_raised: false,
                 progress: Progress::after_snapshot(None),
             },
             Some((meta, json)) => {
@@ -149,6 +156,7 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
                     membership: meta.last_membership,
                     state,
                     bytes: 0,
+                    was_raised: false,
                     progress: Progress::after_snapshot(meta.last_log_id),
                 }
             }
@@ -189,13 +197,11 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
         reader(&applied.state, applied.last)
     }
 
-    /// Returns the bytes of commands applied since the last snapshot was started. A restart would
-    /// apply them again.
-    pub fn bytes_since_snapshot(&self) -> u64 {
-        self.applied
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .bytes
+    /// Returns true if a restart would apply too many bytes of commands again, or would need the
+    /// rules of an earlier level for them.
+    pub(crate) fn is_snapshot_due(&self) -> bool {
+        let applied = self.applied.read().unwrap_or_else(PoisonError::into_inner);
+        applied.was_raised || applied.bytes > SNAPSHOT_THRESHOLD_BYTES
     }
 
     /// Returns a receiver that is notified when the ledger's revision changes.
@@ -273,6 +279,7 @@ impl<C: NodeEnvironment> RaftStateMachine<C> for ReplicatedStateMachine<C> {
             membership: meta.last_membership.clone(),
             state,
             bytes: 0,
+            was_raised: false,
             progress,
         };
         self.publish(revision, progress);
@@ -293,6 +300,7 @@ impl<C: NodeEnvironment> RaftSnapshotBuilder<C> for ReplicatedStateMachine<C> {
         let (meta, level, frozen) = {
             let mut applied = self.applied.write().unwrap_or_else(PoisonError::into_inner);
             applied.bytes = 0;
+            applied.was_raised = false;
             let meta = SnapshotMeta {
                 last_log_id: applied.last,
                 last_membership: applied.membership.clone(),

@@ -1,7 +1,29 @@
 //! The whole group stops and starts again.
 
 use crate::group::{TestCluster, acquire_lease, acquire_lease_command, release_lease, scope};
+use picket_core::coordination::Command;
+use picket_core::ids::AgentKind;
+use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
+use picket_test_kit::eventually;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_group_takes_a_recent_command_first_and_every_node_keeps_a_snapshot() {
+    let group = TestCluster::start().await;
+    let change = Command::ChangePhase {
+        agent: AgentKind::Sre,
+        from: Phase::Observe,
+        phase: Phase::Assist,
+        stop_epoch: 0,
+        why: "a test".into(),
+    };
+    let client = group.human_client(&[1, 2, 3]);
+    client.submit("first".into(), change).await.unwrap();
+    for id in 1..=3 {
+        let file = group.data_dir(id).join("snapshot");
+        eventually("a snapshot", async || file.exists().then_some(())).await;
+    }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_tokens_and_answers_survive_a_full_restart() {

@@ -160,8 +160,8 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
     check_all_nodes_serve(world, seed).await;
 }
 
-/// Enables the newest version of the state machine's rules before any other call. This is safe
-/// because all nodes of a run have the same software version.
+/// Returns once the newest rules are in force. The founding leader raises the level itself, unless
+/// a node is late. This call is safe then too, because all nodes of a run have the same version.
 async fn enable_newest_rule_level(world: &Arc<World>, seed: u64) {
     let mut client = Client::new(world, Principal::Node(1), "rules", seed);
     client
