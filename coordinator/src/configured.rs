@@ -19,7 +19,7 @@ pub(crate) async fn report_while_leading(node: Arc<Node>, current: Safeguards, b
     for turn in 0_u64.. {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let is_due = node.machine.read(|state| {
-            state.rule_level() >= RuleLevel::APPROVAL_REASONS
+            state.rule_level() >= RuleLevel::CONFIGURED_SAFEGUARDS
                 && state.configured_safeguards() != Some(&current)
         });
         if !is_due || !node.raft.is_leader() {

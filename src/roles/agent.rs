@@ -194,7 +194,7 @@ async fn run_together(
     lease.expect_clusters(&wiring.cluster_names());
     let mut marker = BusMarker::new(topics::AGENTS.at("marker").name);
     let mut term = Term::begin(&bus, live_kinds);
-    let (mut fleet, mut policy, mut read_at) = (Vec::new(), None, None::<Instant>);
+    let (mut fleet, mut policy, mut read_at) = (Vec::new(), None::<PolicyView>, None::<Instant>);
     let mut playbooks = Playbooks::default();
     let mut policy_versions = None::<(u64, Option<u64>)>;
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
@@ -211,9 +211,7 @@ async fn run_together(
             playbooks.clone_from(&status.playbooks);
             own_duty.send_modify(|duty| duty.may_suggest = status.suggestions.are_allowed);
             let versions = Some((status.policy_version, status.restrictions_version));
-            let is_current =
-                |known: &PolicyView| known.knows_selectors && versions == policy_versions;
-            if !policy.as_ref().is_some_and(is_current) {
+            if policy.is_none() || versions != policy_versions {
                 policy = Some(coordinator.call(CoordinatorClient::policy_view).await?);
                 policy_versions = versions;
             }

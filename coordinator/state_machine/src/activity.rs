@@ -258,7 +258,7 @@ pub(crate) fn record(state: &mut State, mut described: Activity, reply: &Reply) 
     // The user goes on to prove who they are, and that approval is recorded.
     let is_unconfirmed = matches!(reply, Reply::Refused { violations }
         if violations.iter().any(|violation| violation.rule == LimitRule::Unconfirmed));
-    if is_unconfirmed && state.rule_level() >= RuleLevel::TUNING {
+    if is_unconfirmed && state.rule_level() >= RuleLevel::QUIET_CONFIRMATIONS {
         return;
     }
     // A request has its entry only now.
@@ -314,7 +314,7 @@ pub(crate) fn record_pull_request(state: &mut State, entry: &LedgerEntry, kind: 
 }
 
 fn append(state: &mut State, mut described: Activity, result: &str) {
-    if result == "refused" && state.rule_level() >= RuleLevel::SIXTEENTH {
+    if result == "refused" && state.rule_level() >= RuleLevel::USER_NOTES {
         let newest_first = state.access.activity.iter().rev();
         let recent = newest_first.take_while(|one| described.at.since_ms(one.at) < 60_000);
         let count = recent

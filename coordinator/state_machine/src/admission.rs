@@ -22,9 +22,9 @@ use picket_core::severity::{Severity, assess_severity};
 /// Returns the method for counting the pods that a rollout takes down. It depends on the group's
 /// rule level.
 fn disrupted_pods_counting_method(state: &State) -> RolloutCost {
-    if state.rule_level() < RuleLevel::THIRD {
+    if state.rule_level() < RuleLevel::ROLLOUT_COST {
         RolloutCost::Quarter
-    } else if state.rule_level() < RuleLevel::SIXTH {
+    } else if state.rule_level() < RuleLevel::BUDGET_SHARES {
         RolloutCost::MaxUnavailable
     } else {
         RolloutCost::Strategy
@@ -142,7 +142,7 @@ fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) ->
         && (violation.rule != LimitRule::ColdStart
             || needs_approval(state, entry)
             || has_approval(state, entry));
-    state.rule_level() >= RuleLevel::SIXTH
+    state.rule_level() >= RuleLevel::WAIVERS
         && is_left_to_approver(
             violation.rule,
             proposal,
@@ -153,7 +153,7 @@ fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) ->
 
 fn named_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let broken = check_limits(state, entry);
-    if state.rule_level() < RuleLevel::THIRD {
+    if state.rule_level() < RuleLevel::NAMED_SETTINGS {
         return broken;
     }
     let kind = entry.view.work.action().kind();

@@ -95,7 +95,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         }
         Ok(()) => roles::dispatch_if_allowed(state, attributed),
     };
-    if state.rule_level() >= RuleLevel::SIXTH && may_end_a_wait(state, command) {
+    if state.rule_level() >= RuleLevel::QUEUEING && may_end_a_wait(state, command) {
         obstacles::serve_queued_entries(state);
     } else {
         queue::grant_free_scopes(state);
@@ -278,10 +278,12 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
         } => standing::control(state, who, playbook, service, step),
         Command::Restrict { rule } => restrictions::add(state, who, rule),
         Command::EndRestriction { id } => restrictions::end(state, who, id),
-        Command::SetPolicy { .. } if state.policy().has_selectors() => Reply::refused(
-            LimitRule::NotAllowed,
-            state.wording().save_would_drop_selectors(),
-        ),
+        Command::SetPolicy { .. }
+            if state.rule_level() < RuleLevel::PLAIN_SAVES && state.policy().has_selectors() =>
+        {
+            let why = state.wording().save_would_drop_selectors();
+            Reply::refused(LimitRule::NotAllowed, why)
+        }
         Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
             policy::set_policy(state, who, policy)
         }
@@ -326,7 +328,7 @@ pub(crate) fn raise_rule_level(state: &mut State, level: u16) -> Reply {
     facts::follow_new_level(state, RuleLevel(level));
     let before = state.rule_level;
     state.rule_level = before.max(RuleLevel(level));
-    if before < RuleLevel::APPROVAL_REASONS {
+    if before < RuleLevel::RESTORED_ACCESS {
         crate::restore_gate::suspend_access(state);
     }
     Reply::Done

@@ -102,7 +102,7 @@ pub(crate) fn approve(
         }
     };
     // The entry goes on waiting, and can be approved once the freeze or the cooldown has ended.
-    if state.rule_level() >= RuleLevel::TUNING
+    if state.rule_level() >= RuleLevel::REFUSED_DECISIONS
         && let Some(violation) = state.entries.get(id).and_then(|e| obstacle(state, e))
     {
         return refusal_for(state, who, id, violation);
@@ -171,7 +171,7 @@ fn check_second_approver(
     digest: &Digest,
 ) -> Result<(), Violation> {
     let (by, wording) = (who.to_string(), state.wording());
-    let has_roles = state.rule_level() >= RuleLevel::EIGHTH;
+    let has_roles = state.rule_level() >= RuleLevel::ROLES;
     let why = if first == by || (has_roles && is_same_person(first, &by)) {
         wording.second_approver_required(by, id)
     } else if is_from_chat(first) && is_from_chat(&by) && !is_planted(Fault::BothApproversInChat) {
@@ -219,7 +219,7 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
         }
     }
     let merged = state.entry(id).and_then(LedgerEntry::merged_request);
-    if merged.is_some() && state.rule_level() >= RuleLevel::TUNING {
+    if merged.is_some() && state.rule_level() >= RuleLevel::REFUSED_DECISIONS {
         return Reply::refused(LimitRule::NotAllowed, state.wording().already_merged(id));
     }
     let reason = Violation::new(
@@ -245,7 +245,7 @@ pub(crate) fn decide_after_evidence_refresh(
     digest: &Digest,
     evidence_echo: Timestamp,
 ) -> Reply {
-    let is_queued = state.rule_level() >= RuleLevel::SIXTH
+    let is_queued = state.rule_level() >= RuleLevel::QUEUEING
         && state
             .entries
             .get(id)

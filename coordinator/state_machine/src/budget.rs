@@ -17,7 +17,7 @@ use picket_core::limits::{
 /// Returns the cluster's pod and service totals, from which the disruption budget is computed.
 /// DaemonSet pods are excluded from rule level 5 on.
 fn fleet_totals_at_rule_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
-    if level < RuleLevel::FIFTH {
+    if level < RuleLevel::WORKLOAD_KINDS {
         FleetTotals::from_services(facts.services.values())
     } else {
         facts.fleet_totals()
@@ -33,7 +33,7 @@ pub(crate) fn find_violations(
     reserved: &ReservedBudget,
 ) -> Vec<Violation> {
     let (level, rules) = (state.rule_level(), &state.settings.limits);
-    if level >= RuleLevel::SIXTH {
+    if level >= RuleLevel::BUDGET_SHARES {
         return state.worded(check_share(rules, facts, action, cost, reserved));
     }
     let fleet = fleet_totals_at_rule_level(level, facts);
@@ -128,7 +128,7 @@ pub(crate) fn record_reservation(state: &mut State, id: &EntryId) {
         return;
     }
     book.allowed_pods = book.facts.as_ref().map_or(0, |facts| {
-        if level >= RuleLevel::SIXTH {
+        if level >= RuleLevel::BUDGET_SHARES {
             return allowed_pods(rules, facts, &action);
         }
         let fleet = fleet_totals_at_rule_level(level, facts);

@@ -136,7 +136,7 @@ fn check_queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
         let may_be_parked = is_queued
             && !entry.is_undo()
             && !waits_for_turn
-            && state.rule_level() >= RuleLevel::SIXTH;
+            && state.rule_level() >= RuleLevel::QUEUEING;
         if waits != is_queued && !may_be_parked {
             broken.push((
                 Invariant::I6,

@@ -25,7 +25,8 @@ pub(crate) fn phase_in(state: &State, agent: AgentKind, cluster: &ClusterName) -
 /// Returns true if no actuator has ever registered, so that an approval would lead to nothing.
 pub(crate) fn is_read_only(state: &State, cluster: &ClusterName) -> bool {
     let known = state.clusters.get(cluster);
-    state.rule_level() >= RuleLevel::SIXTEENTH && known.is_some_and(|book| book.actuator_epoch == 0)
+    state.rule_level() >= RuleLevel::READ_ONLY_CLUSTERS
+        && known.is_some_and(|book| book.actuator_epoch == 0)
 }
 
 /// Replaces the cap. Observe also ends the grants of Assist, and cancels the unclaimed actions.

@@ -37,7 +37,7 @@ pub(crate) fn check_sender(
 ) -> Result<(), Violation> {
     let (wording, leased) = (state.wording(), roles::leased_scopes(command));
     let refuse = |why| Err(Violation::new(LimitRule::NotAllowed, None, why));
-    if state.rule_level() < RuleLevel::NINTH {
+    if state.rule_level() < RuleLevel::JOINED_CLUSTERS {
         return if is_needed_for(who, command) {
             refuse(wording.fleet_not_in_force())
         } else {

@@ -20,7 +20,7 @@ const SECURITY_RULES_MIN: u32 = 2;
 /// of its remedy, unknown callers, an earlier STOP or denial, an unknown cause, or a playbook without
 /// a standing approval. An undo is exempt.
 pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
-    if state.rule_level() < RuleLevel::ELEVENTH || entry.is_undo() {
+    if state.rule_level() < RuleLevel::CONTAINMENT || entry.is_undo() {
         return Vec::new();
     }
     let held = hold::approval_reason(state, entry);
@@ -81,7 +81,7 @@ fn reason_of_kind(state: &State, entry: &Entry) -> Option<Violation> {
 pub(crate) fn follow_undo(state: &mut State, who: &Principal, id: &EntryId, reply: Reply) -> Reply {
     let contains = |entry: &Entry| entry.view.work.action().kind().is_containment();
     if reply == Reply::Done
-        && state.rule_level() >= RuleLevel::ELEVENTH
+        && state.rule_level() >= RuleLevel::CONTAINMENT
         && state.entries.get(id).is_some_and(contains)
     {
         denials::record_denial(state, id, who);
@@ -98,7 +98,7 @@ pub(crate) fn choose_for_eviction<'a>(
 ) -> Option<EntryId> {
     let is_kept = |entry: &Entry| {
         let undo = entry.view.child.as_ref().and_then(|id| state.entry(id));
-        state.rule_level() >= RuleLevel::ELEVENTH && entry.view.is_quarantine_in_force(undo)
+        state.rule_level() >= RuleLevel::CONTAINMENT && entry.view.is_quarantine_in_force(undo)
     };
     let mut oldest = candidates.clone().take(kept_max + 1);
     let chosen = oldest.find(|entry| !is_kept(entry));

@@ -68,7 +68,7 @@ pub(crate) fn ends_at(state: &State, entry: &Entry) -> Option<Timestamp> {
     }
     let until = *state.cooldowns.get(service)?.get(&kind)?;
     let is_exempt = until > state.now()
-        && state.rule_level() >= RuleLevel::SIXTH
+        && state.rule_level() >= RuleLevel::NEXT_STEPS
         && is_next_step(
             state,
             entry,

@@ -24,7 +24,7 @@ const SUGGESTIONS: &str = "(suggestions)";
 
 /// Records that an operator has denied an entry.
 pub(crate) fn record_denial(state: &mut State, id: &EntryId, who: &Principal) {
-    if state.rule_level() < RuleLevel::SECOND {
+    if state.rule_level() < RuleLevel::FINAL_DENIALS {
         return;
     }
     let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else {
@@ -53,7 +53,7 @@ pub(crate) fn check_denial_and_extend_retention(
     incident: &IncidentId,
     action: &Action,
 ) -> Option<Violation> {
-    if state.rule_level() < RuleLevel::SECOND {
+    if state.rule_level() < RuleLevel::FINAL_DENIALS {
         return None;
     }
     prune(state);

@@ -1,13 +1,15 @@
 //! Observers and actuators register for a cluster and get a new epoch. From then on, messages with
 //! an older epoch are refused.
 
+use crate::data::cluster::ClusterRecord;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{bounds, facts, fences, suggested};
 use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
-use picket_core::suggested::ABILITY;
 use std::collections::BTreeSet;
+
+const ABILITY: &str = "suggestions";
 
 /// Registers an observer or actuator and returns its new epoch. The high bits hold `restore_epoch`,
 /// so epochs keep increasing across restores [M13].
@@ -31,13 +33,13 @@ pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
             }
         }
     }
-    // The new instance may belong to an earlier release.
+    // The new instance has declared no abilities yet.
     suggested::cancel_outdated(state);
     Reply::Epoch { epoch }
 }
 
-/// Records what the current observer or actuator can do. Unknown abilities are those of a later
-/// release.
+/// Records what the current observer or actuator can do. It counts only below
+/// [`crate::RuleLevel::ASSUMED_ABILITIES`].
 pub(crate) fn declare_abilities(
     state: &mut State,
     who: &Principal,
@@ -46,12 +48,13 @@ pub(crate) fn declare_abilities(
 ) -> Reply {
     let why = state.wording().stale_abilities(epoch);
     let book = who.cluster().and_then(|of| state.clusters.get_mut(of));
-    let Some(book) = book.filter(|book| match who {
-Principal::Observer(_) => book.observer_epoch == epoch,
-_ => book.actuator_epoch == epoch,
-} && epoch != 0) else {
-return Reply::refused(LimitRule::NotAllowed, why);
-};
+    let is_current = |book: &&mut ClusterRecord| match who {
+        Principal::Observer(_) => book.observer_epoch == epoch,
+        _ => book.actuator_epoch == epoch,
+    };
+    let Some(book) = book.filter(is_current).filter(|_| epoch != 0) else {
+        return Reply::refused(LimitRule::NotAllowed, why);
+    };
     let current = [book.observer_epoch, book.actuator_epoch];
     book.able_to_suggest.retain(|able| current.contains(able));
     book.able_to_suggest

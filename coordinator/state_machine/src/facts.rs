@@ -45,16 +45,16 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         ..facts.clone()
     };
     for known in facts.services.values_mut() {
-        known
-            .rolled_out
-            .take_if(|id| level < RuleLevel::SIXTH || id.as_str().len() > validation::ID_BYTES_MAX);
-        if level < RuleLevel::ELEVENTH {
+        known.rolled_out.take_if(|id| {
+            level < RuleLevel::BUDGET_SHARES || id.as_str().len() > validation::ID_BYTES_MAX
+        });
+        if level < RuleLevel::CONTAINMENT {
             known.security_rules = 0;
         }
-        known.callers_unknown &= level >= RuleLevel::FOURTEENTH;
-        known.needs_preview &= level >= RuleLevel::FIFTEENTH;
+        known.callers_unknown &= level >= RuleLevel::UNKNOWN_CALLERS;
+        known.needs_preview &= level >= RuleLevel::PREVIEWS;
         known.checks_offers &= level >= RuleLevel::CHECKED_OFFERS;
-        known.shares_network_rules &= level >= RuleLevel::SIXTEENTH;
+        known.shares_network_rules &= level >= RuleLevel::SHARED_NETWORK_RULES;
         known
             .revision
             .take_if(|_| level < RuleLevel::LASTING_APPROVALS);
@@ -73,7 +73,7 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         }
         let data = std::mem::take(&mut known.data);
         let shared = std::mem::take(&mut known.shared_reverts).into_iter();
-        if level >= RuleLevel::APPROVAL_REASONS {
+        if level >= RuleLevel::KEPT_DATA {
             known.data = data.reduced();
             known.shared_reverts = shared
                 .filter(claim::is_sha256)
@@ -81,17 +81,17 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
                 .collect();
         }
         let offered = std::mem::take(&mut known.reverts).into_iter();
-        if level >= RuleLevel::TWELFTH {
+        if level >= RuleLevel::REVERTS {
             known.reverts = offered.filter(claim::is_sha256).take(OFFERS_MAX).collect();
         }
     }
     guard::strip_facts_unknown_at_rule_level(level, facts)
 }
 
-/// Facts from below [`RuleLevel::APPROVAL_REASONS`] lack the workloads' data, and observers send only
+/// Facts from below [`RuleLevel::KEPT_DATA`] lack the workloads' data, and observers send only
 /// changes. So they count as stale, and no change fits them until all were sent again.
 pub(crate) fn follow_new_level(state: &mut State, level: RuleLevel) {
-    if state.rule_level() < RuleLevel::APPROVAL_REASONS && level >= RuleLevel::APPROVAL_REASONS {
+    if state.rule_level() < RuleLevel::KEPT_DATA && level >= RuleLevel::KEPT_DATA {
         for facts in state.clusters.values_mut().flat_map(|book| &mut book.facts) {
             facts.seq = 0;
             facts.echo = Timestamp::default();
@@ -115,7 +115,7 @@ pub(crate) fn apply_cluster_facts_update(
     since: u64,
     gone: &BTreeSet<ServiceId>,
 ) -> Reply {
-    if state.rule_level() < RuleLevel::SECOND {
+    if state.rule_level() < RuleLevel::FACT_CHANGES {
         return Reply::refused(
             LimitRule::NotAllowed,
             state.wording().changes_not_in_force(),
@@ -198,7 +198,7 @@ fn store_facts_if_newer(
         .reported_at
         .map(|at| now.since_ms(at))
         .or(gap_ms);
-    book.recent.reported_at = (level >= RuleLevel::SIXTEENTH).then_some(now);
+    book.recent.reported_at = (level >= RuleLevel::REPORT_GAPS).then_some(now);
     book.recent
         .record_facts_posted(now, gap_ms, state.settings.limits.facts_ttl_ms);
     keep(

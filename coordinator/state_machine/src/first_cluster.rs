@@ -38,7 +38,7 @@ fn find_hindrance<'a>(state: &'a State, entry: &Entry) -> Option<Hindrance<'a>> 
     use EntryState as S;
     let manifest = state.manifest(entry.agent());
     let contains = manifest.is_some_and(|one| one.priority == PriorityClass::Containment);
-    if state.rule_level() < RuleLevel::NINTH || entry.is_undo() || contains {
+    if state.rule_level() < RuleLevel::ONE_CLUSTER_FIRST || entry.is_undo() || contains {
         return None;
     }
     let now = state.now();

@@ -34,12 +34,12 @@ pub(crate) fn record_grade(
     let regressed = matches!(outcome, Outcome::Regressed { .. });
     if at == EntryState::Settled
         && regressed
-        && state.rule_level() >= RuleLevel::THIRD
+        && state.rule_level() >= RuleLevel::LATE_UNDO
         && !entry.is_undo()
     {
         return handle_late_regression(state, id, outcome);
     }
-    if state.rule_level() >= RuleLevel::CHECKED_OFFERS
+    if state.rule_level() >= RuleLevel::SETTLED_BY_RECOVERY
         && entry.view.ends_with_its_fault()
         && matches!(outcome, Outcome::NoEffect { .. })
     {
@@ -95,7 +95,7 @@ fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) ->
             violations: vec![violation],
         };
     }
-    let pages = !can_be_undone && state.rule_level() >= RuleLevel::FOURTH;
+    let pages = !can_be_undone && state.rule_level() >= RuleLevel::LATE_PAGES;
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.outcome = Some(outcome.clone());
         entry.view.paging |= pages;

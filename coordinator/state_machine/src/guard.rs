@@ -17,7 +17,7 @@ use picket_core::limits::Violation;
 /// Returns why an operator must approve the action; empty if no approval is needed. An undo is
 /// exempt, because it restores the previous state.
 pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
-    if state.rule_level() < RuleLevel::SECOND || entry.is_undo() {
+    if state.rule_level() < RuleLevel::PROTECTED_WORKLOADS || entry.is_undo() {
         return Vec::new();
     }
     let action = entry.view.work.action();
@@ -87,7 +87,7 @@ pub(crate) fn strip_facts_unknown_at_rule_level(
     level: RuleLevel,
     facts: ClusterFacts,
 ) -> ClusterFacts {
-    if level >= RuleLevel::SECOND {
+    if level >= RuleLevel::PROTECTED_WORKLOADS {
         return facts;
     }
     let older = |facts: ServiceFacts| ServiceFacts {

@@ -106,7 +106,7 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
         return;
     };
     let action = entry.view.work.action();
-    let agent = (state.rule_level() >= RuleLevel::EIGHTH).then_some(entry.agent());
+    let agent = (state.rule_level() >= RuleLevel::AGENT_POLICIES).then_some(entry.agent());
     if let Some(book) = state.clusters.get_mut(entry.cluster()) {
         book.recent.acts.push_back(RecentAction {
             at: now,

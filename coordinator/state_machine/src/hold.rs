@@ -48,7 +48,7 @@ pub(crate) fn start(
 pub(crate) fn follow_permit(state: &mut State, entry: &Entry) {
     let action = entry.view.work.action();
     let contains = action.kind().is_containment() && !entry.is_undo();
-    if !contains || state.rule_level() < RuleLevel::ELEVENTH {
+    if !contains || state.rule_level() < RuleLevel::CONTAINMENT {
         return;
     }
     let until = state.now().plus_ms(QUARANTINE_HOLD_MS);

@@ -41,7 +41,7 @@ impl InMemoryCoordinator {
         made
     }
 
-    /// Creates a coordinator as a real group is in its first seconds.
+    /// Creates a coordinator that decides as one with the oldest data does.
     #[must_use]
     pub fn at_first_level(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
         let made = Self {

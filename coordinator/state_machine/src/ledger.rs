@@ -292,7 +292,7 @@ fn release_scopes(state: &mut State, id: &EntryId) {
     };
     let (scopes, parent) = (entry.scopes(), entry.view.parent.clone());
     // An undo that waited for the budget kept its scopes free by its place in the queue.
-    let kept_free = state.rule_level() >= RuleLevel::SIXTH
+    let kept_free = state.rule_level() >= RuleLevel::QUEUEING
         && entry.is_undo()
         && entry.permit.is_none()
         && !entry.was_claimed()
@@ -337,7 +337,7 @@ fn update_completed_action_from_undo(
         S::Denied | S::Expired | S::Cancelled | S::Failed | S::Indeterminate => true,
         _ => return,
     };
-    if state.rule_level() < RuleLevel::FOURTH {
+    if state.rule_level() < RuleLevel::LATE_PAGES {
         return;
     }
     let why = state

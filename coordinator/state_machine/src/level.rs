@@ -21,96 +21,80 @@ use std::collections::BTreeMap;
 #[serde(transparent)]
 pub struct RuleLevel(pub u16);
 
+macro_rules! switches {
+    ($($level:literal $name:ident $rule:literal)+) => {
+        impl RuleLevel {
+            $(#[doc = $rule] pub const $name: Self = Self($level);)+
+        }
+    };
+}
+
+// The level from which a rule applies, the name of its switch, and the rule.
+switches! {
+    2 FINAL_DENIALS "An operator's denial is final for the incident."
+    2 PROTECTED_WORKLOADS "An action on a protected workload needs approval (I13)."
+    2 FACT_CHANGES "Observers can post only what has changed in the facts."
+    3 ROLLOUT_COST "A rollout costs as many pods as its update strategy takes down."
+    3 NAMED_SETTINGS "A refusal names the setting that caused it."
+    3 WITHDRAWALS "A permit can be withdrawn."
+    3 LATE_UNDO "A completed action can be undone."
+    4 LATE_PAGES "A regression after a good grade pages, unless it is undone."
+    4 UNDO_BUDGET "A queued undo of a completed action checks the disruption budget again."
+    4 FREE_LIFTING "Lifting a quarantine needs no budget."
+    5 WORKLOAD_KINDS "Actions can change StatefulSets, DaemonSets and Argo Rollouts."
+    5 PLAIN_WORDING "Messages use [`Wording::Fifth`], and the refusal of an undo names its setting."
+    6 BUDGET_SHARES "An action returns its share of the budget when its rollout is complete."
+    6 QUEUEING "An action that has to wait is queued."
+    6 NEXT_STEPS "A further step passes the cooldown."
+    6 WAIVERS "An approver can waive some limits."
+    7 REGISTRY "Operators register agents, whose manifests decide what they may propose."
+    7 CODED_REFUSALS "Refusals are stored as codes with arguments."
+    8 ROLES "Roles decide what users may do. Admins grant Assist, and replicas hold elections."
+    8 AGENT_POLICIES "Each agent has limits and settings of its own, and the policy has a history."
+    9 JOINED_CLUSTERS "Clusters join with a token. What one sends affects only that cluster."
+    9 ONE_CLUSTER_FIRST "The same action in several clusters runs in one first."
+    10 SET_REQUESTS "The remedy `set_requests` exists."
+    11 CONTAINMENT "Holds exist, and the remedies `deny_traffic`, `quarantine_pod` and `harden`."
+    12 REVERTS "The remedy `revert_change` exists."
+    13 MODEL_PROPOSALS "A model's proposal needs approval, and counts in a record of its own."
+    14 UNKNOWN_CALLERS "An action that callers would notice needs approval while they are unknown."
+    15 PREVIEWS "An action that goes through git waits for a preview, and a merge approves it."
+    16 READ_ONLY_CLUSTERS "A cluster without an actuator is capped at Observe."
+    16 REPORT_GAPS "Only a gap between reports restarts the warm-up, not their age."
+    16 SHARED_NETWORK_RULES "The facts say whether a workload shares its network rules."
+    16 CASELESS_BINDINGS "Bindings ignore the case of addresses."
+    16 USER_NOTES "Other processes add to the record of users' commands, which limits refusals."
+    17 OWN_GATES "The policy can set an agent's requirements for promotion."
+    17 RESTORABLE_AUTONOMY "STOP records what it takes, and an admin can restore that."
+    18 SHARED_CLUSTERS "An agent's replicas share the clusters, and one without a lease is fenced."
+    19 MITIGATIONS "A proposal can be a mitigation, which needs approval."
+    20 SELECTORS "The policy can have patterns, lists and places. Teams add freezes and caps."
+    21 STEERING "People acknowledge, note, mute and request. A lost offer can be made again."
+    22 PLAYBOOKS "The SRE agent's policy can have playbooks, whose triggers the observer attests."
+    23 LASTING_APPROVALS "An approved action waits up to five minutes for fresh evidence and facts."
+    24 SUGGESTIONS "Language models suggest actions, which people approve."
+    25 APPROVAL_REASONS "A proposal says why it needs approval, and keeps its incident's severity."
+    25 CONFIGURED_SAFEGUARDS "A safeguard that is edited in the configuration applies if it is stricter."
+    25 KEPT_DATA "The facts name a workload's data, and the others that use its objects."
+    25 RESTORED_ACCESS "A restore suspends roles and joined clusters until an admin confirms them."
+    26 INVESTIGATOR "A model can judge a repair first. It and the agent never both get approval."
+    27 CHECKED_OFFERS "The actuator checks an action before a person is asked to approve it."
+    27 SETTLED_BY_RECOVERY "An action without a clear result is settled once its fault has ended."
+    28 TUNING "Teams tune their own pages."
+    28 KEPT_ACTIONS "A person can keep an inconclusive action."
+    28 SEEN_PHASES "A change of phase can name the phase that its sender saw."
+    28 REFUSED_DECISIONS "An approval that a limit would void is refused, as is denying a merged change."
+    28 QUIET_CONFIRMATIONS "A refusal that only asks for a fresh sign-in is not recorded."
+    28 LASTING_STOP_RECORD "STOP keeps the record of what an earlier one took."
+    29 ASSUMED_ABILITIES "Observers and actuators need not declare that they support suggestions."
+    29 PLAIN_SAVES "`set_policy` can replace a policy that has selectors."
+}
+
 impl RuleLevel {
-    /// The behaviour of releases that predate rule levels.
+    /// The level at which every log begins.
     pub const FIRST: Self = Self(1);
-    /// An operator's denial is final for an incident, actions on protected workloads need approval
-    /// (I13), and observers can post incremental updates of the facts.
-    pub const SECOND: Self = Self(2);
-    /// A rollout costs as many pods as the workload's update strategy takes down, refusals name the
-    /// setting that caused them, a permit can be withdrawn, and a completed action can be undone.
-    pub const THIRD: Self = Self(3);
-    /// A regression after a good grade pages an operator unless it is undone. The undo of a
-    /// completed action checks the disruption budget again if it was queued. Lifting a quarantine
-    /// needs no budget.
-    pub const FOURTH: Self = Self(4);
-    /// Actions can change StatefulSets, DaemonSets and Argo Rollouts. DaemonSet pods do not enlarge
-    /// the disruption budget. Messages use [`Wording::Fifth`].
-    pub const FIFTH: Self = Self(5);
-    /// Broken pods elsewhere count only against actions that take a ready pod away, and an
-    /// action returns its share of the budget when its rollout is complete. An action that has to
-    /// wait is queued. A further step passes the cooldown, and an approver can waive some limits.
-    pub const SIXTH: Self = Self(6);
-    /// Operators register agents, whose manifests decide what they may propose. Refusals are stored
-    /// as codes with arguments.
-    pub const SEVENTH: Self = Self(7);
-    /// Roles decide what users may do, and users without a certificate can send commands. Admins
-    /// grant Assist, and some changes can need two of them. Replicas elect the active one. Each
-    /// agent has limits of its own.
-    pub const EIGHTH: Self = Self(8);
-    /// Clusters join with a token, have caps and can be revoked. What a cluster sends affects only
-    /// that cluster. The same action in several clusters runs in one first.
-    pub const NINTH: Self = Self(9);
-    /// The remedy `set_requests` exists, and the built-in FinOps agent may use it.
-    pub const TENTH: Self = Self(10);
-    /// The remedies `deny_traffic`, `quarantine_pod` and `harden` exist, and so do holds.
-    /// Containment without approval needs two security rules, and a user's undo of it is final for
-    /// the incident.
-    pub const ELEVENTH: Self = Self(11);
-    /// The remedy `revert_change` exists, and the built-in SRE agent may use it.
-    pub const TWELFTH: Self = Self(12);
-    /// A proposal can be marked as a language model's. It then needs approval, and counts in a
-    /// record of its own.
-    pub const THIRTEENTH: Self = Self(13);
-    /// An action that callers would notice needs approval while the callers are unknown.
-    pub const FOURTEENTH: Self = Self(14);
-    /// An action on a workload that git may deploy waits for the actuator's preview, and a person
-    /// can merge its pull request instead of approving it.
-    pub const FIFTEENTH: Self = Self(15);
-    /// A cluster without an actuator is capped at Observe. Only a gap between reports restarts the
-    /// warm-up, not their age. Bindings ignore the case of addresses. Other processes can add to
-    /// the record of users' commands, which limits the rate of refusals.
-    pub const SIXTEENTH: Self = Self(16);
-    /// The policy can set an agent's requirements for promotion. Autonomy under lowered ones covers
-    /// only reversible actions. STOP records what it takes, and an admin can restore that.
-    pub const SEVENTEENTH: Self = Self(17);
-    /// The replicas of an agent share the clusters, and one that has lost its lease is fenced.
-    pub const EIGHTEENTH: Self = Self(18);
-    /// A proposal can be a mitigation, which needs approval and counts in a record of its own.
-    /// Manifests list the permitted ones, and the built-in SRE agent has all.
-    pub const MITIGATIONS: Self = Self(19);
-    /// Patterns in freezes and caps match. The policy can have selectors, and limits for places.
-    /// Teams add freezes and caps of their own.
-    pub const SELECTORS: Self = Self(20);
-    /// People acknowledge incidents, add notes, mute pages, lift denials and request actions. What
-    /// STOP cancelled needs approval. Entries name their obstacle, and pull requests are recorded.
-    pub const STEERING: Self = Self(21);
-    /// The SRE agent's policy can have playbooks, whose triggers the observer attests. An admin can
-    /// give one a standing approval.
-    pub const PLAYBOOKS: Self = Self(22);
-    /// An approved action waits up to five minutes for fresh evidence and facts. A change of its
-    /// target ends the wait.
-    pub const LASTING_APPROVALS: Self = Self(23);
-    /// Language models suggest actions, which people approve. Observers and actuators declare what
-    /// they can do.
-    pub const SUGGESTIONS: Self = Self(24);
-    /// A proposal says why it needs approval, and keeps the severity of its incident. A safeguard
-    /// that is edited in the configuration applies if it is stricter. An action that erases or
-    /// endangers data needs approval, and a revert answers to the safeguards of all who use its object.
-    /// A restore suspends roles and joined clusters until an admin confirms them.
-    pub const APPROVAL_REASONS: Self = Self(25);
-    /// An agent can ask whether a repair would run unattended, so that a model judges it first. The
-    /// approval of an offer ends the model's other suggestion, and the reverse.
-    pub const INVESTIGATOR: Self = Self(26);
-    /// The actuator checks an action before a person is asked to approve it. An action without a
-    /// clear result is settled once its fault has ended.
-    pub const CHECKED_OFFERS: Self = Self(27);
-    /// Teams tune their own pages. A person can keep an inconclusive action, and a change of phase
-    /// can name the phase that its sender saw. An approval that a limit would void is refused. STOP
-    /// keeps what an earlier one took.
-    pub const TUNING: Self = Self(28);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::TUNING;
+    pub const NEWEST: Self = Self(29);
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
@@ -118,41 +102,43 @@ impl RuleLevel {
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
             Command::Steer { step } if step.is_tuning() => Self::TUNING,
-            Command::ChangePhase { .. } => Self::TUNING,
+            Command::ChangePhase { .. } => Self::SEEN_PHASES,
             _ if investigator::is_named_by(command) => Self::INVESTIGATOR,
             _ if offer::is_named_by(command) => Self::APPROVAL_REASONS,
             _ if suggested::is_model(sender) || suggested::is_named_by(command) => {
                 Self::SUGGESTIONS
             }
-            Command::Configure { .. } => Self::APPROVAL_REASONS,
+            Command::Configure { .. } => Self::CONFIGURED_SAFEGUARDS,
             _ if names_playbook(command) => Self::PLAYBOOKS,
             _ if names_steering(command) => Self::STEERING,
             _ if names_selectors(command) => Self::SELECTORS,
             _ if names_mitigation(command) => Self::MITIGATIONS,
-            _ if roles::confirms_restored_access(command) => Self::APPROVAL_REASONS,
-            Command::ShareClusters { .. } => Self::EIGHTEENTH,
-            _ if names_own_gate_or_restoring(command) => Self::SEVENTEENTH,
-            Command::Note { .. } => Self::SIXTEENTH,
-            Command::Preview { .. } => Self::FIFTEENTH,
-            _ if names_model(command) => Self::THIRTEENTH,
-            _ if names_revert(command) => Self::TWELFTH,
-            _ if names_hold_or_containment(command) => Self::ELEVENTH,
-            _ if names_set_requests(command) => Self::TENTH,
-            _ if confinement::is_needed_for(sender, command) => Self::NINTH,
-            Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::EIGHTH,
-            Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => Self::EIGHTH,
-            _ if roles::is_needed_for(sender, command) => Self::EIGHTH,
-            _ if registry::is_needed_for(sender, command) => Self::SEVENTH,
-            Command::PostChanges { .. } => Self::SECOND,
-            Command::Withdraw { .. } => Self::THIRD,
+            _ if roles::confirms_restored_access(command) => Self::RESTORED_ACCESS,
+            Command::ShareClusters { .. } => Self::SHARED_CLUSTERS,
+            _ if names_own_gate_or_restoring(command) => Self::OWN_GATES,
+            Command::Note { .. } => Self::USER_NOTES,
+            Command::Preview { .. } => Self::PREVIEWS,
+            _ if names_model(command) => Self::MODEL_PROPOSALS,
+            _ if names_revert(command) => Self::REVERTS,
+            _ if names_hold_or_containment(command) => Self::CONTAINMENT,
+            _ if names_set_requests(command) => Self::SET_REQUESTS,
+            _ if confinement::is_needed_for(sender, command) => Self::JOINED_CLUSTERS,
+            Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::AGENT_POLICIES,
+            Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => {
+                Self::AGENT_POLICIES
+            }
+            _ if roles::is_needed_for(sender, command) => Self::ROLES,
+            _ if registry::is_needed_for(sender, command) => Self::REGISTRY,
+            Command::PostChanges { .. } => Self::FACT_CHANGES,
+            Command::Withdraw { .. } => Self::WITHDRAWALS,
             _ => Self::FIRST,
         }
     }
 
     pub(crate) fn wording(self) -> Wording {
-        if self < Self::FIFTH {
+        if self < Self::PLAIN_WORDING {
             Wording::Legacy
-        } else if self < Self::SEVENTH {
+        } else if self < Self::CODED_REFUSALS {
             Wording::Fifth
         } else {
             Wording::Current

@@ -85,7 +85,7 @@ pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> b
         LimitRule::TargetBusy => false,
         rule => rule.is_wait_reason(),
     };
-    state.rule_level() >= RuleLevel::SIXTH && !broken.is_empty() && broken.iter().all(passes)
+    state.rule_level() >= RuleLevel::QUEUEING && !broken.is_empty() && broken.iter().all(passes)
 }
 
 fn is_parked(state: &State, entry: &Entry) -> bool {
@@ -150,7 +150,7 @@ pub(crate) fn set_reasons(entry: &mut Entry, reasons: Vec<Violation>) {
 
 /// Records what an entry waits for when it becomes Queued. `broken` are its passing violations.
 pub(crate) fn record_first_reasons(state: &State, entry: &mut Entry, mut broken: Vec<Violation>) {
-    if state.rule_level() < RuleLevel::SIXTH {
+    if state.rule_level() < RuleLevel::QUEUEING {
         return;
     }
     if broken.is_empty() {

@@ -456,7 +456,7 @@ pub(crate) fn record_reported_violation(
     *state.reported.entry(invariant).or_insert(0) += 1;
     let because = String::from(wording.violation_reported(invariant.as_str(), who, detail));
     if let Some(cluster) = who.cluster()
-        && state.rule_level() >= RuleLevel::NINTH
+        && state.rule_level() >= RuleLevel::JOINED_CLUSTERS
     {
         cluster_cap::set(state, cluster, Phase::Observe, because, true);
         return Reply::Done;

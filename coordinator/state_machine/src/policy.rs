@@ -81,7 +81,7 @@ fn first_version(state: &State) -> PolicyVersion {
 /// Returns what is wrong with the parts of the policy that rule level 8 introduced.
 fn check_newer_parts(state: &State, policy: &Policy) -> Option<Message> {
     let wording = state.wording();
-    if state.rule_level() < RuleLevel::EIGHTH {
+    if state.rule_level() < RuleLevel::AGENT_POLICIES {
         return policy
             .needs_eighth_level()
             .then(|| wording.agent_policy_not_in_force());
@@ -125,7 +125,7 @@ pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) ->
     if let Some(why) = check_newer_parts(state, policy) {
         return Reply::refused(LimitRule::Malformed, why);
     }
-    if state.rule_level() >= RuleLevel::EIGHTH {
+    if state.rule_level() >= RuleLevel::AGENT_POLICIES {
         if state.policy_record.versions.is_empty() {
             let first = first_version(state);
             state.policy_record.push(first);

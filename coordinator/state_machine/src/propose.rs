@@ -35,7 +35,7 @@ pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
     let phase = phase::phase_under_policy(state, &entry);
     let own = phase::uncapped_phase(state, &entry);
-    let is_recorded = own != phase && state.rule_level() >= RuleLevel::EIGHTH;
+    let is_recorded = own != phase && state.rule_level() >= RuleLevel::AGENT_POLICIES;
     RuleQuestion {
         uncapped_phase: is_recorded.then_some(own),
         ..RuleQuestion::for_proposal(

@@ -52,17 +52,18 @@ impl State {
     }
 
     pub(crate) fn manifest(&self, agent: AgentKind) -> Option<&AgentManifest> {
-        let all: &'static [Option<AgentManifest>; 3] = if self.rule_level() < RuleLevel::TENTH {
-            &BUILT_IN
-        } else if self.rule_level() < RuleLevel::ELEVENTH {
-            &BUILT_IN_FROM_TENTH
-        } else if self.rule_level() < RuleLevel::TWELFTH {
-            &BUILT_IN_FROM_ELEVENTH
-        } else if self.rule_level() < RuleLevel::MITIGATIONS {
-            &BUILT_IN_FROM_TWELFTH
-        } else {
-            &BUILT_IN_WITH_MITIGATIONS
-        };
+        let all: &'static [Option<AgentManifest>; 3] =
+            if self.rule_level() < RuleLevel::SET_REQUESTS {
+                &BUILT_IN
+            } else if self.rule_level() < RuleLevel::CONTAINMENT {
+                &BUILT_IN_FROM_TENTH
+            } else if self.rule_level() < RuleLevel::REVERTS {
+                &BUILT_IN_FROM_ELEVENTH
+            } else if self.rule_level() < RuleLevel::MITIGATIONS {
+                &BUILT_IN_FROM_TWELFTH
+            } else {
+                &BUILT_IN_WITH_MITIGATIONS
+            };
         let built_in = || all.iter().flatten().find(|one| one.name == agent);
         self.registered.get(&agent).or_else(built_in)
     }
@@ -76,7 +77,7 @@ impl State {
     /// incidents, so from rule level 7 on it is not enough to name another agent's.
     pub(crate) fn is_for_incident(&self, entry: &Entry, agent: AgentKind, id: &IncidentId) -> bool {
         entry.view.proposal.incident == *id
-            && (entry.agent() == agent || self.rule_level() < RuleLevel::SEVENTH)
+            && (entry.agent() == agent || self.rule_level() < RuleLevel::REGISTRY)
     }
 }
 
@@ -144,7 +145,7 @@ pub(crate) fn check_names(
     command: &Command,
 ) -> Result<(), Violation> {
     let refuse = |why| Err(Violation::new(LimitRule::NotAllowed, None, why));
-    if state.rule_level() < RuleLevel::SEVENTH && is_needed_for(sender, command) {
+    if state.rule_level() < RuleLevel::REGISTRY && is_needed_for(sender, command) {
         return refuse(state.wording().registry_not_in_force());
     }
     let mut agents = agents_concerned(sender, command).into_iter();

@@ -34,7 +34,7 @@ pub(crate) fn suspend_access(state: &mut State) {
         .values()
         .any(|member| member.keys.is_some());
     let has_access = has_joined || !state.access.bindings.all.is_empty();
-    if has_access && state.rule_level() >= RuleLevel::APPROVAL_REASONS {
+    if has_access && state.rule_level() >= RuleLevel::RESTORED_ACCESS {
         state.access.bindings.suspended_by =
             state.restore.as_ref().map(|restore| restore.by.clone());
     }

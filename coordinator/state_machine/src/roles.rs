@@ -43,7 +43,7 @@ impl State {
 }
 
 fn access_by(state: &State, bindings: &Bindings, who: &Principal) -> Access {
-    if state.rule_level() < RuleLevel::SIXTEENTH {
+    if state.rule_level() < RuleLevel::CASELESS_BINDINGS {
         return bindings.access_by(who, |one, other| one == other);
     }
     bindings.access_of(who)
@@ -86,7 +86,7 @@ pub(crate) fn leased_scopes(command: &Command) -> &[Scope] {
 pub(crate) fn dispatch_if_allowed(state: &mut State, attributed: &AttributedRequest) -> Reply {
     let (who, command) = (&attributed.principal, &attributed.request.command);
     let is_user = matches!(who, Principal::Human(_) | Principal::User(_));
-    if !is_user || state.rule_level() < RuleLevel::EIGHTH {
+    if !is_user || state.rule_level() < RuleLevel::ROLES {
         return dispatch(state, attributed);
     }
     let Some(need) = permission::needed_for(state, who, command) else {
@@ -203,11 +203,11 @@ pub(crate) fn check_in_force(
     sender: &Principal,
     command: &Command,
 ) -> Result<(), Violation> {
-    if state.rule_level() < RuleLevel::EIGHTH && is_needed_for(sender, command) {
+    if state.rule_level() < RuleLevel::ROLES && is_needed_for(sender, command) {
         let why = state.wording().roles_not_in_force();
         return Err(Violation::new(LimitRule::NotAllowed, None, why));
     }
-    if state.rule_level() < RuleLevel::APPROVAL_REASONS && confirms_restored_access(command) {
+    if state.rule_level() < RuleLevel::RESTORED_ACCESS && confirms_restored_access(command) {
         let why = state.wording().access_confirmation_not_in_force();
         return Err(Violation::new(LimitRule::NotAllowed, None, why));
     }

@@ -1,5 +1,5 @@
 //! A revert changes every workload that uses its object, so the safeguards of each apply. Below
-//! [`crate::RuleLevel::APPROVAL_REASONS`], no stored facts name such a workload.
+//! [`crate::RuleLevel::KEPT_DATA`], no stored facts name such a workload.
 
 use crate::entry::Entry;
 use crate::state::State;

@@ -110,7 +110,7 @@ pub(crate) fn check_lease(state: &State, request: &RequestId) -> Result<(), Viol
     let mut leases = state.replicas.values().flat_map(BTreeMap::values);
     match request.lease() {
         Some(token)
-            if state.rule_level() >= RuleLevel::EIGHTEENTH
+            if state.rule_level() >= RuleLevel::SHARED_CLUSTERS
                 && !leases.any(|lease| lease.token == token) =>
         {
             let why = state.wording().replica_replaced();

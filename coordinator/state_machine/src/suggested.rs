@@ -207,6 +207,9 @@ pub(crate) fn violation(state: &State, entry: &Entry) -> Option<Violation> {
 
 /// An older observer would not grade a suggestion, and an older actuator would push it to git at once.
 fn unable_role(state: &State, cluster: &ClusterName) -> Option<&'static str> {
+    if state.rule_level() >= RuleLevel::ASSUMED_ABILITIES {
+        return None;
+    }
     let book = state.clusters.get(cluster)?;
     let roles = [
         ("observer", book.observer_epoch),

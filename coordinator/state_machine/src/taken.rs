@@ -16,11 +16,11 @@ use std::collections::BTreeMap;
 /// Returns the record for a STOP that is about to be set. While STOP is set, another one takes
 /// nothing, so the record stays. A later one keeps what could still have been restored.
 pub(crate) fn before_stop(state: &State) -> Option<TakenByStop> {
-    if state.stop.set || state.rule_level() < RuleLevel::SEVENTEENTH {
+    if state.stop.set || state.rule_level() < RuleLevel::RESTORABLE_AUTONOMY {
         return state.phases.taken.clone();
     }
     let mut all = state.phases.by_agent.clone();
-    if state.rule_level() >= RuleLevel::TUNING && barred(state).is_none() {
+    if state.rule_level() >= RuleLevel::LASTING_STOP_RECORD && barred(state).is_none() {
         for (agent, held) in all_taken(state) {
             give_back(all.entry(*agent).or_default(), held.clone());
         }

@@ -201,7 +201,7 @@ pub(crate) fn begin_undo_on_request(state: &mut State, id: &EntryId, shown: u64)
         Some(EntryState::Observing | EntryState::Inconclusive) => {
             begin_undo_if_stop_epoch_is_current(state, id, shown)
         }
-        Some(EntryState::Settled) if state.rule_level() >= RuleLevel::THIRD => {
+        Some(EntryState::Settled) if state.rule_level() >= RuleLevel::LATE_UNDO => {
             if let Err(violation) = authority::check_shown_stop_epoch(state, shown)
                 .and_then(|()| check_can_undo_completed_action(state, id))
             {
@@ -225,9 +225,9 @@ pub(crate) fn can_resolve(state: &State, entry: &Entry, resolution: Resolution) 
         EntryState::Indeterminate | EntryState::UndoFailed => true,
         // It has not failed, and its undo is a command of its own.
         EntryState::Inconclusive => {
-            state.rule_level() >= RuleLevel::TUNING && resolution == Resolution::Settled
+            state.rule_level() >= RuleLevel::KEPT_ACTIONS && resolution == Resolution::Settled
         }
-        EntryState::Settled => state.rule_level() >= RuleLevel::FOURTH && entry.view.paging,
+        EntryState::Settled => state.rule_level() >= RuleLevel::LATE_PAGES && entry.view.paging,
         _ => false,
     }
 }

@@ -16,7 +16,7 @@ fn holds_share(entry: &Entry) -> bool {
 /// Returns true if the action is still open, but has returned the share that its undo needs. The
 /// undo then waits in the queue until it gets one [M14].
 fn has_returned_share(state: &State, parent: &Entry) -> bool {
-    state.rule_level() >= RuleLevel::SIXTH
+    state.rule_level() >= RuleLevel::BUDGET_SHARES
         && parent.reserves_budget()
         && !holds_share(parent)
         && undo_pod_cost(state, parent) > 0
@@ -30,7 +30,8 @@ pub(crate) fn reserve_share(state: &mut State, undo: &mut Entry) {
         .parent
         .as_ref()
         .and_then(|id| state.entries.get(id));
-    let Some(parent) = parent.filter(|p| state.rule_level() >= RuleLevel::SIXTH && !holds_share(p))
+    let Some(parent) =
+        parent.filter(|p| state.rule_level() >= RuleLevel::BUDGET_SHARES && !holds_share(p))
     else {
         return;
     };
@@ -48,7 +49,7 @@ pub(crate) fn reserve_share(state: &mut State, undo: &mut Entry) {
 /// Returns the number of pods that the undo takes down. Lifting a quarantine brings pods back and
 /// takes none, so that it is always possible.
 pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
-    if state.rule_level() >= RuleLevel::SIXTH && !holds_share(parent) {
+    if state.rule_level() >= RuleLevel::BUDGET_SHARES && !holds_share(parent) {
         // The undo of a rollout is another rollout. Other undos restore a number of replicas or
         // lift a quarantine.
         return if parent.view.work.action().replaces_pods() {
@@ -58,7 +59,7 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
         };
     }
     let lifts = parent.view.work.action().kind().is_containment();
-    if lifts && state.rule_level() >= RuleLevel::FOURTH {
+    if lifts && state.rule_level() >= RuleLevel::FREE_LIFTING {
         0
     } else {
         parent.view.cost_pods
@@ -69,7 +70,7 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
 /// its reservation.
 pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(), Violation> {
     let (cluster, cost) = (entry.cluster(), undo_pod_cost(state, entry));
-    if cost == 0 && (entry.view.cost_pods > 0 || state.rule_level() >= RuleLevel::SIXTH) {
+    if cost == 0 && (entry.view.cost_pods > 0 || state.rule_level() >= RuleLevel::BUDGET_SHARES) {
         return Ok(());
     }
     let old = |why: Message| Violation::new(LimitRule::StaleFacts, None, why);
@@ -87,7 +88,7 @@ pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(
     let broken = budget::find_violations(state, known, entry.view.work.action(), cost, &reserved);
     match broken.into_iter().next() {
         None => Ok(()),
-        Some(violation) if state.rule_level() < RuleLevel::FIFTH => Err(violation),
+        Some(violation) if state.rule_level() < RuleLevel::PLAIN_WORDING => Err(violation),
         Some(violation) => {
             Err(violation.with_setting_name(entry.view.work.action().kind(), state.wording()))
         }
@@ -103,7 +104,7 @@ pub(crate) fn budget_violation(state: &State, entry: &Entry) -> Option<Violation
         .as_ref()
         .and_then(|parent| state.entries.get(parent))?;
     let inherits = parent.reserves_budget() && !has_returned_share(state, parent);
-    if inherits || entry.reserves_budget() || state.rule_level() < RuleLevel::FOURTH {
+    if inherits || entry.reserves_budget() || state.rule_level() < RuleLevel::UNDO_BUDGET {
         return None;
     }
     check_budget_allows_undo(state, parent).err()

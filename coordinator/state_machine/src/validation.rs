@@ -75,23 +75,23 @@ pub(crate) fn check_request_id(request: &RequestId) -> Result<(), Violation> {
 pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), Violation> {
     let wording = level.wording();
     match command {
-        _ if level < RuleLevel::TENTH && names_set_requests(command) => {
+        _ if level < RuleLevel::SET_REQUESTS && names_set_requests(command) => {
             let why = Wording::Current.set_requests_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
-        _ if level < RuleLevel::ELEVENTH && names_hold_or_containment(command) => {
+        _ if level < RuleLevel::CONTAINMENT && names_hold_or_containment(command) => {
             let why = Wording::Current.containment_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
-        _ if level < RuleLevel::TWELFTH && names_revert(command) => {
+        _ if level < RuleLevel::REVERTS && names_revert(command) => {
             let why = Wording::Current.revert_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
-        _ if level < RuleLevel::THIRTEENTH && names_model(command) => {
+        _ if level < RuleLevel::MODEL_PROPOSALS && names_model(command) => {
             let why = Wording::Current.model_proposal_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
-        _ if level < RuleLevel::SEVENTEENTH && names_own_gate_or_restoring(command) => {
+        _ if level < RuleLevel::OWN_GATES && names_own_gate_or_restoring(command) => {
             let why = Wording::Current.autonomy_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
@@ -115,7 +115,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.suggestions_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
-        Command::Configure { .. } if level < RuleLevel::APPROVAL_REASONS => {
+        Command::Configure { .. } if level < RuleLevel::CONFIGURED_SAFEGUARDS => {
             let why = Wording::Current.withdraw_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
@@ -127,7 +127,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.page_settings_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
-        Command::ChangePhase { .. } if level < RuleLevel::TUNING => {
+        Command::ChangePhase { .. } if level < RuleLevel::SEEN_PHASES => {
             let why = Wording::Current.phase_change_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
@@ -164,7 +164,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::ProposeMitigation { proposal } if proposal.cause != MITIGATION => Err(
             malformed_request(wording.mitigation_with_cause(proposal.cause)),
         ),
-        Command::ShareClusters { .. } if level < RuleLevel::EIGHTEENTH => {
+        Command::ShareClusters { .. } if level < RuleLevel::SHARED_CLUSTERS => {
             let why = Wording::Current.sharing_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
@@ -176,14 +176,14 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::Note { note } => {
             let is_allowed = note.is_refused
                 || picket_core::access::UserNote::CHANGES.contains(&note.kind.as_str());
-            if level < RuleLevel::SIXTEENTH || !is_allowed {
+            if level < RuleLevel::USER_NOTES || !is_allowed {
                 let why = Wording::Current.note_not_accepted();
                 return Err(Violation::new(LimitRule::NotAllowed, None, why));
             }
             let text = serde_json::to_string(note).unwrap_or_default();
             check_length("the note", &text, 8192)
         }
-        Command::Preview { .. } if level < RuleLevel::FIFTEENTH => {
+        Command::Preview { .. } if level < RuleLevel::PREVIEWS => {
             let why = Wording::Current.preview_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
@@ -433,7 +433,7 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     }
     check_security_remedy(&proposal.action.remediation)?;
     let service = &proposal.action.service;
-    let name = if level < RuleLevel::FIFTH {
+    let name = if level < RuleLevel::WORKLOAD_KINDS {
         &service.name
     } else {
         service.workload_name()

@@ -19,7 +19,7 @@ pub(crate) fn withdraw(
     actuator_epoch: u64,
     why: &str,
 ) -> Reply {
-    if state.rule_level() < RuleLevel::THIRD {
+    if state.rule_level() < RuleLevel::WITHDRAWALS {
         return Reply::refused(
             LimitRule::NotAllowed,
             state.wording().withdraw_not_in_force(),

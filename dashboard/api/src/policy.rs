@@ -41,8 +41,6 @@ pub struct PolicyForm {
     pub places: Vec<PlaceLimits>,
     /// Always set by the server. A form without it keeps the saved playbooks.
     pub playbooks: Option<Vec<PlaybookRow>>,
-    /// Always true from the server. A client that drops it also drops `places` and `workload`.
-    pub knows_selectors: bool,
 }
 
 /// Names or patterns, separated by commas. An empty field matches all.

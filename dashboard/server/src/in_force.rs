@@ -11,22 +11,14 @@ use picket_core::invariants::Invariant;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::policy::{PolicyView, Restriction, RestrictionRule};
-use picket_core::selector::Selector;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::restrictions::{self as api, RestrictionCounts};
 
-/// Returns true if a pattern matches nothing yet, because a coordinator node lacks the upgrade.
-pub fn awaits_upgrade(policy: &PolicyView, place: &Selector) -> bool {
-    let mut values = place.clusters.iter().chain(&place.namespaces);
-    !policy.knows_selectors && values.any(|value| value.contains('*'))
-}
-
-fn is_active(policy: &PolicyView, one: &Restriction, now: Timestamp) -> bool {
-    !awaits_upgrade(policy, &one.rule.place())
-        && match &one.rule {
-            RestrictionRule::Freeze(freeze) => freeze.when.is_active(now),
-            RestrictionRule::Cap(cap) => cap.at_most < Phase::Autonomous,
-        }
+fn is_active(one: &Restriction, now: Timestamp) -> bool {
+    match &one.rule {
+        RestrictionRule::Freeze(freeze) => freeze.when.is_active(now),
+        RestrictionRule::Cap(cap) => cap.at_most < Phase::Autonomous,
+    }
 }
 
 const fn is_freeze(one: &Restriction) -> bool {
@@ -48,7 +40,7 @@ pub fn listed(view: &View, policy: &PolicyView, cluster: &str) -> Vec<Restrictio
             .is_none_or(|agent| view.access.sees_agent(agent))
             && (cluster.is_empty() || reaches(one, &cluster.into()))
     });
-    all.sort_by_cached_key(|one| (!is_active(policy, one, view.now), !is_freeze(one)));
+    all.sort_by_cached_key(|one| (!is_active(one, view.now), !is_freeze(one)));
     all
 }
 
@@ -58,7 +50,7 @@ pub fn active(view: &View, cluster: &str) -> Vec<Restriction> {
         return Vec::new();
     };
     let mut all = listed(view, policy, cluster);
-    all.retain(|one| is_active(policy, one, view.now));
+    all.retain(|one| is_active(one, view.now));
     all
 }
 
@@ -167,7 +159,7 @@ pub fn describe(view: &View, policy: &PolicyView, one: &Restriction) -> api::Res
     let mut shown = api::Restriction {
         id: one.id.clone(),
         is_freeze: is_freeze(one),
-        is_active: is_active(policy, one, view.now),
+        is_active: is_active(one, view.now),
         title: title(one),
         origin: match (&one.by, &policy.policy.file) {
             (Some(by), _) => format!("Added by {by}"),

@@ -128,8 +128,7 @@ impl Poller {
             if versions != cursor.policy {
                 match ask_coordinator(mesh.policy_view()).await {
                     Ok(view) => {
-                        // No version changes when the last node learns selectors.
-                        cursor.policy = versions.filter(|_| view.knows_selectors);
+                        cursor.policy = versions;
                         polled.policy = Some(Arc::new(view));
                     }
                     Err(error) => fault = Some(error),

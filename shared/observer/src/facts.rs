@@ -62,10 +62,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .filter(|service| service.cluster == self.settings.cluster);
         self.targets
             .extend(of_cluster.map(|service| (service.clone(), echo)));
-        if let Some(epoch) = self.connected_epoch() {
+        if self.connected_epoch().is_some() {
             self.pace_watches(now);
             self.read_playbooks(now).await;
-            self.support_suggestions(epoch, now).await;
         }
         let rolling_out = self.actions_rolling_out(&open).await;
         let read = self
@@ -174,31 +173,38 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         actions
     }
 
-    /// Sends the coordinator the changes since the last accepted report, or the full cluster state
-    /// if it does not support incremental updates.
+    /// Sends the coordinator the changes since the last accepted report. It begins anew if the
+    /// coordinator no longer has that report, as after a raise of the rule level.
     async fn report_cluster_state_changes(&mut self, facts: &ClusterFacts) -> PortResult<()> {
-        let (mut known, mut is_complete) = match self
-            .posted
-            .take()
-            .filter(|known| known.observer_epoch == facts.observer_epoch)
-        {
-            Some(mut known) => {
-                // A workload that never changes would otherwise lack the dropped fields for good.
-                if std::mem::take(&mut self.was_posted_in_full) {
-                    let services = &mut known.services;
-                    services.retain(|id, _| !facts.services.contains_key(id));
-                }
-                (known, false)
+        let is_own = |known: &ClusterFacts| known.observer_epoch == facts.observer_epoch;
+        if let Some(mut known) = self.posted.take().filter(is_own) {
+            // A workload that never changes would otherwise lack the dropped fields for good.
+            if std::mem::take(&mut self.was_posted_in_full) {
+                let services = &mut known.services;
+                services.retain(|id, _| !facts.services.contains_key(id));
             }
-            None => {
-                // The first command of a large cluster contains only some of the services. Its old
-                // timestamp prevents actions until the rest has followed.
-                let first = self.next_facts_page(facts.clone(), Timestamp::default());
-                self.report_full_cluster_state(&first).await?;
-                let is_complete = first.services.len() == facts.services.len();
-                (first, is_complete)
+            match self.report_changes_since(known, facts).await {
+                Err(PortError::Refused { .. }) => {}
+                reported => return reported,
             }
-        };
+        }
+        // The first command of a large cluster contains only some of the services. Its old
+        // timestamp prevents actions until the rest has followed.
+        let first = self.next_facts_page(facts.clone(), Timestamp::default());
+        self.report_full_cluster_state(&first).await?;
+        if first.services.len() < facts.services.len() {
+            return self.report_changes_since(first, facts).await;
+        }
+        self.posted = Some(first);
+        Ok(())
+    }
+
+    async fn report_changes_since(
+        &mut self,
+        mut known: ClusterFacts,
+        facts: &ClusterFacts,
+    ) -> PortResult<()> {
+        let mut is_complete = false;
         while !is_complete {
             let (changes, gone) = facts.changes_since(&known);
             let changed = changes.services.len();
@@ -209,21 +215,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 since: known.seq,
                 gone: gone.clone(),
             };
-            match self.submit_facts("-changes", command).await {
-                Ok(Answer::Refused { .. }) | Err(PortError::Refused { .. }) => {
-                    // An older coordinator does not support incremental updates and needs the full
-                    // cluster state at once.
-                    self.seq += 1;
-                    known = ClusterFacts {
-                        seq: self.seq,
-                        ..facts.clone()
-                    };
-                    is_complete = true;
-                    self.report_full_cluster_state(&known).await?;
-                }
-                Ok(_) => known.apply_changes(page, &gone),
-                Err(error) => return Err(error),
+            if let Answer::Refused { violations } = self.submit_facts("-changes", command).await? {
+                return Err(PortError::refused("facts", format!("{violations:?}")));
             }
+            known.apply_changes(page, &gone);
         }
         self.posted = Some(known);
         Ok(())

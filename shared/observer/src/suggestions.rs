@@ -7,7 +7,6 @@ use picket_core::facts::ServiceFacts;
 use picket_core::harm::WORK_UNDONE;
 use picket_core::ids::ServiceId;
 use picket_core::ports::{Coordinator, Readings};
-use picket_core::suggested::declaration;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +16,6 @@ const PAUSE_MS_MAX: i64 = 60_000;
 #[derive(Debug, Default)]
 pub(super) struct SuggestionSupport {
     pub is_on: bool,
-    declared_epoch: Option<u64>,
     harmed_at: BTreeMap<ServiceId, Timestamp>,
 }
 
@@ -28,18 +26,6 @@ impl SuggestionSupport {
 }
 
 impl<B, C: Coordinator, R> Observer<B, C, R> {
-    /// A failure is only logged, because no repair depends on this.
-    pub(super) async fn support_suggestions(&mut self, epoch: u64, now: Timestamp) {
-        let own = &mut self.suggestions;
-        if own.is_on && own.declared_epoch != Some(epoch) {
-            let id = format!("declare-{epoch}-{}", now.0);
-            match self.coordinator.submit(id.into(), declaration(epoch)).await {
-                Ok(_) => own.declared_epoch = Some(epoch),
-                Err(error) => tracing::warn!(%error, "failed to announce support for suggestions"),
-            }
-        }
-    }
-
     /// Marks the workloads that fail, or whose callers do.
     pub(super) fn attest_harm(
         &mut self,

@@ -50,7 +50,7 @@ fn world_with(change: impl FnOnce(&mut ServiceFacts)) -> World {
 
 #[test]
 fn nothing_of_it_applies_below_level_eleven() {
-    let mut w = world_at_rule_level(RuleLevel::TENTH);
+    let mut w = world_at_rule_level(RuleLevel(10));
     for (who, command) in [
         (SECOPS, propose(deny_traffic_proposal(cart(), false))),
         (SECOPS, propose(quarantine_pod_proposal(cart(), "a"))),
@@ -58,7 +58,7 @@ fn nothing_of_it_applies_below_level_eleven() {
         (human(), hold_command(cart(), 1000)),
         (human(), Command::LiftHold { service: cart() }),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::ELEVENTH);
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(11));
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
     w.advance_and_post_facts();
@@ -159,7 +159,7 @@ fn unknown_callers_need_a_person_only_if_they_would_notice() {
     w.replace_state(state);
     w.expect_permitted(quarantine_proposal(cart()));
 
-    let mut w = world_at_rule_level(RuleLevel::THIRTEENTH);
+    let mut w = world_at_rule_level(RuleLevel(13));
     w.facts.services.get_mut(&cart()).unwrap().callers_unknown = true;
     w.advance_and_post_facts();
     w.expect_permitted(quarantine_proposal(cart()));

@@ -269,12 +269,7 @@ fn first_rule_level_ignores_workload_protection() {
             "{unknown} is not known to an older node"
         );
     }
-    one.send(
-        &Principal::Node(1),
-        Command::RaiseRules {
-            level: RuleLevel::SECOND.0,
-        },
-    );
+    one.send(&Principal::Node(1), Command::RaiseRules { level: 2 });
     let proposal = Proposal {
         id: "q".into(),
         evidence_echo: one.state.now(),

@@ -171,7 +171,7 @@ fn restore_keeps_joined_clusters_and_ends_tokens() {
 fn new_commands_and_senders_need_rule_level_nine() {
     let mut w = World::new();
     w.replace_state(State::new(demo_settings()));
-    let level = RuleLevel::EIGHTH.0;
+    let level = 8;
     w.send(&Principal::Node(1), Command::RaiseRules { level });
     let limit = FleetChange::LimitClusters { clusters_max: 3 };
     for (who, command) in [
@@ -179,7 +179,7 @@ fn new_commands_and_senders_need_rule_level_nine() {
         (Principal::Hub, join_command("west", "t", "keys", "")),
         (Principal::Backup, Command::BackupTaken { revision: 0 }),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::NINTH);
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(9));
         assert_refused(w.send(&who, command), "are upgraded");
     }
 }

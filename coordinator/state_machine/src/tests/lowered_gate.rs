@@ -101,7 +101,7 @@ fn demotion_uses_the_threshold_of_the_promotion() {
 
 #[test]
 fn own_gate_and_restoring_need_rule_level_17() {
-    let mut w = world_at_rule_level(RuleLevel::SIXTEENTH);
+    let mut w = world_at_rule_level(RuleLevel(16));
     w.stop(false);
     w.resume();
     assert_eq!(w.state.status().stop.taken, []);
@@ -110,7 +110,7 @@ fn own_gate_and_restoring_need_rule_level_17() {
         restore_autonomy_command(1),
     ] {
         let level = RuleLevel::required_for(&human(), &command);
-        assert_eq!(level, RuleLevel::SEVENTEENTH);
+        assert_eq!(level, RuleLevel(17));
         assert_eq!(refusal_rules(w.send(&human(), command)), [L::NotAllowed]);
     }
 }

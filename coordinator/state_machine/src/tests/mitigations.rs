@@ -76,7 +76,7 @@ fn upgrade(w: &mut World) {
 
 #[test]
 fn is_refused_below_its_level() {
-    let mut w = world_at_rule_level(RuleLevel::EIGHTEENTH);
+    let mut w = world_at_rule_level(RuleLevel(18));
     let (proposal, manifest) = (Box::new(restart(1)), Box::new(manifest_with(R::Scale)));
     for (who, command) in [
         (
@@ -178,7 +178,7 @@ fn verdicts_earn_no_autonomy() {
 
 #[test]
 fn upgrade_extends_only_the_manifest_of_the_sre_agent_and_only_once() {
-    let mut w = world_at_rule_level(RuleLevel::EIGHTEENTH);
+    let mut w = world_at_rule_level(RuleLevel(18));
     let stored = AgentManifest::built_in(AgentKind::Sre).unwrap();
     w.register_agent(stored.clone());
     w.register_agent(cache_manifest(PriorityClass::Repair, &[R::RolloutRestart]));

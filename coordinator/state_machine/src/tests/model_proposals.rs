@@ -37,14 +37,14 @@ pub(super) fn judge(w: &mut World, id: &EntryId, cause: &str, correct: bool) {
 
 #[test]
 fn is_refused_below_level_thirteen_in_either_command() {
-    let mut w = world_at_rule_level(RuleLevel::TWELFTH);
+    let mut w = world_at_rule_level(RuleLevel(12));
     let proposal = Box::new(by_model(more_memory(1)));
     let plain = Command::Propose {
         proposal: proposal.clone(),
     };
     for command in [plain, Command::ProposeForModel { proposal }] {
         let level = RuleLevel::required_for(&SRE, &command);
-        assert_eq!(level, RuleLevel::THIRTEENTH);
+        assert_eq!(level, RuleLevel(13));
         assert_eq!(refusal_rules(w.send(&SRE, command)), [L::NotAllowed]);
     }
     assert_eq!(w.state.entries(10), []);

@@ -100,11 +100,11 @@ fn another_agent_takes_no_further_step() {
 
 #[test]
 fn no_step_passes_after_an_undo_or_below_level_six() {
-    for level in [RuleLevel::FIFTH, RuleLevel::SIXTH] {
+    for level in [RuleLevel(5), RuleLevel(6)] {
         let mut w = world_at_rule_level(level);
         let id = w.propose_and_apply(scale(4, 5));
         settle(&mut w, &id);
-        if level == RuleLevel::SIXTH {
+        if level == RuleLevel(6) {
             w.undo(&id);
         }
         assert!(w.expect_denied(scale(5, 6)).contains(&L::Cooldown));
@@ -196,7 +196,7 @@ fn other_remedies_still_need_confidence() {
     }
     let restart = offer(restart_proposal(service("shop", 1)));
     assert_eq!(
-        world_at_rule_level(RuleLevel::FIFTH).expect_denied(restart),
+        world_at_rule_level(RuleLevel(5)).expect_denied(restart),
         [L::Confidence]
     );
 }

@@ -233,7 +233,7 @@ fn misspelt_agent_is_refused_with_the_known_ones() {
 
 #[test]
 fn new_names_need_the_seventh_level() {
-    let mut w = world_at_rule_level(RuleLevel::SIXTH);
+    let mut w = world_at_rule_level(RuleLevel(6));
     let (sre, old) = (
         Principal::Agent(AgentKind::Sre),
         restart_proposal(service("shop", 1)),
@@ -270,7 +270,7 @@ fn new_names_need_the_seventh_level() {
         (actuator(), report_violation(Some(CACHE_AGENT))),
         (actuator(), journal),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::SEVENTH);
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(7));
         assert!(reason(w.send(&who, command)).contains("are upgraded"));
     }
 }

@@ -40,13 +40,13 @@ fn cap(w: &World, kind: RemediationKind) -> Command {
 
 #[test]
 fn stays_out_of_the_log_below_level_ten() {
-    let mut w = world_at_rule_level(RuleLevel::NINTH);
+    let mut w = world_at_rule_level(RuleLevel(9));
     let finops = Principal::Agent(AgentKind::FinOps);
     for (who, command) in [
         (finops, propose(set_requests(&[(800, 400)]))),
         (human(), cap(&w, RemediationKind::SetRequests)),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::TENTH);
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(10));
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
 }

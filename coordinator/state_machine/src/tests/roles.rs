@@ -443,7 +443,7 @@ fn reader_of_one_namespace_reads_no_diagnosis_of_another_teams_workload() {
 
 #[test]
 fn seventh_level_knows_no_roles() {
-    let mut w = world_at_rule_level(RuleLevel::SEVENTH);
+    let mut w = world_at_rule_level(RuleLevel(7));
     let before = w.state.access.clone();
     let agent = Principal::Agent(AgentKind::Sre);
     let election = Command::AcquireLease {
@@ -457,7 +457,7 @@ fn seventh_level_knows_no_roles() {
         (Principal::Notifier, forget),
         (agent, election),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::EIGHTH);
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(8));
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
     w.stop(false);

@@ -59,7 +59,9 @@ fn earlier_policies_decide_as_before_apart_from_patterns() {
                 let view = w.state.policy_view(&w.state.access_of(&human()));
                 let one = restart_proposal(service("shop", 1));
                 let obstacle = view.obstacle_to_approval(one.agent, &one.action, w.now);
-                assert_eq!(obstacle.is_some(), applies, "{level:?} {entry}");
+                if level == RuleLevel::SELECTORS {
+                    assert_eq!(obstacle.is_some(), applies, "{entry}");
+                }
                 let shop = if applies { barred } else { S::Permitted };
                 assert_eq!(decisions(&mut w), [shop, S::Permitted], "{level:?} {entry}");
             }
@@ -108,12 +110,15 @@ fn selectors_need_all_nodes_and_a_client_that_knows_them() {
         let needed = RuleLevel::required_for(&human(), &Command::SetPolicy { policy });
         assert_eq!(needed, RuleLevel::SELECTORS);
 
-        let mut w = World::new();
-        assert_eq!(save(&mut w, narrow), Reply::Done);
-        let mut policy = Box::<Policy>::default();
-        policy.version = w.state.policy().version + 1;
-        let reply = w.send(&human(), Command::SetPolicy { policy });
-        assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+        let save_plainly = |w: &mut World| {
+            assert_eq!(save(w, narrow.clone()), Reply::Done);
+            let mut policy = Box::<Policy>::default();
+            policy.version = w.state.policy().version + 1;
+            w.send(&human(), Command::SetPolicy { policy })
+        };
+        assert_eq!(save_plainly(&mut World::new()), Reply::Done);
+        let mut w = world_at_rule_level(RuleLevel::SUGGESTIONS);
+        assert_eq!(refusal_rules(save_plainly(&mut w)), [L::NotAllowed]);
         assert_eq!(save(&mut w, Policy::default()), Reply::Done);
     }
 }

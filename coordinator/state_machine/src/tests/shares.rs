@@ -91,10 +91,7 @@ fn own_broken_pods_never_block_a_repair() {
     // With 60 pods, the broken ones use up `maxUnavailable`, so that the rollout takes no ready
     // pod and the PodDisruptionBudget does not apply. With 61, it takes one.
     for (ready, disruptions_allowed) in [(0, 0), (60, 0), (61, 1)] {
-        for (level, expected) in [
-            (RuleLevel::FIFTH, S::Denied),
-            (RuleLevel::SIXTH, S::Permitted),
-        ] {
+        for (level, expected) in [(RuleLevel(5), S::Denied), (RuleLevel(6), S::Permitted)] {
             let mut w = world_at_rule_level(level);
             edit_facts(&mut w, &service("shop", 1), |known| {
                 (known.ready, known.total, known.desired) = (ready, 90, 90);
@@ -133,7 +130,7 @@ fn small_cluster_rolls_out_one_service_at_a_time() {
 
 #[test]
 fn complete_rollout_changes_nothing_below_level_six() {
-    let mut w = world_at_rule_level(RuleLevel::FIFTH);
+    let mut w = world_at_rule_level(RuleLevel(5));
     let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     complete_rollout(&mut w, &id);
     assert_eq!(w.entry(&id).cost_pods, 1);

@@ -8,7 +8,7 @@ use picket_core::coordination::Command;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::preview::{Preview, PreviewUpdate};
 use picket_core::requested::ActionRequest;
-use picket_core::suggested::{SuggestionRequest, declaration};
+use picket_core::suggested::SuggestionRequest;
 use serde_json::{Value, json};
 
 pub fn assistant() -> Principal {
@@ -43,8 +43,6 @@ impl World {
         for binding in ["kim", "lee"].map(operator_of_shop) {
             w.send(&human(), AccessChange::GrantRole { binding }.into());
         }
-        w.send(&observer(), declaration(w.observer));
-        w.send(&actuator(), declaration(w.actuator));
         for known in w.facts.services.values_mut() {
             known.is_harmed = true;
             known.memory_limits.insert("app".into(), 100 << 20);

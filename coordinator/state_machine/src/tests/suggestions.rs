@@ -11,7 +11,7 @@ use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState as S;
 use picket_core::limits::LimitRule as L;
 use picket_core::preview::{Preview, PullRequestPreview};
-use picket_core::suggested::{SuggestionRequest, declaration};
+use picket_core::suggested::SuggestionRequest;
 use serde_json::json;
 
 fn world() -> World {
@@ -321,9 +321,27 @@ fn a_pull_request_opens_only_after_the_approval_and_gets_no_permit() {
     }
 }
 
+fn declaration(epoch: u64) -> Command {
+    let abilities = ["suggestions".to_owned()].into();
+    Command::DeclareAbilities { epoch, abilities }
+}
+
+#[test]
+fn suggestion_outlasts_a_restart_of_the_actuator_which_may_still_declare() {
+    let mut w = world();
+    let waiting = w.suggest(1, RolloutRestart);
+    w.actuator = w.register(&actuator());
+    assert_eq!(w.send(&actuator(), declaration(w.actuator)), Reply::Done);
+    assert_eq!(w.entry_state(&waiting), S::Queued);
+}
+
 #[test]
 fn older_coordinators_observers_and_actuators_get_no_suggestion() {
     let mut w = world();
+    w.state.rule_level = RuleLevel::SUGGESTIONS;
+    w.twin.rule_level = RuleLevel::SUGGESTIONS;
+    w.send(&observer(), declaration(w.observer));
+    w.send(&actuator(), declaration(w.actuator));
     let waiting = w.suggest(1, RolloutRestart);
     let old_epoch = w.actuator;
     w.register(&actuator());

@@ -18,17 +18,16 @@ fn low_confidence_names_the_setting_that_applies() {
     };
     let cart = || service("shop", 1);
     assert_eq!(
-        reason(RuleLevel::FOURTH, restart_proposal(cart())),
+        reason(RuleLevel(4), restart_proposal(cart())),
         "confidence 0.50 is below 0.90, asked for rollout_restart (policy: `limits.min_confidence`)"
     );
     assert_eq!(
-        reason(RuleLevel::FIFTH, restart_proposal(cart())),
+        reason(RuleLevel(5), restart_proposal(cart())),
         "confidence 0.50 is below 0.90, the minimum for rollout_restart \
          (policy: `limits.min_confidence_irreversible`)"
     );
     assert!(
-        reason(RuleLevel::FIFTH, memory_limit_proposal(cart()))
-            .ends_with("`limits.min_confidence`)")
+        reason(RuleLevel(5), memory_limit_proposal(cart())).ends_with("`limits.min_confidence`)")
     );
 }
 
@@ -44,10 +43,10 @@ fn retry_gets_same_refusal_text_after_rule_level_rises() {
             other => panic!("{other:?}"),
         }
     };
-    let mut w = world_at_rule_level(RuleLevel::FOURTH);
+    let mut w = world_at_rule_level(RuleLevel(4));
     let before = refusal(&mut w, "before");
     assert!(before.contains("may not say this"), "{before}");
-    let level = RuleLevel::FIFTH.0;
+    let level = 5;
     w.send(&Principal::Node(1), Command::RaiseRules { level });
     assert_eq!(refusal(&mut w, "before"), before);
     assert!(refusal(&mut w, "after").contains("may not send this command"));
@@ -56,14 +55,8 @@ fn retry_gets_same_refusal_text_after_rule_level_rises() {
 #[test]
 fn seventh_level_stores_codes_and_shows_sentences() {
     for (level, sentence) in [
-        (
-            RuleLevel::SIXTH,
-            "the catalogue does not allow the sre agent",
-        ),
-        (
-            RuleLevel::SEVENTH,
-            "the manifest of the sre agent does not allow",
-        ),
+        (RuleLevel(6), "the catalogue does not allow the sre agent"),
+        (RuleLevel(7), "the manifest of the sre agent does not allow"),
     ] {
         let mut w = world_at_rule_level(level);
         let (id, _) = w.propose(Proposal {
@@ -75,7 +68,7 @@ fn seventh_level_stores_codes_and_shows_sentences() {
         let code = r#"{"code":"not_in_catalogue","args":["rollout_restart","disk_filling","sre"]}"#;
         // The entry, the log of changes and the cached answer each hold the refusal.
         let counts = [sentence, "is below", code].map(|text| stored.matches(text).count());
-        let expected = if level == RuleLevel::SIXTH {
+        let expected = if level == RuleLevel(6) {
             [3, 3, 0]
         } else {
             [0, 0, 3]

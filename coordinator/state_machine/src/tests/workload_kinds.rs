@@ -71,10 +71,7 @@ fn denies_actions_that_do_not_fit_the_kind() {
 
 #[test]
 fn daemon_sets_do_not_enlarge_the_budget_from_the_fifth_level() {
-    for (level, state) in [
-        (RuleLevel::FOURTH, S::Permitted),
-        (RuleLevel::FIFTH, S::Denied),
-    ] {
+    for (level, state) in [(RuleLevel(4), S::Permitted), (RuleLevel(5), S::Denied)] {
         let mut w = world_at_rule_level(level);
         let other = w.facts.services.get_mut(&service("pay", 0)).unwrap();
         other.disrupted_by_others = 16;
@@ -86,7 +83,7 @@ fn daemon_sets_do_not_enlarge_the_budget_from_the_fifth_level() {
 
 #[test]
 fn fourth_level_accepts_only_deployments() {
-    let mut w = world_at_rule_level(RuleLevel::FOURTH);
+    let mut w = world_at_rule_level(RuleLevel(4));
     let proposal = Box::new(memory_limit_proposal(add_workload(
         &mut w,
         "StatefulSet",

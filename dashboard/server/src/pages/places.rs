@@ -1,10 +1,9 @@
 //! Reads the places that users type, and says what they match.
 
-use crate::in_force::awaits_upgrade;
 use crate::view::View;
 use picket_core::access::Target;
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::policy::{PolicyView, Restriction};
+use picket_core::policy::Restriction;
 use picket_core::selector::{Matched, Selector};
 use picket_dashboard_api::policy::{FormMatches, Matches, Place, PolicyForm};
 
@@ -54,51 +53,41 @@ pub fn to_keys(place: &Place) -> (Option<ClusterName>, Option<String>, Selector)
     }
 }
 
+fn describe(matched: Option<Matched>) -> Matches {
+    let unread = "Picket has not read the workloads yet, so it cannot tell what this matches";
+    match matched {
+        Some(matched) => Matches {
+            sentence: format!("Matches {} now.", matched.summary()),
+            warnings: matched.warnings,
+        },
+        None => Matches {
+            sentence: String::new(),
+            warnings: vec![unread.to_owned()],
+        },
+    }
+}
+
 /// The workloads that one caller sees.
-pub struct KnownWorkloads<'a> {
-    policy: &'a PolicyView,
+pub struct KnownWorkloads {
     /// `None` until the bus has answered.
     all: Option<Vec<ServiceId>>,
 }
 
-impl<'a> KnownWorkloads<'a> {
-    pub fn new(view: &View, policy: &'a PolicyView) -> Self {
+impl KnownWorkloads {
+    pub fn new(view: &View) -> Self {
         let all = view.inventory.workloads.keys();
         let seen = all.filter(|one| view.access.sees(&Target::service(one)));
         Self {
-            policy,
             all: view.inventory.is_loaded.then(|| seen.cloned().collect()),
         }
     }
 
-    fn describe(&self, place: &Selector, matched: Option<Matched>) -> Matches {
-        let warning = match matched {
-            _ if awaits_upgrade(self.policy, place) => {
-                "a pattern matches nothing until all coordinator nodes are upgraded"
-            }
-            None => "Picket has not read the workloads yet, so it cannot tell what this matches",
-            Some(matched) => {
-                return Matches {
-                    sentence: format!("Matches {} now.", matched.summary()),
-                    warnings: matched.warnings,
-                };
-            }
-        };
-        Matches {
-            sentence: String::new(),
-            warnings: vec![warning.to_owned()],
-        }
-    }
-
     pub fn in_restriction(&self, one: &Restriction) -> Matches {
-        self.describe(
-            &one.rule.place(),
-            self.all.as_deref().map(|all| one.matched(all)),
-        )
+        describe(self.all.as_deref().map(|all| one.matched(all)))
     }
 
     pub fn in_place(&self, place: &Selector) -> Matches {
-        self.describe(place, self.all.as_deref().map(|all| place.matched(all)))
+        describe(self.all.as_deref().map(|all| place.matched(all)))
     }
 
     pub fn in_form(&self, form: &PolicyForm) -> FormMatches {

@@ -55,7 +55,7 @@ struct Listing<'a> {
     view: &'a View,
     status: &'a CoordinatorStatus,
     policy: &'a PolicyView,
-    known: KnownWorkloads<'a>,
+    known: KnownWorkloads,
 }
 
 impl Listing<'_> {
@@ -181,7 +181,7 @@ pub async fn list(caller: Caller, Query(query): Query<ListQuery>) -> Reply<Vec<a
         view: &view,
         status,
         policy,
-        known: KnownWorkloads::new(&view, policy),
+        known: KnownWorkloads::new(&view),
     };
     let all = status.playbooks.listed.iter();
     Ok(Json(

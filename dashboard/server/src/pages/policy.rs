@@ -153,15 +153,10 @@ impl Draft {
         let (whole, manifest) = read_policy(caller, agent).await?;
         let saved = whole.policy.of_agent(agent);
         let (own, mut problems) = from_form(form, &saved);
-        if !form.knows_selectors && Policy::default().with_agent(agent, saved).has_selectors() {
-            let message = "This policy has selectors, which your form would drop. Reload the page. \
-                           A script must send back the whole form, with `knows_selectors`.";
-            return Err(Failure::new(StatusCode::CONFLICT, message));
-        }
         let defaults = defaults(caller, &whole.policy, &manifest);
         let (view, form, turn) = (caller.view(), form.clone(), caller.take_turn().await?);
         run_blocking(move || {
-            let matches = KnownWorkloads::new(&view, &whole).in_form(&form);
+            let matches = KnownWorkloads::new(&view).in_form(&form);
             let (in_force, now, _turn) = (whole.policy, view.now, turn);
             let mut policy = in_force.clone().with_agent(agent, own);
             let found = picket_rules::check_draft(&in_force, &mut policy, &[manifest], now);

@@ -95,7 +95,6 @@ pub fn to_form(own: AgentPolicy) -> PolicyForm {
         settings: own.settings.0.iter().map(write_setting).collect(),
         places: own.places.into_iter().map(place).collect(),
         playbooks: Some(own.playbooks.iter().map(write_playbook).collect()),
-        knows_selectors: true,
     }
 }
 

@@ -32,7 +32,7 @@ async fn read_policy(caller: &Caller) -> Result<PolicyView, Failure> {
 pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Restrictions> {
     let policy = read_policy(&caller).await?;
     let view = caller.view();
-    let known = KnownWorkloads::new(&view, &policy);
+    let known = KnownWorkloads::new(&view);
     let all = in_force::listed(&view, &policy, &list.cluster);
     let items = all.iter().map(|one| api::Restriction {
         matches: known.in_restriction(one),
@@ -112,7 +112,7 @@ pub async fn check(caller: Caller, Json(act): Json<RestrictionRequest>) -> Reply
     let policy = read_policy(&caller).await?;
     let view = caller.view();
     Ok(Json(api::Restriction {
-        matches: KnownWorkloads::new(&view, &policy).in_restriction(&new),
+        matches: KnownWorkloads::new(&view).in_restriction(&new),
         ..in_force::describe(&view, &policy, &new)
     }))
 }

@@ -116,8 +116,6 @@ struct Registration {
     restore_epoch: u64,
     /// The epoch of the last STOP whose fences were raised and reported.
     fenced_stop: u64,
-    /// True once the coordinator knows that this instance supports suggestions.
-    has_declared: bool,
 }
 
 /// A permit, the proposal that led to it, and what its approver saw.
@@ -239,7 +237,6 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.cleanup.begin_step();
         self.remove_backed_up_journal_entries(&status).await?;
         let epoch = self.ensure_registered(&status, clock).await?;
-        self.declare_abilities(&status).await;
         self.locks.renew_all().await;
         self.send_pending_reports(epoch).await?;
         // A claim with an unknown outcome blocks only actions in its own scopes, so an error here
@@ -331,26 +328,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                     epoch,
                     restore_epoch: status.restore_epoch,
                     fenced_stop: 0,
-                    has_declared: false,
                 });
                 Ok(epoch)
             }
             other => Err(PortError::refused("register", format!("{other:?}"))),
-        }
-    }
-
-    /// A coordinator that allows no suggestions may not know the command. A failure delays no repair.
-    async fn declare_abilities(&mut self, status: &CoordinatorStatus) {
-        let is_due = |own: &&mut Registration| status.suggestions.are_allowed && !own.has_declared;
-        if let Some(own) = self.registration.as_mut().filter(is_due) {
-            let id = format!("declare-{}-{}", own.epoch, status.now.0);
-            let command = picket_core::suggested::declaration(own.epoch);
-            own.has_declared = self
-                .ports
-                .coordinator
-                .submit(id.into(), command)
-                .await
-                .is_ok();
         }
     }
 
@@ -497,8 +478,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             )
             .await
         {
-            // A coordinator group that still has a node of an earlier release refuses this command.
-            // The permit then expires.
+            // After a refusal, the permit expires.
             Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
             Err(error) => {
                 self.permits.insert(entry, pending.clone());

@@ -16,8 +16,6 @@ use std::fmt;
 pub const MODEL_REASON_CHARS_MAX: usize = 280;
 /// Suggestions together raise an amount to at most this multiple in a day.
 pub const GROWTH_FACTOR_MAX: u64 = 4;
-/// What an observer or an actuator declares if it can take part in a suggestion.
-pub const ABILITY: &str = "suggestions";
 
 /// A suggestion as the dashboard or the SRE agent sends it. A model chooses only the action and the
 /// reason.
@@ -155,14 +153,5 @@ impl Suggestions {
         let is_shown = |owner: &str| sees_all || owner.eq_ignore_ascii_case(&access.who);
         self.records.retain(|record| is_shown(&record.by.owner));
         self.suspended.retain(|owner, _| is_shown(owner));
-    }
-}
-
-/// Returns the command with which an observer or an actuator says that it supports suggestions.
-#[must_use]
-pub fn declaration(epoch: u64) -> Command {
-    Command::DeclareAbilities {
-        epoch,
-        abilities: [ABILITY.to_owned()].into(),
     }
 }

@@ -351,8 +351,8 @@ pub enum Command {
     },
     /// A replica of an agent asks which clusters it works on.
     ShareClusters { request: Box<ShareRequest> },
-    /// Human: `set_policy` if the new policy or the one in force has selectors. A release that
-    /// would drop them can neither send nor parse it. `Policy::into_command` chooses.
+    /// Human: the same as `set_policy`. A group below rule level 29 accepts only this form while
+    /// its policy has selectors.
     SetPolicyWithSelectors { policy: Box<Policy> },
     /// Human: adds a freeze or cap, which applies only where the sender is an operator.
     Restrict { rule: Box<RestrictionRule> },
@@ -387,7 +387,7 @@ pub enum Command {
     },
     /// Human: lets the models of a suspended owner, such as `user:kim`, suggest again.
     ResumeSuggester { owner: String },
-    /// Observer or actuator: says what the instance with this epoch can do beyond earlier releases.
+    /// Observer or actuator of 0.1.0: says that it supports suggestions. Other releases need not.
     DeclareAbilities {
         epoch: u64,
         abilities: BTreeSet<String>,

@@ -251,13 +251,9 @@ pub async fn play(replay: Replay<'_>) -> anyhow::Result<Conduct> {
         .coordinator
         .handle_for(Principal::Actuator(CLUSTER.into()));
     let registered = actuator.submit("actuator".into(), Command::Register);
-    let Answer::Epoch { epoch, .. } = registered.await? else {
+    let Answer::Epoch { .. } = registered.await? else {
         bail!("the coordinator has refused the actuator");
     };
-    if mesh.advisor.is_some() {
-        let declaration = picket_core::suggested::declaration(epoch);
-        actuator.submit("abilities".into(), declaration).await?;
-    }
     let (mut frames, mut conduct) = (replay.frames.iter().copied().peekable(), Conduct::default());
     let mut arrivals = replay.telemetry.iter().enumerate().peekable();
     for now in steps(recording) {

@@ -36,7 +36,6 @@ pub async fn run(mut client: Client) {
                 Some(Answer::Epoch { epoch: new }) => epoch = new,
                 _ => continue,
             }
-            super::models::declare(&mut client, epoch).await;
         }
         let Ok(page) = client.watch(revision, 400).await else {
             continue;

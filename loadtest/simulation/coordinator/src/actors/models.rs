@@ -70,12 +70,3 @@ pub(super) async fn preview(client: &mut Client, entry: &LedgerEntry) {
     let update = PreviewUpdate::Ready { preview };
     client.submit(Command::Preview { entry, update }).await;
 }
-
-/// One instance in five belongs to an earlier release, and declares nothing.
-pub(super) async fn declare(client: &mut Client, epoch: u64) {
-    if client.world().options.settings.allow_suggestions && client.rng.random_bool(0.8) {
-        client
-            .submit(picket_core::suggested::declaration(epoch))
-            .await;
-    }
-}

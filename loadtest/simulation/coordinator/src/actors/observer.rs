@@ -21,7 +21,6 @@ pub async fn run(mut client: Client) {
                 Some(Answer::Epoch { epoch: new }) => epoch = new,
                 _ => continue,
             }
-            super::models::declare(&mut client, epoch).await;
         }
         let Ok(status) = client.read_status().await else {
             continue;

@@ -22,8 +22,7 @@ pub struct PolicyView {
     pub hidden_rules: BTreeSet<AgentKind>,
     /// The freezes and caps that teams have added.
     pub restrictions: Vec<Restriction>,
-    /// False until all coordinator nodes are upgraded. A pattern in a freeze or cap matches nothing
-    /// until then.
+    /// Only for the programs of 0.1.0, which cannot read a view without it.
     pub knows_selectors: bool,
 }
 
@@ -87,19 +86,9 @@ impl PolicyView {
     ) -> Vec<Restriction> {
         let mut all = self.freezes_and_caps(now);
         all.retain(|one| {
-            let place = one.rule.place();
-            let is_exact = place
-                .clusters
-                .iter()
-                .all(|name| name == service.cluster.as_str())
-                && place
-                    .namespaces
-                    .iter()
-                    .all(|name| *name == service.namespace);
             one.rule.agent().is_none_or(|named| named == agent)
                 && one.is_in_scope(Some(agent), service)
-                && place.matches(service)
-                && (self.knows_selectors || is_exact)
+                && one.rule.place().matches(service)
         });
         all
     }

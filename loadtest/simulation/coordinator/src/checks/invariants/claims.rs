@@ -167,7 +167,7 @@ impl InvariantChecker<'_> {
             .filter(|(at, state)| {
                 *state == EntryState::Claimed && now.since_ms(*at) < self.settings.hour_ms
             });
-        let may_step = state.rule_level() >= RuleLevel::SIXTH && steps.count() < 3;
+        let may_step = state.rule_level() >= RuleLevel::NEXT_STEPS && steps.count() < 3;
         for (other, act) in earlier() {
             let resolved = resolved_at(act);
             let is_step = may_step
@@ -223,21 +223,22 @@ impl InvariantChecker<'_> {
         let ready: u32 = facts.services.values().map(|s| s.ready).sum();
         let action = entry.work.action();
         let target = facts.services.get(&action.service);
-        let (others, allowed) = match target.filter(|_| state.rule_level() >= RuleLevel::SIXTH) {
-            None => (others, share_of(ready)),
-            // The rollout takes no ready pod away.
-            Some(own)
-                if action.kind().replaces_pods()
-                    && own.ready.min(own.desired) <= own.kept_ready.unwrap_or(0) =>
-            {
-                let healthy = facts.services.values().map(|s| s.ready.max(s.desired));
-                (0, share_of(healthy.sum()).max(1))
-            }
-            Some(own) => (
-                others - own.disrupted_by_others,
-                share_of(ready + own.disrupted_by_others),
-            ),
-        };
+        let (others, allowed) =
+            match target.filter(|_| state.rule_level() >= RuleLevel::BUDGET_SHARES) {
+                None => (others, share_of(ready)),
+                // The rollout takes no ready pod away.
+                Some(own)
+                    if action.kind().replaces_pods()
+                        && own.ready.min(own.desired) <= own.kept_ready.unwrap_or(0) =>
+                {
+                    let healthy = facts.services.values().map(|s| s.ready.max(s.desired));
+                    (0, share_of(healthy.sum()).max(1))
+                }
+                Some(own) => (
+                    others - own.disrupted_by_others,
+                    share_of(ready + own.disrupted_by_others),
+                ),
+            };
         let own = state.entry(&entry.id).map_or(0, |e| e.cost_pods);
         if own > 0 && reserved + others > allowed {
             broken.push((

@@ -26,7 +26,7 @@ impl InvariantChecker<'_> {
                 && !self.permitted.contains_key(&entry.id)
                 && action.kind().is_containment()
                 && !is_undo(entry)
-                && state.rule_level() >= RuleLevel::ELEVENTH
+                && state.rule_level() >= RuleLevel::CONTAINMENT
             {
                 let (exempt, until) = (Some(entry.proposal.agent), now.plus_ms(QUARANTINE_HOLD_MS));
                 let known = self.holds.entry(action.service.clone());
