@@ -20,6 +20,7 @@ const CART_PATH: &str = "/apis/apps/v1/namespaces/lab/deployments/cart";
 const DEPLOYMENTS_PATH: &str = "/apis/apps/v1/namespaces/lab/deployments";
 const VOLUME_CLAIM_PATH: &str = "/api/v1/namespaces/lab/persistentvolumeclaims/data";
 const NETWORK_POLICIES_PATH: &str = "/apis/networking.k8s.io/v1/namespaces/lab/networkpolicies";
+const JSON: &str = "application/json";
 const MERGE_PATCH: &str = "application/merge-patch+json";
 const JSON_PATCH: &str = "application/json-patch+json";
 const STRATEGIC_MERGE_PATCH: &str = "application/strategic-merge-patch+json";
@@ -112,6 +113,33 @@ impl Fixture {
         )
     }
 
+    async fn get(&self, path: &str) -> (u16, Value) {
+        self.request("admin", "GET", path, "", &Value::Null).await
+    }
+
+    async fn delete(&self, path: &str) -> (u16, Value) {
+        self.request("admin", "DELETE", path, "", &Value::Null)
+            .await
+    }
+
+    async fn post(&self, path: &str, body: &Value) -> (u16, Value) {
+        self.request("admin", "POST", path, JSON, body).await
+    }
+
+    async fn put(&self, path: &str, body: &Value) -> (u16, Value) {
+        self.request("admin", "PUT", path, JSON, body).await
+    }
+
+    async fn merge(&self, path: &str, body: &Value) -> (u16, Value) {
+        self.request("admin", "PATCH", path, MERGE_PATCH, body)
+            .await
+    }
+
+    async fn apply(&self, path: &str, body: &Value) -> (u16, Value) {
+        self.request("admin", "PATCH", path, APPLY_PATCH, body)
+            .await
+    }
+
     fn revision(&self) -> u64 {
         self.cluster.lock().unwrap().store.revision()
     }
@@ -148,27 +176,13 @@ fn with_fencing_token(token: &str, rest: Value) -> Value {
     patch
 }
 
-/// Token, method, path, content type, body, expected code and expected reason.
-type RequestCase = (
-    &'static str,
-    &'static str,
-    String,
-    &'static str,
-    Value,
-    u16,
-    &'static str,
-);
-
 #[tokio::test]
 async fn dry_run_stores_nothing() {
     let fixture = fixture();
     let before = (fixture.revision(), fixture.cart_deployment());
     let (code, shown) = fixture
-        .request(
-            "admin",
-            "PATCH",
+        .merge(
             &format!("{CART_PATH}?dryRun=All"),
-            MERGE_PATCH,
             &json!({"spec": {"replicas": 7}}),
         )
         .await;
@@ -182,25 +196,11 @@ async fn dry_run_stores_nothing() {
     );
     let policy = json!({"metadata": {"name": "p"}, "spec": {"podSelector": {}}});
     let (code, shown) = fixture
-        .request(
-            "admin",
-            "POST",
-            &format!("{NETWORK_POLICIES_PATH}?dryRun=All"),
-            "application/json",
-            &policy,
-        )
+        .post(&format!("{NETWORK_POLICIES_PATH}?dryRun=All"), &policy)
         .await;
     assert_eq!((code, shown["kind"].as_str()), (201, Some("NetworkPolicy")));
     assert!(shown["metadata"]["uid"].is_string());
-    let (code, _) = fixture
-        .request(
-            "admin",
-            "DELETE",
-            &format!("{CART_PATH}?dryRun=All"),
-            "",
-            &Value::Null,
-        )
-        .await;
+    let (code, _) = fixture.delete(&format!("{CART_PATH}?dryRun=All")).await;
     assert_eq!(code, 200);
     assert_eq!((fixture.revision(), fixture.cart_deployment()), before);
 }
@@ -236,11 +236,8 @@ async fn supports_all_write_methods() {
         "512Mi"
     );
     let (_, made) = fixture
-        .request(
-            "admin",
-            "PATCH",
+        .apply(
             &format!("{CART_PATH}?fieldManager=t&force=true"),
-            APPLY_PATCH,
             &containers("c:3"),
         )
         .await;
@@ -253,39 +250,28 @@ async fn supports_all_write_methods() {
     let mut whole = made.clone();
     whole["spec"]["replicas"] = json!(6);
     whole["status"] = json!({"readyReplicas": 99});
-    let (code, made) = fixture
-        .request("admin", "PUT", CART_PATH, "application/json", &whole)
-        .await;
+    let (code, made) = fixture.put(CART_PATH, &whole).await;
     assert_eq!(
         (code, &made["spec"]["replicas"], &made["status"]),
         (200, &json!(6), &json!({"observedGeneration": 1})),
         "only controllers write the status"
     );
-    let (code, _) = fixture
-        .request("admin", "PUT", CART_PATH, "application/json", &whole)
-        .await;
+    let (code, _) = fixture.put(CART_PATH, &whole).await;
     assert_eq!(
         code, 409,
         "a write with an outdated resource version should conflict"
     );
     let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "p"}, "spec": {"podSelector": {}}});
     let (code, _) = fixture
-        .request(
-            "admin",
-            "PATCH",
+        .apply(
             &format!("{NETWORK_POLICIES_PATH}/p?fieldManager=t"),
-            APPLY_PATCH,
             &policy,
         )
         .await;
     assert_eq!(code, 201, "apply creates");
-    let (code, _) = fixture
-        .request("admin", "DELETE", CART_PATH, "", &Value::Null)
-        .await;
+    let (code, _) = fixture.delete(CART_PATH).await;
     assert_eq!(code, 200);
-    let (code, _) = fixture
-        .request("admin", "GET", CART_PATH, "", &Value::Null)
-        .await;
+    let (code, _) = fixture.get(CART_PATH).await;
     assert_eq!(code, 404);
 }
 
@@ -317,20 +303,12 @@ async fn disruption_budget_blocks_eviction() {
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}});
     assert_eq!(
         fixture
-            .request(
-                "admin",
-                "POST",
-                &budgets,
-                "application/json",
-                &budget("all", json!({"maxUnavailable": 0}))
-            )
+            .post(&budgets, &budget("all", json!({"maxUnavailable": 0})))
             .await
             .0,
         201
     );
-    let (code, status) = fixture
-        .request("admin", "POST", &evict, "application/json", &eviction)
-        .await;
+    let (code, status) = fixture.post(&evict, &eviction).await;
     assert_eq!(
         (code, status["reason"].as_str()),
         (429, Some("TooManyRequests")),
@@ -339,78 +317,30 @@ async fn disruption_budget_blocks_eviction() {
     assert_eq!(status["details"]["causes"][0]["reason"], "DisruptionBudget");
     assert!(status["details"].get("retryAfterSeconds").is_none());
     let one = json!({"spec": {"maxUnavailable": "100%"}});
+    assert_eq!(fixture.merge(&format!("{budgets}/all"), &one).await.0, 200);
     assert_eq!(
         fixture
-            .request(
-                "admin",
-                "PATCH",
-                &format!("{budgets}/all"),
-                MERGE_PATCH,
-                &one
-            )
-            .await
-            .0,
-        200
-    );
-    assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "POST",
-                &format!("{evict}?dryRun=All"),
-                "application/json",
-                &eviction
-            )
+            .post(&format!("{evict}?dryRun=All"), &eviction)
             .await
             .0,
         201
     );
     assert_eq!(
         fixture
-            .request(
-                "admin",
-                "POST",
-                &budgets,
-                "application/json",
-                &budget("again", json!({"minAvailable": 0}))
-            )
+            .post(&budgets, &budget("again", json!({"minAvailable": 0})))
             .await
             .0,
         201
     );
     assert_eq!(
-        fixture
-            .request("admin", "POST", &evict, "application/json", &eviction)
-            .await
-            .0,
+        fixture.post(&evict, &eviction).await.0,
         500,
         "evicting a pod with two disruption budgets should fail"
     );
+    assert_eq!(fixture.delete(&format!("{budgets}/again")).await.0, 200);
+    assert_eq!(fixture.post(&evict, &eviction).await.0, 201);
     assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "DELETE",
-                &format!("{budgets}/again"),
-                "",
-                &Value::Null
-            )
-            .await
-            .0,
-        200
-    );
-    assert_eq!(
-        fixture
-            .request("admin", "POST", &evict, "application/json", &eviction)
-            .await
-            .0,
-        201
-    );
-    assert_eq!(
-        fixture
-            .request("admin", "POST", &evict, "application/json", &eviction)
-            .await
-            .0,
+        fixture.post(&evict, &eviction).await.0,
         404,
         "evicting a deleted pod should return 404"
     );
@@ -421,56 +351,18 @@ async fn apply_conflicts_unless_forced() {
     let fixture = fixture();
     let scaled = |replicas: u32| json!({"spec": {"replicas": replicas}});
     let as_manager = |name: &str| format!("{CART_PATH}?fieldManager={name}");
+    assert_eq!(fixture.apply(&as_manager("argo"), &scaled(4)).await.0, 200);
     assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "PATCH",
-                &as_manager("argo"),
-                APPLY_PATCH,
-                &scaled(4)
-            )
-            .await
-            .0,
-        200
-    );
-    assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "PATCH",
-                &as_manager("argo"),
-                APPLY_PATCH,
-                &scaled(5)
-            )
-            .await
-            .0,
+        fixture.apply(&as_manager("argo"), &scaled(5)).await.0,
         200,
         "its own"
     );
     assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "PATCH",
-                &as_manager("flux"),
-                APPLY_PATCH,
-                &scaled(5)
-            )
-            .await
-            .0,
+        fixture.apply(&as_manager("flux"), &scaled(5)).await.0,
         200,
         "two managers that apply the same value should share the field"
     );
-    let (code, status) = fixture
-        .request(
-            "admin",
-            "PATCH",
-            &as_manager("kim"),
-            APPLY_PATCH,
-            &scaled(6),
-        )
-        .await;
+    let (code, status) = fixture.apply(&as_manager("kim"), &scaled(6)).await;
     assert_eq!(
         (code, status["reason"].as_str()),
         (409, Some("Conflict")),
@@ -484,54 +376,22 @@ async fn apply_conflicts_unless_forced() {
     assert_eq!(fixture.cart_deployment()["spec"]["replicas"], 5);
     assert_eq!(
         fixture
-            .request(
-                "admin",
-                "PATCH",
-                &format!("{}&force=true", as_manager("kim")),
-                APPLY_PATCH,
-                &scaled(6)
-            )
+            .apply(&format!("{}&force=true", as_manager("kim")), &scaled(6))
             .await
             .0,
         200
     );
     assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "PATCH",
-                &as_manager("argo"),
-                APPLY_PATCH,
-                &scaled(5)
-            )
-            .await
-            .0,
+        fixture.apply(&as_manager("argo"), &scaled(5)).await.0,
         409,
         "applying a field that the manager kim now owns should conflict"
     );
     assert_eq!(
-        fixture
-            .request(
-                "admin",
-                "PATCH",
-                &as_manager("picket"),
-                MERGE_PATCH,
-                &scaled(7)
-            )
-            .await
-            .0,
+        fixture.merge(&as_manager("picket"), &scaled(7)).await.0,
         200,
         "a merge patch should take over the field without a conflict"
     );
-    let (code, status) = fixture
-        .request(
-            "admin",
-            "PATCH",
-            &as_manager("kim"),
-            APPLY_PATCH,
-            &scaled(6),
-        )
-        .await;
+    let (code, status) = fixture.apply(&as_manager("kim"), &scaled(6)).await;
     assert!(
         code == 409 && status["message"].as_str().unwrap().contains("picket"),
         "{status}"
@@ -542,9 +402,7 @@ async fn apply_conflicts_unless_forced() {
 async fn scale_subresource_sets_replicas() {
     let fixture = fixture();
     let scale = format!("{CART_PATH}/scale");
-    let (code, read) = fixture
-        .request("admin", "GET", &scale, "", &Value::Null)
-        .await;
+    let (code, read) = fixture.get(&scale).await;
     assert_eq!(
         (
             code,
@@ -556,19 +414,10 @@ async fn scale_subresource_sets_replicas() {
     );
     let mut written = read.clone();
     written["spec"]["replicas"] = json!(5);
-    assert_eq!(
-        fixture
-            .request("admin", "PUT", &scale, "application/json", &written)
-            .await
-            .0,
-        200
-    );
+    assert_eq!(fixture.put(&scale, &written).await.0, 200);
     assert_eq!(fixture.cart_deployment()["spec"]["replicas"], 5);
     assert_eq!(
-        fixture
-            .request("admin", "PUT", &scale, "application/json", &written)
-            .await
-            .0,
+        fixture.put(&scale, &written).await.0,
         409,
         "a write with an outdated resource version should conflict"
     );

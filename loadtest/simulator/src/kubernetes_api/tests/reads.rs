@@ -130,53 +130,27 @@ async fn watch_reports_selected_changes() {
     let from = fixture.revision().to_string();
     let mut events = api.watch(&parameters, &from).await.unwrap().boxed();
     fixture
-        .request(
-            "admin",
-            "PATCH",
-            CART_PATH,
-            MERGE_PATCH,
-            &json!({"spec": {"replicas": 4}}),
-        )
+        .merge(CART_PATH, &json!({"spec": {"replicas": 4}}))
         .await;
     fixture
-        .request(
-            "admin",
-            "PATCH",
+        .merge(
             VOLUME_CLAIM_PATH,
-            MERGE_PATCH,
             &json!({"metadata": {"labels": {"app": "cart"}}}),
         )
         .await;
     fixture
-        .request(
-            "admin",
-            "PATCH",
+        .merge(
             CART_PATH,
-            MERGE_PATCH,
             &json!({"metadata": {"labels": {"app": "other"}}}),
         )
         .await;
     fixture
-        .request(
-            "admin",
-            "PATCH",
-            CART_PATH,
-            MERGE_PATCH,
-            &json!({"spec": {"replicas": 5}}),
-        )
+        .merge(CART_PATH, &json!({"spec": {"replicas": 5}}))
         .await;
     fixture
-        .request(
-            "admin",
-            "PATCH",
-            CART_PATH,
-            MERGE_PATCH,
-            &json!({"metadata": {"labels": {"app": "cart"}}}),
-        )
+        .merge(CART_PATH, &json!({"metadata": {"labels": {"app": "cart"}}}))
         .await;
-    fixture
-        .request("admin", "DELETE", CART_PATH, "", &Value::Null)
-        .await;
+    fixture.delete(CART_PATH).await;
     let mut seen = Vec::new();
     while seen.len() < 4 {
         seen.push(match events.next().await.unwrap().unwrap() {
