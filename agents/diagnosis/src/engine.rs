@@ -88,16 +88,6 @@ impl EvidenceEngine {
     }
 
     #[must_use]
-    pub const fn settings(&self) -> &EngineSettings {
-        &self.settings
-    }
-
-    #[must_use]
-    pub const fn catalogue(&self) -> &Catalogue {
-        &self.catalogue
-    }
-
-    #[must_use]
     pub fn retriever(&self) -> Arc<Retriever> {
         self.retriever.clone()
     }

@@ -56,11 +56,6 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, what, "it does not exist")
     }
 
-    /// 409: the request conflicts with the current state.
-    pub fn conflict(what: &str, why: impl Into<String>) -> Self {
-        Self::new(StatusCode::CONFLICT, what, why)
-    }
-
     /// 503: not possible now. The caller can retry, here or on another node.
     pub fn unavailable(what: &str, why: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, what, why)

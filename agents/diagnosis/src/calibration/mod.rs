@@ -15,8 +15,7 @@ mod platt;
 mod shift;
 
 pub use calibrator::{
-    CalibrationMethod, Calibrator, ISOTONIC_SAMPLES_MIN, InvalidSnapshot, PLATT_SAMPLES_MIN,
-    SAMPLES_PER_OUTCOME_MIN,
+    CalibrationMethod, Calibrator, ISOTONIC_SAMPLES_MIN, PLATT_SAMPLES_MIN, SAMPLES_PER_OUTCOME_MIN,
 };
 pub use cross_fit::cross_fit;
 pub use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};

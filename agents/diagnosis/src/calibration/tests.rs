@@ -248,44 +248,6 @@ fn curve_is_flat_if_higher_confidence_is_less_accurate() {
     }
 }
 
-#[test]
-fn snapshot_round_trips_and_rejects_invalid() {
-    for n in [0, 10, 100, 1_500] {
-        let calibrator = Calibrator::fit(&SeededRng(n).simulate_judgements(
-            n as usize,
-            0.3,
-            accuracy_if_overconfident,
-        ));
-        let text = serde_json::to_string(&calibrator).unwrap();
-        let back: Calibrator = serde_json::from_str(&text).unwrap();
-        for stated in [0.0, 0.31, 0.5, 0.77, 0.999, 1.0] {
-            assert!(
-                (back.apply(stated) - calibrator.apply(stated)).abs() < 1e-9,
-                "{text}"
-            );
-        }
-    }
-    let refused = |map: &str, range: &str| {
-        let text = format!(r#"{{"map":{map},"judged":50,{range}}}"#);
-        assert!(serde_json::from_str::<Calibrator>(&text).is_err(), "{text}");
-    };
-    let range = r#""lowest":0.1,"highest":0.9"#;
-    refused(r#"{"method":"platt","slope":-1.0,"offset":0.0}"#, range);
-    refused(
-        r#"{"method":"isotonic","corners":[[0.1,0.5],[0.2,0.4]]}"#,
-        range,
-    );
-    refused(
-        r#"{"method":"isotonic","corners":[[0.2,0.4],[0.2,0.5]]}"#,
-        range,
-    );
-    refused(r#"{"method":"isotonic","corners":[]}"#, range);
-    refused(r#"{"method":"isotonic","corners":[[0.1,1.5]]}"#, range);
-    refused(r#"{"method":"shift","shift":null}"#, range);
-    refused(r#"{"method":"identity"}"#, r#""lowest":0.9,"highest":0.1"#);
-    refused(r#"{"method":"guess"}"#, range);
-}
-
 /// Returns the smallest squared error of all ways to divide the values into blocks
 /// with non-decreasing means.
 fn brute_force_least_squared_error(values: &[(f64, f64)]) -> f64 {

@@ -148,12 +148,6 @@ impl GitOpsExecutor {
         }
     }
 
-    /// Returns true if an entry of the settings covers the service's namespace.
-    #[must_use]
-    pub fn covers_service(&self, service: &ServiceId) -> bool {
-        self.entry_for(service).is_some()
-    }
-
     /// Returns a poller for the Argo CD and Flux controllers of the entries.
     #[must_use]
     pub fn sync_status_poller(&self) -> SyncStatusPoller {

@@ -30,26 +30,18 @@ impl ArgoCdClient {
     /// # Errors
     /// Returns an error if the CA file or the address cannot be used.
     pub fn new(settings: &ControllerSettings, timeout: Duration) -> Result<Self, String> {
-        let ControllerSettings {
-            url,
-            token_file,
-            ca_file,
-            application,
-            namespace,
-            ..
-        } = settings;
         let api = JsonClient::new(
             "Argo CD",
-            url,
-            token_file,
-            ca_file,
+            &settings.url,
+            &settings.token_file,
+            &settings.ca_file,
             TokenHeader::Bearer,
             timeout,
         )?;
         Ok(Self {
             api,
-            application: application.clone(),
-            namespace: namespace.clone(),
+            application: settings.application.clone(),
+            namespace: settings.namespace.clone(),
         })
     }
 

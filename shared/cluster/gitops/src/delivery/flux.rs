@@ -29,37 +29,19 @@ impl FluxClient {
     /// # Errors
     /// Returns an error if the CA file or the address cannot be used.
     pub fn new(settings: &ControllerSettings, timeout: Duration) -> Result<Self, String> {
-        let ControllerSettings {
-            url,
-            token_file,
-            ca_file,
-            application,
-            namespace,
-            ..
-        } = settings;
         let api = JsonClient::new(
             "Flux",
-            url,
-            token_file,
-            ca_file,
+            &settings.url,
+            &settings.token_file,
+            &settings.ca_file,
             TokenHeader::Bearer,
             timeout,
         )?;
         Ok(Self {
             api,
-            name: application.clone(),
-            namespace: namespace.clone(),
+            name: settings.application.clone(),
+            namespace: settings.namespace.clone(),
         })
-    }
-
-    /// Suspends or resumes the Kustomization. Meant for operators; no action of Picket calls
-    /// this.
-    pub async fn set_suspended(&self, suspended: bool) -> PortResult<()> {
-        self.patch(
-            self.kustomization_url()?,
-            &json!({"spec": {"suspend": suspended}}),
-        )
-        .await
     }
 
     fn kustomization_url(&self) -> PortResult<Url> {

@@ -438,10 +438,9 @@ async fn rollback_requires_earlier_version_of_manifest() {
 #[ignore = "needs git, linux"]
 async fn a_namespace_without_an_entry_is_not_touched() {
     let repository = TestRepository::new();
-    let service = picket_core::ids::ServiceId::new("west", "shop", "cart");
     let elsewhere = Work::Do {
         action: picket_core::action::Action {
-            service: service.clone(),
+            service: picket_core::ids::ServiceId::new("west", "shop", "cart"),
             remediation: Remediation::RolloutRestart,
         },
     };
@@ -449,12 +448,6 @@ async fn a_namespace_without_an_entry_is_not_touched() {
         refusal_reason(&repository, &elsewhere)
             .await
             .contains("no entry")
-    );
-    assert!(
-        !repository.executor().covers_service(&service)
-            && repository
-                .executor()
-                .covers_service(&scale_action(5).action().service)
     );
 }
 

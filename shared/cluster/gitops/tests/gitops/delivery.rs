@@ -306,15 +306,6 @@ async fn syncs_flux_and_reads_status() {
         );
         assert!(is.why.contains(why), "{}", is.why);
     }
-    flux.set_suspended(false).await.unwrap();
-    assert_eq!(
-        server
-            .requests("PATCH", KUSTOMIZATION_PATH)
-            .last()
-            .unwrap()
-            .body,
-        json!({"spec": {"suspend": false}})
-    );
 }
 
 #[tokio::test]
