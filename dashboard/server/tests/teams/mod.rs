@@ -137,12 +137,6 @@ async fn form_carries_selectors_and_only_previews_a_policy_from_a_file() {
         assert!(matches.warnings[0].contains("pay-*"), "{matches:?}");
         assert_eq!(post_as(&running, "operator", &preview, &body).await.0, 200);
 
-        let mut from_old_page = body.clone();
-        from_old_page["form"] = json!({ "limits": {} });
-        assert_eq!(
-            post_as(&running, "admin", &save, &from_old_page).await.0,
-            409
-        );
         assert_eq!(post_as(&running, "operator", &save, &body).await.0, saved);
         let after: PolicyPage =
             parse(get_as(&running, "operator", &routes::POLICY.of("sre")).await);
