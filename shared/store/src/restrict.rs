@@ -375,6 +375,25 @@ mod tests {
     }
 
     #[test]
+    fn hides_another_teams_error_that_was_stored_only_in_the_sentence() {
+        let mut record = crate::tests::records::sample_incident(1);
+        let other = ServiceId::new("east", "bank", "vault");
+        record.incident.services.push(other);
+        let diagnosis = record.diagnosis.as_mut().unwrap();
+        diagnosis.sentence = "It fails. New error in vault: private. Next: kubectl get pods".into();
+        diagnosis.details = Details::default();
+        let stored = serde_json::to_string(&record).unwrap();
+        let read: IncidentRecord = serde_json::from_str(&stored).unwrap();
+        assert!(read.details().new_error.is_some());
+        let shown = restrict_incident(&read, &viewer_of(&[], &["shop"])).unwrap();
+        let text = serde_json::to_string(&shown).unwrap();
+        assert!(
+            !text.contains("private") && !text.contains("vault"),
+            "{text}"
+        );
+    }
+
+    #[test]
     fn hides_every_quote_of_another_teams_change() {
         for (kind, namespace, name) in [("ConfigMap", "bank", "rates"), ("Namespace", "", "bank")] {
             let mut record = crate::tests::records::sample_incident(1);

@@ -7,6 +7,7 @@ use crate::details::{BlamedChange, Details, Hang, Measurement, Obstacle, Release
 use crate::diagnosis::Diagnosis;
 use crate::evidence::{Evidence, EvidenceSource};
 use crate::ids::ServiceId;
+use crate::incident::Incident;
 use crate::incident_record::IncidentRecord;
 use crate::quantity;
 use crate::words::{is_plain, split_at_first};
@@ -49,11 +50,7 @@ pub(super) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
         first_failure: first_failure(sentence),
         new_error: hints.and_then(|hints| {
             let (name, error) = after(hints, ". New error in ")?.split_once(": ")?;
-            let service = ServiceId {
-                name: name.to_owned(),
-                ..record.incident.service.clone()
-            };
-            Some((service, error.into()))
+            Some((workload_named(name, &record.incident), error.into()))
         }),
         next_command: command.map(str::to_owned),
         ..diagnosis.details.clone()
@@ -68,6 +65,20 @@ pub(super) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
         add_warnings(rest.unwrap_or_default(), &mut details);
     }
     details
+}
+
+/// The namespace decides which team may read the workload's error.
+fn workload_named(name: &str, incident: &Incident) -> ServiceId {
+    let anomalies = incident.anomalies.iter();
+    let mut known = std::iter::once(&incident.service)
+        .chain(&incident.services)
+        .chain(incident.subgraph.iter().flat_map(|(from, to)| [from, to]))
+        .chain(anomalies.flat_map(|anomaly| anomaly.peer.iter().chain([&anomaly.service])));
+    let found = known.find(|service| service.name == name).cloned();
+    found.unwrap_or_else(|| ServiceId {
+        name: name.to_owned(),
+        ..incident.service.clone()
+    })
 }
 
 pub(super) fn shared_fault(series: &str) -> SharedFault {
