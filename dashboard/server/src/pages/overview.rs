@@ -209,8 +209,7 @@ pub async fn results(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Res
         .retain(|one| one.record.incident.merged_into.is_none());
     let (count, mut times) = (page.items.len() as u32, Vec::new());
     for listed in page.items {
-        let incident = &listed.record.incident;
-        let lasted_ms = incident.updated_at.since_ms(incident.onset).max(0);
+        let lasted_ms = listed.record.incident.lasted_ms();
         let shown = incidents::to_incident(&view, listed);
         times.extend(
             shown

@@ -56,6 +56,13 @@ pub struct Incident {
 }
 
 impl Incident {
+    /// Returns the time from the onset to the last update. Once it is over, that is the time to
+    /// recover.
+    #[must_use]
+    pub fn lasted_ms(&self) -> i64 {
+        self.updated_at.since_ms(self.onset).max(0)
+    }
+
     /// Maximum number of anomalies kept per incident. It bounds memory use during an alert storm.
     pub const ANOMALIES_MAX: usize = 200;
 

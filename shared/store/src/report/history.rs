@@ -80,8 +80,7 @@ pub fn summary_row(record: &IncidentRecord) -> Vec<Cell> {
         is_open,
         is_episode: incident.is_episode(),
         merged_into: incident.merged_into.clone(),
-        recovery_ms: (record.has_recovered && !is_open)
-            .then(|| incident.updated_at.since_ms(incident.onset).max(0)),
+        recovery_ms: (record.has_recovered && !is_open).then(|| incident.lasted_ms()),
     };
     vec![
         Cell::Number(incident.opened_at.0),
