@@ -1,7 +1,7 @@
 //! `picket eval itbench`: runs the live diagnosis with nothing but the alerts of ITBench's
 //! incidents.
 
-use picket_evaluation::Dataset;
+use super::print_evaluation;
 use picket_evaluation::itbench::{ItBenchReport, ScenarioOutcome, evaluate};
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -23,28 +23,13 @@ pub struct ItBenchOptions {
 /// # Errors
 /// Returns an error if the data cannot be read or the diagnosis fails.
 pub async fn run(options: &ItBenchOptions) -> anyhow::Result<()> {
-    let bar = if options.json {
-        indicatif::ProgressBar::hidden()
-    } else {
-        indicatif::ProgressBar::new(0)
-    };
-    let (path, shown) = (options.data.clone(), bar.clone());
-    let report = tokio::task::spawn_blocking(move || {
-        let set = Dataset::open(&path)?;
-        evaluate(&set, |done, total| {
-            shown.set_length(total as u64);
-            shown.set_position(done as u64);
-        })
-    })
-    .await?;
-    bar.finish_and_clear();
-    let report = report?;
-    if options.json {
-        println!("{}", serde_json::to_string_pretty(&report)?);
-    } else {
-        print!("{}", format_table(&report));
-    }
-    Ok(())
+    print_evaluation(
+        options.json,
+        &options.data,
+        |set, progress| Ok(evaluate(set, progress)?),
+        format_table,
+    )
+    .await
 }
 
 /// Formats the report as text: the score, the ignored alerts, and every case whose cause is not

@@ -11,7 +11,10 @@ pub mod scenarios;
 mod week;
 pub mod world;
 
+use indicatif::ProgressBar;
 use picket::process::startup::GlobalOptions;
+use picket_evaluation::Dataset;
+use std::path::Path;
 
 /// Measure accuracy.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -56,4 +59,34 @@ pub async fn run(command: &EvalCommand, global: &GlobalOptions) -> anyhow::Resul
         EvalCommand::Retrieval(options) => retrieval::run(options).await,
         EvalCommand::Pipelines(options) => retrieval::compare_pipelines(options),
     }
+}
+
+/// Runs an evaluation of a data set with a progress bar, and prints its report as JSON or as text.
+async fn print_evaluation<R: serde::Serialize + Send + 'static>(
+    json: bool,
+    data: &Path,
+    evaluate: impl FnOnce(&Dataset, &dyn Fn(usize, usize)) -> anyhow::Result<R> + Send + 'static,
+    format: fn(&R) -> String,
+) -> anyhow::Result<()> {
+    let bar = if json {
+        ProgressBar::hidden()
+    } else {
+        ProgressBar::new(0)
+    };
+    let (data, shown) = (data.to_owned(), bar.clone());
+    let report = tokio::task::spawn_blocking(move || {
+        evaluate(&Dataset::open(&data)?, &|done: usize, total: usize| {
+            shown.set_length(total as u64);
+            shown.set_position(done as u64);
+        })
+    })
+    .await?;
+    bar.finish_and_clear();
+    let report = report?;
+    if json {
+        println!("{}", serde_json::to_string_pretty(&report)?);
+    } else {
+        print!("{}", format(&report));
+    }
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! `picket eval nab`: runs the streaming detector on the Numenta Anomaly Benchmark.
 
-use picket_evaluation::Dataset;
+use super::print_evaluation;
 use picket_evaluation::nab::{NabReport, evaluate};
 use std::path::PathBuf;
 
@@ -20,27 +20,13 @@ pub struct NabOptions {
 /// # Errors
 /// Returns an error if the data cannot be read.
 pub async fn run(options: &NabOptions) -> anyhow::Result<()> {
-    let bar = if options.json {
-        indicatif::ProgressBar::hidden()
-    } else {
-        indicatif::ProgressBar::new(0)
-    };
-    let (path, shown) = (options.data.clone(), bar.clone());
-    let report = tokio::task::spawn_blocking(move || {
-        let set = Dataset::open(&path)?;
-        evaluate(&set, |done, total| {
-            shown.set_length(total as u64);
-            shown.set_position(done as u64);
-        })
-    })
-    .await??;
-    bar.finish_and_clear();
-    if options.json {
-        println!("{}", serde_json::to_string_pretty(&report)?);
-    } else {
-        print!("{}", format_table(&report));
-    }
-    Ok(())
+    print_evaluation(
+        options.json,
+        &options.data,
+        |set, progress| Ok(evaluate(set, progress)?),
+        format_table,
+    )
+    .await
 }
 
 /// Formats the report as a text table.

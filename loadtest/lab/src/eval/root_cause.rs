@@ -1,6 +1,7 @@
 //! `picket eval petshop` and `picket eval nezha`: measure root-cause ranking on public data sets.
 
-use picket_evaluation::{Dataset, DatasetError, RootCauseReport, nezha, petshop};
+use super::print_evaluation;
+use picket_evaluation::{RootCauseReport, nezha, petshop};
 use std::path::PathBuf;
 
 /// Options of the PetShop evaluation.
@@ -33,10 +34,12 @@ pub struct NezhaOptions {
 /// # Errors
 /// Returns an error if the data cannot be read.
 pub async fn run_petshop(options: &PetShopOptions) -> anyhow::Result<()> {
-    let data = options.data.clone();
-    run(options.json, move |progress| {
-        petshop::evaluate(&Dataset::open(&data)?, progress)
-    })
+    print_evaluation(
+        options.json,
+        &options.data,
+        |set, progress| Ok(petshop::evaluate(set, progress)?),
+        format_report,
+    )
     .await
 }
 
@@ -45,63 +48,37 @@ pub async fn run_petshop(options: &PetShopOptions) -> anyhow::Result<()> {
 /// # Errors
 /// Returns an error if the data cannot be read.
 pub async fn run_nezha(options: &NezhaOptions) -> anyhow::Result<()> {
-    let (data, day) = (options.data.clone(), options.day.clone());
-    run(options.json, move |progress| {
-        nezha::evaluate(&Dataset::open(&data)?, &day, progress)
-    })
+    let day = options.day.clone();
+    print_evaluation(
+        options.json,
+        &options.data,
+        move |set, progress| Ok(nezha::evaluate(set, &day, progress)?),
+        format_report,
+    )
     .await
 }
 
-/// Receives how many steps are done, and how many there are.
-type OnProgress = Box<dyn FnMut(usize, usize) + Send>;
-
-async fn run(
-    json: bool,
-    evaluate: impl FnOnce(OnProgress) -> Result<RootCauseReport, DatasetError> + Send + 'static,
-) -> anyhow::Result<()> {
-    let bar = if json {
-        indicatif::ProgressBar::hidden()
-    } else {
-        indicatif::ProgressBar::new(1)
-    };
-    let moved = bar.clone();
-    let progress: OnProgress = Box::new(move |done, total| {
-        moved.set_length(total as u64);
-        moved.set_position(done as u64);
+fn format_report(report: &RootCauseReport) -> String {
+    let top = |shares: [f64; 3]| shares.map(|share| format!("{:.1} %", share * 100.0));
+    let rows = [
+        (
+            "true cause in top 1, 3, 5",
+            top(report.live_ranking).join(", "),
+        ),
+        (
+            "the same by largest z-score",
+            top(report.largest_z).join(", "),
+        ),
+        ("cases", report.cases.to_string()),
+    ];
+    let rows = rows.map(|(name, value)| format!("{name:<32} {value}\n"));
+    let misses = report.placed.iter().filter_map(|case| {
+        let place = match case.by_live_ranking {
+            Some(1) => return None,
+            Some(rank) => format!("at rank {rank}"),
+            None => "not among the suspects".to_owned(),
+        };
+        Some(format!("  {}: {} {place}\n", case.case, case.truth))
     });
-    let report = tokio::task::spawn_blocking(move || evaluate(progress)).await?;
-    bar.finish_and_clear();
-    let report = report?;
-    if json {
-        println!("{}", serde_json::to_string_pretty(&report)?);
-    } else {
-        print_report(&report);
-    }
-    Ok(())
-}
-
-fn print_report(report: &RootCauseReport) {
-    let top = |shares: [f64; 3]| {
-        shares
-            .map(|share| format!("{:.1} %", share * 100.0))
-            .join(", ")
-    };
-    println!(
-        "{:<32} {}",
-        "true cause in top 1, 3, 5",
-        top(report.live_ranking)
-    );
-    println!(
-        "{:<32} {}",
-        "the same by largest z-score",
-        top(report.largest_z)
-    );
-    println!("{:<32} {}", "cases", report.cases);
-    for case in &report.placed {
-        match case.by_live_ranking {
-            Some(1) => {}
-            Some(rank) => println!("  {}: {} at rank {rank}", case.case, case.truth),
-            None => println!("  {}: {} not among the suspects", case.case, case.truth),
-        }
-    }
+    rows.into_iter().chain(misses).collect()
 }
