@@ -27,7 +27,7 @@ const RBAC_MANIFEST: &str = concat!(
 /// The suffix for the paths of watches.
 const WATCH_QUERY: &str = "?watch=true";
 
-/// A request to the API server, as one row of the table in `docs/reference/kubernetes-api.md`.
+/// A request to the API server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct ApiRequest {
     who: String,
@@ -136,24 +136,31 @@ fn path_with_placeholders(path: &str) -> String {
     steps.join("/")
 }
 
-/// Returns the requests that the table in `docs/reference/kubernetes-api.md` lists.
+/// Returns the requests that the tables in `docs/reference/kubernetes-api.md` list. A row stands for
+/// each of its methods on each of its paths.
 fn documented_requests() -> BTreeSet<ApiRequest> {
-    let rows = API_DOCUMENTATION.lines().filter_map(|line| {
-        let cells: Vec<_> = line.split('|').map(str::trim).collect();
-        let (method, path) = cells
-            .get(2)?
-            .strip_prefix('`')?
-            .strip_suffix('`')?
-            .split_once(' ')?;
-        let body = cells.get(3)?.trim_matches('`');
-        Some(ApiRequest {
-            who: (*cells.get(1)?).to_owned(),
-            method: method.to_owned(),
-            path: path.to_owned(),
-            body: body.to_owned(),
-        })
-    });
-    rows.collect()
+    let mut requests = BTreeSet::new();
+    for section in API_DOCUMENTATION.split("### Requests of the ").skip(1) {
+        let (who, table) = section.split_once('\n').unwrap();
+        for row in table.lines().filter(|line| line.contains("| `/")) {
+            let cells: Vec<_> = row.split('|').map(str::trim).collect();
+            for method in cells[1].split(", ") {
+                let (method, query, body) = match method {
+                    "watch" => ("GET", WATCH_QUERY, ""),
+                    "POST" => (method, "", "application/json"),
+                    "PATCH" => (method, "", "application/merge-patch+json"),
+                    _ => (method, "", ""),
+                };
+                requests.extend(cells[2].split(", ").map(|path| ApiRequest {
+                    who: who.to_owned(),
+                    method: method.to_owned(),
+                    path: format!("{}{query}", path.trim_matches('`')),
+                    body: body.to_owned(),
+                }));
+            }
+        }
+    }
+    requests
 }
 
 /// Returns the permissions in the shipped roles by service account.
@@ -278,14 +285,14 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     let rows = |asked: &BTreeSet<ApiRequest>| {
         asked
             .iter()
-            .map(|a| format!("| {} | `{} {}` | `{}` |", a.who, a.method, a.path, a.body))
+            .map(|a| format!("{}: {} {} {}", a.who, a.method, a.path, a.body))
             .collect::<Vec<_>>()
             .join("\n")
     };
     assert_eq!(
         seen,
         documented_requests(),
-        "the table in docs/reference/kubernetes-api.md must contain\n{}",
+        "the tables in docs/reference/kubernetes-api.md must contain\n{}",
         rows(&seen)
     );
     assert_eq!(
