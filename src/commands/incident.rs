@@ -161,6 +161,7 @@ async fn read_incidents_from_store(
     let query = RecordQuery::StoredIncidents {
         since_ms,
         id,
+        workload: None,
         search: search.to_owned(),
     };
     let source = RecordSource::connect(wiring).await?;
@@ -170,11 +171,12 @@ async fn read_incidents_from_store(
 /// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the
 /// store, which keeps it longer.
 pub(super) async fn find_incident(wiring: &Wiring, id: &str) -> anyhow::Result<IncidentRecord> {
-    if let Some(found) = read_incidents_from_bus(wiring)
-        .await?
-        .into_iter()
-        .find(|r| r.incident.id.as_str() == id)
-    {
+    let query = RecordQuery::Incidents {
+        id: Some(id.into()),
+    };
+    let live = RecordSource::connect(wiring).await?.read(query).await?;
+    let is_wanted = |record: &IncidentRecord| record.incident.id.as_str() == id;
+    if let Some(found) = live.incidents.into_iter().find(is_wanted) {
         return Ok(found);
     }
     // Without a store, only incidents on the bus are found.

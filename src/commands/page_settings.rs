@@ -77,7 +77,8 @@ async fn read_history(
     let query = RecordQuery::StoredIncidents {
         since_ms: Tuning::HISTORY_MS,
         id: None,
-        search: workload.workload_name().to_owned(),
+        workload: Some(workload.clone()),
+        search: String::new(),
     };
     let mut history = match RecordSource::connect(wiring).await?.read(query).await {
         Ok(stored) => stored.incidents,

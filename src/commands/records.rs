@@ -7,7 +7,7 @@ use crate::roles::store::client::{BusStore, read_stored_findings};
 use crate::setup::wiring::Wiring;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::finding_record::{CheckCoverage, FindingRecord, read_findings};
-use picket_core::ids::{AgentKind, IncidentId};
+use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::PublishedInvestigation;
 use picket_core::time::Timestamp;
@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum RecordQuery {
-    /// The incidents on the bus, or those whose id starts with `id`.
+    /// The incidents on the bus, or only the one with this id.
     Incidents {
         id: Option<IncidentId>,
     },
@@ -31,6 +31,7 @@ pub enum RecordQuery {
     StoredIncidents {
         since_ms: i64,
         id: Option<IncidentId>,
+        workload: Option<ServiceId>,
         search: String,
     },
     /// These incidents, with their investigations.
@@ -119,16 +120,26 @@ pub(crate) async fn read_from_mesh(
 ) -> anyhow::Result<Records> {
     let (mut all, store) = (Records::default(), BusStore(bus));
     match query {
-        RecordQuery::Incidents { id } => {
-            let topics = topics::INCIDENT.at(id.as_ref().map_or("", IncidentId::as_str));
-            all.incidents = topics.read(bus).await?.collect();
+        RecordQuery::Incidents { id: None } => {
+            all.incidents = topics::INCIDENT.all().read(bus).await?.collect();
+        }
+        RecordQuery::Incidents { id: Some(id) } => {
+            let topic = topics::INCIDENT.at(id);
+            // A mistyped id may be no topic at all.
+            if topics::validate(&topic.name).is_ok() {
+                all.incidents.extend(topic.get_new(bus, &mut 0).await?);
+            }
         }
         RecordQuery::StoredIncidents {
             since_ms,
             id,
+            workload,
             search,
         } => {
-            let page = |after| store.incidents(since_ms, id.clone(), after, search.clone());
+            let page = |after| {
+                let (id, workload) = (id.clone(), workload.clone());
+                store.incidents(since_ms, id, workload, after, search.clone())
+            };
             all.incidents = read_all_pages(page).await?;
         }
         RecordQuery::Investigations {

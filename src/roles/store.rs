@@ -261,5 +261,8 @@ async fn prune_periodically(owner: &StoreService<AnyStore>) {
         if let Err(error) = owner.prune().await {
             tracing::warn!(%error, "failed to prune old records; retrying in an hour");
         }
+        if let Err(error) = owner.summarise_older_incidents().await {
+            tracing::warn!(%error, "failed to summarise older incidents; retrying in an hour");
+        }
     }
 }

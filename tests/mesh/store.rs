@@ -293,6 +293,7 @@ async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
     let answer = ask(StoreRequest::Incidents {
         since_ms: 30 * DAY_MS,
         id: Some(FORGED_INCIDENT.into()),
+        workload: None,
         after: None,
         search: String::new(),
     })

@@ -58,6 +58,7 @@ pub trait StoreClient: Sync {
         incidents(
             since_ms: i64,
             id: Option<IncidentId>,
+            workload: Option<ServiceId>,
             after: Option<(Timestamp, IncidentId)>,
             search: String
         ) -> Page<IncidentRecord, (Timestamp, IncidentId)>:

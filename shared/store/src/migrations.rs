@@ -13,7 +13,7 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 10] = [
+const MIGRATIONS: [Migration; 11] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
@@ -24,6 +24,7 @@ const MIGRATIONS: [Migration; 10] = [
     REQUIRE_SIGNED_WRITES,
     ADD_INVESTIGATIONS,
     ADD_REPORT_TABLES,
+    ADD_WORDS_OF_INCIDENTS,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -226,6 +227,16 @@ const ADD_REPORT_TABLES: Migration = Migration {
     down: "DROP TABLE deliveries; DROP TABLE incident_summaries;",
 };
 pub const SELECT_START_OF_DELIVERIES: &str = "SELECT at FROM versions WHERE version = 10";
+
+const ADD_WORDS_OF_INCIDENTS: Migration = Migration {
+    name: "words of incidents, for searches",
+    up: "
+        ALTER TABLE incident_summaries ADD COLUMN worded_by TEXT NOT NULL DEFAULT '';
+        ALTER TABLE incident_summaries ADD COLUMN words TEXT NOT NULL DEFAULT '';",
+    down: "
+        ALTER TABLE incident_summaries DROP COLUMN worded_by;
+        ALTER TABLE incident_summaries DROP COLUMN words;",
+};
 
 /// The schema version that this program requires.
 pub const NEWEST_SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;

@@ -7,7 +7,7 @@ use crate::records;
 use crate::retention::{self, PrunedCounts, Retention};
 use crate::status::{self, StoreStatus};
 use picket_core::diagnosis::Diagnosis;
-use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId};
+use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
@@ -118,6 +118,10 @@ pub struct IncidentQuery {
     pub since: Timestamp,
     /// Selects only incidents with this id. The same incident may have been open several times.
     pub id: Option<IncidentId>,
+    /// Selects only the incidents of this workload.
+    pub workload: Option<ServiceId>,
+    /// Skips the incidents that are known to lack one of these words. Others may lack them too.
+    pub search: String,
     /// Key of the last record on the previous page. The query continues after it.
     pub after: Option<(Timestamp, IncidentId)>,
     pub max: u32,

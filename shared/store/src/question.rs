@@ -47,6 +47,7 @@ pub enum StoreRequest {
     Incidents {
         since_ms: i64,
         id: Option<IncidentId>,
+        workload: Option<ServiceId>,
         after: Option<(Timestamp, IncidentId)>,
         /// Words that an incident must mention. With this filter, a page can be empty even though
         /// more pages follow.

@@ -4,8 +4,10 @@ use crate::backend::SqlBackend;
 use crate::decision::{Decision, RecordBatch};
 use crate::findings::finding_row;
 use crate::measures;
+use crate::paging::Conditions;
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision};
 use crate::report::{delivery_row, summary_row};
+use crate::search::STORED_WORDS_SQL;
 use crate::sql::{
     Cell, Statement, json_cell, parameter_list, parse_records, text_cell, variant_name,
 };
@@ -41,10 +43,6 @@ const FROM_PAGE_OF_DECISIONS: &str = "
         ORDER BY made_at DESC, id DESC LIMIT $6
     ) d
     ORDER BY d.made_at DESC, d.id DESC";
-const SELECT_INCIDENTS: &str = "
-    SELECT body FROM incidents
-    WHERE updated_at >= $1 AND (opened_at, id) < ($2, $3) AND ($4 = '' OR id = $4)
-    ORDER BY opened_at DESC, id DESC LIMIT $5";
 
 pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
     let RecordBatch {
@@ -239,8 +237,27 @@ pub async fn list_incidents(
     store: &impl SqlBackend,
     query: &IncidentQuery,
 ) -> PortResult<Vec<IncidentRecord>> {
-    let mut cells = page_parameters(query.since, query.after.as_ref());
-    let only = query.id.as_ref().map_or_else(|| text_cell(""), text_cell);
-    cells.extend([only, Cell::Number(query.max.into())]);
-    parse_records(&store.rows(Statement::new(SELECT_INCIDENTS, cells)).await?)
+    let mut conditions = Conditions::default();
+    // No index serves a condition that a parameter turns off.
+    for (column, wanted) in [
+        ("id", query.id.as_ref().map(ToString::to_string)),
+        ("service", query.workload.as_ref().map(ToString::to_string)),
+    ] {
+        if let Some(wanted) = wanted {
+            let wanted = conditions.parameter(wanted);
+            conditions.add(&format!("{column} = {wanted}"));
+        }
+    }
+    conditions.add_words(STORED_WORDS_SQL, &query.search);
+    let after = query.after.as_ref();
+    let (before, id) = after.map_or((i64::MAX, ""), |(at, id)| (at.0, id.as_str()));
+    let rest = format!(
+        "updated_at >= {} AND (opened_at, id) < ({before}, {})
+         ORDER BY opened_at DESC, id DESC LIMIT {}",
+        query.since.0,
+        conditions.parameter(id),
+        query.max
+    );
+    let statement = conditions.select_bodies("incidents", &rest);
+    parse_records(&store.rows(statement).await?)
 }

@@ -4,6 +4,16 @@ use crate::sql::variant_name;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::words::{IncidentWords, describe_decision, describe_repair};
 
+/// Each release may word an incident differently, so it trusts only the words that it has stored.
+pub const WORDED_BY: &str = env!("CARGO_PKG_VERSION");
+/// The stored [`distinct_words`] of a row of `incidents`, or NULL.
+pub const STORED_WORDS_SQL: &str = concat!(
+    "(SELECT s.words FROM incident_summaries s
+        WHERE s.opened_at = incidents.opened_at AND s.id = incidents.id AND s.worded_by = '",
+    env!("CARGO_PKG_VERSION"),
+    "')"
+);
+
 /// Returns true if each word of `search` occurs in the incident's words, id, services, symptoms,
 /// cause, evidence or decision. Case does not matter, and no character has a special meaning.
 #[must_use]
@@ -11,6 +21,20 @@ pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
     if search.is_empty() {
         return true;
     }
+    let (text, search) = (searched_text(record), search.to_lowercase());
+    search.split_whitespace().all(|word| text.contains(word))
+}
+
+/// Returns a short text in which a search finds the same as in the incident.
+pub fn distinct_words(record: &IncidentRecord) -> String {
+    let text = searched_text(record);
+    let mut words = Vec::from_iter(text.split_whitespace());
+    words.sort_unstable();
+    words.dedup();
+    words.join(" ")
+}
+
+fn searched_text(record: &IncidentRecord) -> String {
     let incident = &record.incident;
     let words = IncidentWords::of(record);
     let mut texts = vec![words.text(), words.pods.unwrap_or_default()];
@@ -42,8 +66,7 @@ pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
             texts.push(describe_repair(action, Some(record)));
         }
     }
-    let (text, search) = (texts.join("\n").to_lowercase(), search.to_lowercase());
-    search.split_whitespace().all(|word| text.contains(word))
+    texts.join("\n").to_lowercase()
 }
 
 #[cfg(test)]

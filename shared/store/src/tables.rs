@@ -134,10 +134,18 @@ pub const CONCLUSION_MARKS: Table =
     Table::new("conclusion_marks", 2, "incident, started_at, correct, body")
         .replaced_if("excluded.body <> known.body");
 pub const DELIVERIES: Table = Table::new("deliveries", 2, "at, sender, body");
-/// What the report needs of each incident, whose whole records would take seconds to read.
-pub const INCIDENT_SUMMARIES: Table =
-    Table::new("incident_summaries", 2, "opened_at, id, updated_at, body")
-        .replaced_if("excluded.updated_at >= known.updated_at AND excluded.body <> known.body");
+/// What the report and searches need of each incident, whose whole records would take seconds to
+/// read. `worded_by` is the release that chose the `words`.
+pub const INCIDENT_SUMMARIES: Table = Table::new(
+    "incident_summaries",
+    2,
+    "opened_at, id, updated_at, body, worded_by, words",
+)
+.replaced_if(
+    "excluded.updated_at >= known.updated_at
+     AND (excluded.body, excluded.worded_by, excluded.words)
+        <> (known.body, known.worded_by, known.words)",
+);
 
 /// All tables but the one of migrations. A test compares them with the schema.
 pub const TABLES: [Table; 25] = [

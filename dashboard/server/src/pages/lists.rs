@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 /// A list stops asking the store for more after this time, and returns a short page.
 pub const LIST_TIME: Duration = Duration::from_millis(80);
-/// The same for a search, which must put each record into words.
+/// The same for a search, which must put each record into words, and for a workload's history.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 /// The same for exports, previews and verifications.
 pub const LONG_TIME: Duration = Duration::from_secs(25);
@@ -86,7 +86,7 @@ impl<T> StoredList<T> {
         time: Duration,
     ) -> Result<RecordPage<T>, Failure> {
         let (started, mut items) = (Instant::now(), Vec::new());
-        let time = if query.search.is_empty() {
+        let time = if query.search.is_empty() && query.workload.is_none() {
             time
         } else {
             time.max(SEARCH_TIME)

@@ -66,11 +66,8 @@ pub async fn propose(
     let view = caller.view();
     let (record, ..) = incidents::find(&caller, &view, &id).await?;
     let status = view.status().ok_or_else(|| Failure::unavailable(UNKNOWN))?;
-    let workload = &record.incident.service;
     let query = PageQuery {
-        cluster: workload.cluster.to_string(),
-        namespace: workload.namespace.clone(),
-        search: workload.workload_name().to_owned(),
+        workload: Some(record.incident.service.clone()),
         since: view.now.plus_ms(-Tuning::HISTORY_MS),
         ..PageQuery::new(caller.access.clone(), PREVIEWED_MAX)
     };

@@ -54,16 +54,19 @@ impl<S: Store> StoreService<S> {
             StoreRequest::Incidents {
                 since_ms,
                 id,
+                workload,
                 after,
                 search,
             } => {
                 let query = IncidentQuery {
                     since: self.now_minus_ms(*since_ms),
                     id: id.clone(),
+                    workload: workload.clone(),
+                    search: search.clone(),
                     after: after.clone(),
                     max: RECORDS_PER_PAGE_MAX,
                 };
-                self.list_incidents(&query, search).await?
+                self.list_incidents(&query).await?
             }
             StoreRequest::SeenBefore { incident } => StoreResponse::SeenBefore {
                 seen: find_earlier_incidents(store, incident).await?,
@@ -227,16 +230,12 @@ impl<S: Store> StoreService<S> {
         Ok(StoreResponse::ShadowedActs { acts, next })
     }
 
-    async fn list_incidents(
-        &self,
-        query: &IncidentQuery,
-        search: &str,
-    ) -> PortResult<StoreResponse> {
+    async fn list_incidents(&self, query: &IncidentQuery) -> PortResult<StoreResponse> {
         let (mut records, next) =
             truncate_to_page(self.store.incidents(query).await?, query.max, |record| {
                 (record.incident.opened_at, record.incident.id.clone())
             });
-        records.retain(|record| incident_matches_search(record, search));
+        records.retain(|record| incident_matches_search(record, &query.search));
         Ok(StoreResponse::Incidents { records, next })
     }
 

@@ -178,6 +178,14 @@ impl<S: Store> StoreService<S> {
         self.store.prune(&self.retention, (self.clock)()).await
     }
 
+    /// Prepares the incidents of earlier releases for reports and searches, which are slow until then.
+    ///
+    /// # Errors
+    /// Returns an error if the store does not answer.
+    pub async fn summarise_older_incidents(&self) -> PortResult<()> {
+        crate::report::summarise_older(&self.store, Timestamp(0)).await
+    }
+
     /// Aggregates one-minute metric summaries into the ten-minute and hourly intervals that have
     /// ended.
     ///

@@ -4,20 +4,21 @@ mod events;
 mod scan;
 
 pub use events::{AuditEvent, list_events};
-pub use scan::{CLUSTER_SQL, NAMESPACE_SQL};
+pub use scan::{CLUSTER_SQL, Conditions, NAMESPACE_SQL};
 
 use crate::backend::SqlBackend;
 use crate::decision::Decision;
 use crate::port::StoredDecision;
 use crate::restrict::restrict_incident;
+use crate::search::STORED_WORDS_SQL;
 use crate::sql::{Cell, Statement, parse_records, text_cell};
 use crate::{ConfirmedPostMortem, incident_matches_search, records};
 use picket_core::access::{Access, Target};
-use picket_core::ids::AgentKind;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
-use scan::{Conditions, Scan, Source};
+use scan::{Scan, Source};
 use serde::{Deserialize, Serialize};
 
 /// The time and the id of a record. A page continues with the records before it.
@@ -33,6 +34,8 @@ pub struct PageQuery {
     pub agent: Option<AgentKind>,
     /// The state of a decision, the status of an incident, or the kind of an audit record.
     pub state: String,
+    /// Selects the incidents of this workload.
+    pub workload: Option<ServiceId>,
     /// Selects incidents that are at least this severe.
     pub severity: Option<u8>,
     /// Selects the diagnosed incidents and episodes that nobody has judged.
@@ -54,6 +57,7 @@ impl PageQuery {
             namespace: String::new(),
             agent: None,
             state: String::new(),
+            workload: None,
             severity: None,
             unjudged: false,
             search: String::new(),
@@ -98,6 +102,10 @@ impl PageQuery {
         is_kind
             && self.access.sees(&target)
             && self.fits(&target)
+            && self
+                .workload
+                .as_ref()
+                .is_none_or(|workload| *workload == incident.service)
             && incident.opened_at >= self.since
             && self
                 .severity
@@ -132,8 +140,13 @@ pub async fn list_incidents(
     } else {
         "id NOT LIKE 'ep-%'"
     });
-    // The database cannot search, because an incident is put into words only when it is read.
-    let reads_bodies = !query.search.is_empty() || query.severity.is_some();
+    let mut reads_bodies = query.severity.is_some();
+    if query.access.sees(&Target::mesh()) {
+        conditions.add_words(STORED_WORDS_SQL, &query.search);
+    } else {
+        // An incident has other words once the names of other teams are hidden.
+        reads_bodies |= !query.search.is_empty();
+    }
     let mut scan = Scan::new(&[Source::INCIDENTS], conditions, query, reads_bodies);
     while let Some(rows) = scan.next_rows(store).await? {
         for row in rows {

@@ -96,7 +96,9 @@ impl Conditions {
             conditions.add(&format!("{state_column} || '' = {state}"));
             states = Some(BTreeSet::from([query.state.clone()]));
         }
+        let workloads = query.workload.as_ref().map(|id| [id.to_string()].into());
         let candidates = [
+            ("service", workloads),
             (NAMESPACE_SQL, values_of(&scopes, |scope| &scope.namespaces)),
             (state_column, states),
             (CLUSTER_SQL, values_of(&scopes, |scope| &scope.clusters)),
@@ -112,8 +114,19 @@ impl Conditions {
         self.sql.push_str(&format!("({condition}) AND "));
     }
 
-    /// Skips the rows whose `text` lacks a word. It may let other rows pass, and ignores words that
-    /// JSON would escape or that SQLite cannot put into lower case.
+    /// Returns the name by which a condition refers to the value.
+    pub fn parameter(&mut self, value: impl ToString) -> String {
+        self.parameters.add(value)
+    }
+
+    /// `rest` is the last condition and what follows it.
+    pub fn select_bodies(self, table: &str, rest: &str) -> Statement {
+        let sql = format!("SELECT body FROM {table} WHERE {}{rest}", self.sql);
+        Statement::new(sql, self.parameters.0)
+    }
+
+    /// Skips the rows whose `text` lacks a word, unless it is NULL. It may let other rows pass, and
+    /// ignores words that JSON would escape or that SQLite cannot put into lower case.
     pub fn add_words(&mut self, text: &str, search: &str) {
         let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"-_./:".contains(&b);
         let words = search
@@ -121,7 +134,7 @@ impl Conditions {
             .filter(|word| word.bytes().all(is_plain));
         for word in words.take(SEARCH_WORDS_MAX) {
             let pattern = self.parameters.add(format!("%{}%", word.to_lowercase()));
-            self.add(&format!("lower({text}) LIKE {pattern}"));
+            self.add(&format!("COALESCE(lower({text}) LIKE {pattern}, TRUE)"));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::backend::SqlBackend;
 use crate::migrations::SELECT_START_OF_DELIVERIES;
+use crate::search::{STORED_WORDS_SQL, WORDED_BY, distinct_words};
 use crate::sql::{Cell, Statement, damaged_store_error, json_cell, text_cell};
 use crate::tables::INCIDENT_SUMMARIES;
 use picket_core::access::Activity;
@@ -87,6 +88,8 @@ pub fn summary_row(record: &IncidentRecord) -> Vec<Cell> {
         text_cell(&incident.id),
         Cell::Number(incident.updated_at.0),
         json_cell(&summary),
+        text_cell(WORDED_BY),
+        text_cell(distinct_words(record)),
     ]
 }
 
@@ -140,6 +143,20 @@ impl Cursor {
     }
 }
 
+/// Writes the summaries of the incidents that an earlier release has stored.
+pub async fn summarise_older(store: &impl SqlBackend, opened_since: Timestamp) -> PortResult<()> {
+    let lacks_summary = format!("{STORED_WORDS_SQL} IS NULL");
+    let start = vec![Cell::Number(opened_since.0), text_cell("")];
+    let mut older = Cursor::new("incidents", "opened_at, id", &lacks_summary, start);
+    while let Some(records) = older.next::<IncidentRecord>(store).await? {
+        if !records.is_empty() {
+            let rows = records.iter().map(summary_row).collect();
+            store.put(vec![(&INCIDENT_SUMMARIES, rows)]).await?;
+        }
+    }
+    Ok(())
+}
+
 pub async fn read(
     store: &impl SqlBackend,
     period: &RangeInclusive<Timestamp>,
@@ -155,18 +172,7 @@ pub async fn read(
     };
     let is_opened = format!("opened_at <= {until}");
 
-    // An earlier schema had no summaries.
-    let lacks_summary = format!(
-        "{is_opened} AND NOT EXISTS (SELECT 1 FROM incident_summaries s
-            WHERE s.opened_at = incidents.opened_at AND s.id = incidents.id)"
-    );
-    let mut older = by_time("incidents", "opened_at, id", &lacks_summary);
-    while let Some(records) = older.next::<IncidentRecord>(store).await? {
-        if !records.is_empty() {
-            let rows = records.iter().map(summary_row).collect();
-            store.put(vec![(&INCIDENT_SUMMARIES, rows)]).await?;
-        }
-    }
+    summarise_older(store, *period.start()).await?;
 
     // `|| ''` keeps SQLite from the index by state, which is in another order.
     let is_applied = format!("made_at <= {until} AND state || '' IN ({APPLIED_STATES})");

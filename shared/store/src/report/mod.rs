@@ -7,7 +7,7 @@ mod history;
 mod sheet;
 
 pub use export::ReportTable;
-pub use history::{delivery_row, summary_row};
+pub use history::{delivery_row, summarise_older, summary_row};
 
 use crate::backend::SqlBackend;
 use crate::retention::Retention;

@@ -357,6 +357,7 @@ impl Benchmark {
         let search = |n| StoreRequest::Incidents {
             since_ms,
             id: None,
+            workload: None,
             after: Some((before(n), "".into())),
             search: record(n).incident.service.name,
         };

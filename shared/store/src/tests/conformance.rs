@@ -6,7 +6,7 @@ use super::{documents, open_store};
 use crate::{
     DecisionQuery, IncidentQuery, NEWEST_SCHEMA_VERSION, RecordBatch, Store, StoredDecision,
 };
-use picket_core::ids::AgentKind;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
@@ -227,6 +227,8 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
     let of = |id: Option<&str>| IncidentQuery {
         since: Timestamp(FIRST_RECORD_MS),
         id: id.map(Into::into),
+        workload: None,
+        search: String::new(),
         after: None,
         max: 9,
     };
@@ -236,6 +238,13 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
     );
     assert_eq!(store.incidents(&of(Some("inc-1"))).await.unwrap(), [record]);
     assert_eq!(store.incidents(&of(Some("inc-2"))).await.unwrap(), []);
+    for (name, count) in [("cart", 1), ("search", 0)] {
+        let query = IncidentQuery {
+            workload: Some(ServiceId::new("east", "shop", name)),
+            ..of(None)
+        };
+        assert_eq!(store.incidents(&query).await.unwrap().len(), count);
+    }
 }
 
 async fn pagination_returns_every_record(place: &str) {

@@ -2,6 +2,7 @@
 
 use super::records::{FIRST_RECORD_MS, decision_batch, sample_entry, sample_incident, viewer_of};
 use super::{new_store_service, open_store};
+use crate::sql::Statement;
 use crate::{
     PageQuery, RecordBatch, RedactedAuditRecord, Store, StoreRequest, StoreResponse, StoreService,
     TrackRecordPoint,
@@ -19,7 +20,7 @@ pub async fn run_paging_suite(place: &str) {
     let folder = tempfile::tempdir().unwrap();
     let owner = new_store_service(open_store(place), &folder.path().join("journal"));
     pages_hold_each_visible_decision_once(&owner).await;
-    search_continues_past_its_limit_and_misses_hidden_names(&owner).await;
+    search_continues_past_its_limit_and_misses_hidden_names(&owner, &open_store(place)).await;
     write_oversight_records(&owner).await;
     audit_shows_a_team_only_its_own(&owner).await;
     curves_and_track_record_are_read_back(&owner).await;
@@ -110,11 +111,14 @@ async fn pages_hold_each_visible_decision_once<S: Store>(owner: &StoreService<S>
 
 async fn search_continues_past_its_limit_and_misses_hidden_names<S: Store>(
     owner: &StoreService<S>,
+    store: &S,
 ) {
     let mut records: Vec<_> = (0..1_100).map(sample_incident).collect();
     let ledger = ServiceId::new("east", "bank", "vault-ledger");
     records[0].incident.services.push(ledger);
     records[0].decision = Some("waiting for vault-ledger".to_owned());
+    let rare = ServiceId::new("east", "shop", "rare");
+    records[1].incident.service = rare.clone();
     let batch = RecordBatch {
         incidents: records,
         ..RecordBatch::default()
@@ -125,10 +129,22 @@ async fn search_continues_past_its_limit_and_misses_hidden_names<S: Store>(
         ..PageQuery::new(viewer_of(&[], namespaces), 50)
     };
     let ask = |query| StoreRequest::IncidentPage { query };
-    let everyone = read_all(owner, search(&[]), ask).await;
-    assert_eq!(everyone, (vec!["inc-0".to_owned()], 2));
+    let everyone = async || read_all(owner, search(&[]), ask).await;
+    assert_eq!(everyone().await, (vec!["inc-0".to_owned()], 1));
+    // The words of another release cannot tell which records to skip.
+    let sql = "UPDATE incident_summaries SET worded_by = '0.0.1', words = 'other'";
+    store.run(vec![Statement::new(sql, [])]).await.unwrap();
+    assert_eq!(everyone().await, (vec!["inc-0".to_owned()], 2));
+    owner.summarise_older_incidents().await.unwrap();
+    assert_eq!(everyone().await, (vec!["inc-0".to_owned()], 1));
     let team = read_all(owner, search(&["shop"]), ask).await;
     assert_eq!(team, (Vec::new(), 2));
+    let of_workload = PageQuery {
+        workload: Some(rare),
+        ..PageQuery::new(viewer_of(&[], &[]), 50)
+    };
+    let history = read_all(owner, of_workload, ask).await;
+    assert_eq!(history, (vec!["inc-1".to_owned()], 1));
 }
 
 fn recording(seconds: std::ops::Range<i64>) -> IncidentCurves {
