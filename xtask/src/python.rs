@@ -8,7 +8,7 @@ use std::process::Command;
 pub const CHECKERS: Packages = Packages::Python("venv-checkers", "ruff==0.17.8\nmypy==2.5.0\n");
 /// Files outside `tests/real_cluster` that follow its settings.
 const OTHER_FILES: &str = "../python/mcp_client.py ../../xtask/src/packages/smollm_to_gguf.py \
-    ../../loadtest/nodes_benchmark.py ../stress";
+    ../../loadtest/nodes_benchmark.py ../../loadtest/history_benchmark.py ../stress";
 
 /// Runs ruff, mypy and the unit tests. They need no cluster.
 ///
