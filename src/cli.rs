@@ -259,6 +259,14 @@ impl Command {
         )
     }
 
+    const fn embeds_runbooks(&self) -> bool {
+        matches!(
+            self,
+            Self::Agent { command: None, .. }
+                | Self::Kb(kb::KbCommand::Add { .. } | kb::KbCommand::Sync { .. })
+        )
+    }
+
     /// Returns true for commands that print an answer and exit. Only these may be killed by
     /// SIGPIPE. The others write to child processes, such as git, and must handle a closed pipe as
     /// an error.
@@ -313,6 +321,9 @@ pub fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     let cli = Cli::parse();
+    if cli.command.embeds_runbooks() {
+        crate::setup::search_models::restart_without_spinning_threads();
+    }
     if cli.command.prints_and_exits() {
         // Exit silently on a closed pipe, as in `picket incident ls | head -1`.
         sigpipe::reset();

@@ -19,7 +19,6 @@ use picket_core::ids::DocumentId;
 use picket_store::{
     RunbookConfirmation, RunbookMetadata, StoreClient as _, StoreRequest, read_all_pages,
 };
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,9 +94,6 @@ pub async fn run(
     wiring: impl Fn() -> anyhow::Result<Wiring>,
     command: &KbCommand,
 ) -> anyhow::Result<()> {
-    if matches!(command, KbCommand::Add { .. } | KbCommand::Sync { .. }) {
-        restart_without_spinning_threads();
-    }
     match command {
         KbCommand::Search { text, top, json } => {
             search_documents(wiring().ok(), &text.join(" "), *top, *json).await
@@ -109,26 +105,6 @@ pub async fn run(
         KbCommand::Sync { repository, json } => add::sync_repository(&wiring()?, repository)
             .await?
             .print(*json),
-    }
-}
-
-/// Passages are embedded in parallel already, and candle's own threads then only spin. Only a
-/// variable turns them off, and a process cannot safely set its own.
-fn restart_without_spinning_threads() {
-    const VARIABLE: &str = "CANDLE_NUM_THREADS";
-    if std::env::var_os(VARIABLE).is_none()
-        && let Ok(program) = std::env::current_exe()
-    {
-        let mut same = std::process::Command::new(program);
-        same.args(std::env::args_os().skip(1)).env(VARIABLE, "1");
-        if std::env::var_os("RAYON_NUM_THREADS").is_none()
-            && let Ok(cores) = std::thread::available_parallelism()
-        {
-            // Otherwise candle reads /proc/cpuinfo for each product of matrices.
-            same.env("RAYON_NUM_THREADS", cores.to_string());
-        }
-        let error = same.exec();
-        tracing::debug!(%error, "cannot restart; embedding takes more CPU time");
     }
 }
 

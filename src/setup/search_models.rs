@@ -9,6 +9,7 @@ use picket_diagnosis::compress::Compressor;
 use picket_embedding::model::{self, Model};
 use picket_embedding::{BertEmbedder, CachedEmbedder, CrossEncoder, TokenCounter, WordRater};
 use std::collections::BTreeMap;
+use std::os::unix::process::CommandExt as _;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Approximate bytes per language model token in English text.
@@ -16,6 +17,27 @@ const BYTES_PER_TOKEN: usize = 4;
 
 /// The embedding model. It caches new embeddings on disk until [`CachedEmbedder::stop_writing`].
 pub type SharedEmbedder = Arc<CachedEmbedder<BertEmbedder>>;
+
+/// Passages are embedded in parallel already, and candle's own threads then only spin. They belong
+/// to no pool of rayon. Only a variable turns them off, and a process cannot safely set its own.
+pub(crate) fn restart_without_spinning_threads() {
+    const VARIABLE: &str = "CANDLE_NUM_THREADS";
+    if std::env::var_os(VARIABLE).is_none()
+        && let Ok(program) = std::env::current_exe()
+    {
+        let (mut same, mut arguments) = (std::process::Command::new(program), std::env::args_os());
+        same.arg0(arguments.next().unwrap_or_default());
+        same.args(arguments).env(VARIABLE, "1");
+        if std::env::var_os("RAYON_NUM_THREADS").is_none()
+            && let Ok(cores) = std::thread::available_parallelism()
+        {
+            // Otherwise candle reads /proc/cpuinfo for each product of matrices.
+            same.env("RAYON_NUM_THREADS", cores.to_string());
+        }
+        // If this fails, embedding only takes more CPU time.
+        _ = same.exec();
+    }
+}
 
 /// Returns the configured embedding model, which a process loads only once. Returns `None` if the
 /// user has chosen no model and the default one is not installed.
