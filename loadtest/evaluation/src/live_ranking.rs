@@ -102,7 +102,7 @@ fn service_id_of_node(node: &str) -> ServiceId {
 fn anomaly_from_deviation(node: &str, kind: MetricKind, deviation: &Deviation) -> Option<Anomaly> {
     let (symptom, direction) = match kind {
         MetricKind::Latency | MetricKind::Network => (Symptom::LatencyHigh, Direction::Up),
-        MetricKind::Errors | MetricKind::Availability => (Symptom::ErrorRateHigh, Direction::Up),
+        MetricKind::Availability => (Symptom::ErrorRateHigh, Direction::Up),
         MetricKind::Traffic => (Symptom::TrafficLow, Direction::Down),
         MetricKind::Cpu => (Symptom::CpuHigh, Direction::Up),
         MetricKind::Memory => (Symptom::MemoryHigh, Direction::Up),

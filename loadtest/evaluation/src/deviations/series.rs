@@ -6,8 +6,6 @@
 pub enum MetricKind {
     /// Response time. An increase is a problem of the node or of its callees.
     Latency,
-    /// Number or share of failed requests. An increase is a problem of the node or of its callees.
-    Errors,
     /// Share of successful requests. A decrease is a problem of the node or of its callees.
     Availability,
     /// Number of requests. A decrease is not a problem of this node: either users send fewer
