@@ -76,7 +76,10 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         ));
         human = Some(client);
     }
-    let bus = wiring.signing_as(&Principal::Dashboard, wiring.start_bus().await?);
+    let bus = wiring.signing_as(
+        &Principal::Dashboard,
+        wiring.start_bus().await?.with_index(),
+    );
     if let Some(sign_in) = sign_in {
         let hub = crate::roles::hub::link::HubDescription::of(wiring)?;
         let relay = relay::router(sign_in, reader.clone(), bus.clone(), hub);

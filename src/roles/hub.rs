@@ -29,7 +29,8 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let listener = picket_http::listen(listen)
         .await
         .with_context(|| format!("hub.listen: cannot listen on {listen}"))?;
-    let bus = wiring.signing_as(&Principal::Hub, wiring.start_bus().await?.with_index());
+    let bus = wiring.signing_as(&Principal::Hub, wiring.start_bus().await?);
+    let bus = bus.with_index().with_stored_positions();
     let reporter = parts::health_reporter(wiring, Part::Hub, Some(bus.clone()));
     let rest = Rest::until_news(coordinator.clone());
     let endpoint = Hub::new(wiring, bus, coordinator);

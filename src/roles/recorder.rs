@@ -22,7 +22,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let place = store::resolve_location(wiring)?;
     let ledger = super::client_for_role(wiring, &Principal::Recorder)?;
     let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Recorder)?;
-    let bus = wiring.start_bus().await?;
+    let bus = wiring.start_bus().await?.with_index();
     let reporter = parts::health_reporter(wiring, Part::Recorder, Some(bus.clone()));
     crate::process::metrics_endpoint::set_ready(true);
     store::run(wiring, place, identity, &bus, &ledger, &reporter, &reporter).await;

@@ -40,6 +40,7 @@ pub struct JetStreamBus {
     telemetry: Arc<LazyStream>,
     topics: Arc<LazyStream>,
     cursors: Arc<Mutex<Cursors>>,
+    stores_positions: bool,
     telemetry_payload: TelemetryPayload,
     index: Option<Arc<TopicIndex>>,
     signer: Option<WriteSigner>,
@@ -92,6 +93,7 @@ impl JetStreamBus {
             telemetry: Arc::new(LazyStream::new(streams.telemetry_config())),
             topics: Arc::new(LazyStream::new(streams.topics_config())),
             cursors: Arc::default(),
+            stores_positions: false,
             telemetry_payload: settings.telemetry_payload,
             index: None,
             signer: None,
@@ -104,6 +106,14 @@ impl JetStreamBus {
     #[must_use]
     pub fn with_index(mut self) -> Self {
         self.index = Some(Arc::default());
+        self
+    }
+
+    /// Returns a bus whose subscriptions keep their positions even if both this process and the
+    /// server restart. That is for a process that reads for others, which outlive it.
+    #[must_use]
+    pub fn with_stored_positions(mut self) -> Self {
+        self.stores_positions = true;
         self
     }
 
@@ -228,7 +238,7 @@ impl JetStreamBus {
         if let Some(cursor) = cursors.get(&from.durable) {
             return Ok(Arc::clone(cursor));
         }
-        let cursor = ConsumerCursor::new(from.clone(), cursors.is_empty())?;
+        let cursor = ConsumerCursor::new(from.clone(), cursors.is_empty(), self.stores_positions)?;
         let cursor = Arc::new(tokio::sync::Mutex::new(cursor));
         cursors.insert(from.durable.clone(), Arc::clone(&cursor));
         Ok(cursor)

@@ -11,6 +11,10 @@
 //! has been inactive for as long as the stream keeps telemetry. By then, the stream no longer has
 //! the messages that the consumer had acknowledged, so a new consumer with the same name receives
 //! the same messages as the old one would.
+//!
+//! A server rewrites a file at each delivery and acknowledgement, unless it keeps the consumer in
+//! memory. A process can afford that, because it remembers its position for as long as it uses the
+//! name.
 
 use async_nats::jetstream::consumer::pull::Config;
 use async_nats::jetstream::consumer::{AckPolicy, Consumer, DeliverPolicy, Info};
@@ -18,6 +22,7 @@ use async_nats::jetstream::stream::Stream;
 use futures::{StreamExt, TryStreamExt};
 use picket_core::ports::{Delivery, PortError, PortResult, Subscription};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::bus::REQUEST_TIMEOUT;
@@ -49,10 +54,12 @@ pub(super) struct ConsumerCursor {
     /// Only the first cursor of a process looks for obsolete consumers. That makes the server
     /// describe all consumers, of which a fleet has hundreds.
     tidies_up: bool,
+    /// Whether the position must outlast both this process and the server's.
+    is_stored: bool,
 }
 
 impl ConsumerCursor {
-    pub(super) fn new(from: Subscription, tidies_up: bool) -> PortResult<Self> {
+    pub(super) fn new(from: Subscription, tidies_up: bool, is_stored: bool) -> PortResult<Self> {
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
         if from.durable.is_empty() || from.durable.len() > 128 || !from.durable.bytes().all(plain) {
             let why = "a durable name must consist of 1 to 128 letters, digits, - and _".to_owned();
@@ -68,6 +75,7 @@ impl ConsumerCursor {
             floor: 0,
             stream_stamp: None,
             tidies_up,
+            is_stored,
         })
     }
 
@@ -129,8 +137,7 @@ impl ConsumerCursor {
             .take_while(|message| message.delivery.sequence <= sequence)
             .count();
         // The message is not pending: it was acknowledged earlier, or it was delivered before a
-        // detach. In the second case, `fetch_messages` skips the message when the server delivers
-        // it again.
+        // detach. In the second case, the next consumer starts after it.
         let Some(last) = done.checked_sub(1) else {
             return Ok(());
         };
@@ -184,29 +191,25 @@ impl ConsumerCursor {
                 .info()
                 .map_err(|error| unavailable(error.to_string()))?
                 .stream_sequence;
-            // Skips a message that is pending or processed. The server delivers such a message
-            // again if it has lost its state.
-            if sequence
-                <= self
-                    .pending
-                    .back()
-                    .map_or(self.floor, |last| last.delivery.sequence)
-            {
-                continue;
+            // Skipping would leave them unacknowledged, and the server stops at its limit of those.
+            let known = self.pending.back().map(|last| last.delivery.sequence);
+            if sequence <= known.unwrap_or(self.floor) {
+                return Err(unavailable("the server has lost its position".to_owned()));
             }
             let encoding = message
                 .headers
                 .as_ref()
                 .and_then(|headers| headers.get(payload::ENCODING_HEADER))
-                .map(|encoding| encoding.as_str());
-            let batch = payload::decode(&message.payload, encoding).map(std::sync::Arc::new);
+                .map(|encoding| encoding.as_str().to_owned());
+            let bytes = message.payload.clone();
+            let decode = move || payload::decode(&bytes, encoding.as_deref()).map(Arc::new);
             let reply = message
                 .reply
                 .as_ref()
                 .map(ToString::to_string)
                 .unwrap_or_default();
             self.pending.push_back(PendingMessage {
-                delivery: Delivery { batch, sequence },
+                delivery: Delivery::new(sequence, decode),
                 reply,
             });
         }
@@ -313,6 +316,8 @@ impl ConsumerCursor {
             ack_wait: ACK_WAIT,
             max_ack_pending: PENDING_MESSAGES_MAX,
             inactive_threshold: stream.cached_info().config.max_age,
+            // Replicas need their logs to elect a leader.
+            memory_storage: !self.is_stored && stream.cached_info().config.num_replicas == 1,
             ..Config::default()
         };
         let created = stream.create_consumer(config).await;

@@ -1,4 +1,4 @@
-//! Knows the sequence number of every topic, for processes that poll for each cluster of a fleet.
+//! Knows the sequence number of every topic, for processes that poll many of them.
 //!
 //! The server answers a read by prefix with a search whose cost grows with all topics, even if it
 //! finds nothing. With the index, such a read costs no request, and a value costs one lookup.
@@ -12,7 +12,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::TopicValue;
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -54,7 +54,14 @@ struct Known {
 struct Place {
     sequence: u64,
     /// Only for incidents, which every cluster's observer reads in full.
-    value: Option<Arc<OnceLock<Vec<u8>>>>,
+    kept: Option<Arc<KeptValue>>,
+}
+
+/// A value is kept from its second read on, because most processes read it only once.
+#[derive(Default)]
+struct KeptValue {
+    was_read: AtomicBool,
+    value: OnceLock<Vec<u8>>,
 }
 
 impl TopicIndex {
@@ -62,13 +69,15 @@ impl TopicIndex {
         self.written.fetch_max(sequence, Ordering::Relaxed);
     }
 
-    /// Like [`super::topics::read_latest_values`]. Returns `None` if the server must be asked.
+    /// Like [`super::topics::read_latest_values`]. Returns `None` if the server must be asked, as
+    /// it must for the signatures of any values.
     pub async fn read(
         &self,
         stream: &Stream,
         is_wanted: impl Fn(&str) -> bool,
         prefix: &str,
         after: u64,
+        needs_signatures: bool,
     ) -> Option<Vec<TopicValue>> {
         let info = stream.cached_info();
         let stamp = creation_stamp(&info.config);
@@ -87,6 +96,9 @@ impl TopicIndex {
         };
         if let Some(follower) = &mut *self.follower.lock().unwrap_or_else(PoisonError::into_inner) {
             follower.current_at = Instant::now();
+        }
+        if needs_signatures && !found.is_empty() {
+            return None;
         }
         found.sort_by_key(|(_, place)| place.sequence);
         let lookups = found.into_iter().map(|one| look_up(stream, stamp, one));
@@ -133,7 +145,7 @@ async fn look_up(
     stamp: u64,
     (topic, place): (String, Place),
 ) -> Result<TopicValue, async_nats::Error> {
-    let value = match place.value.as_ref().and_then(|kept| kept.get()) {
+    let value = match place.kept.as_ref().and_then(|kept| kept.value.get()) {
         Some(value) => value.clone(),
         None => {
             let message = stream.direct_get(place.sequence).await?;
@@ -143,8 +155,10 @@ async fn look_up(
             message.payload.to_vec()
         }
     };
-    if let Some(kept) = place.value {
-        kept.get_or_init(|| value.clone());
+    if let Some(kept) = place.kept
+        && kept.was_read.swap(true, Ordering::Relaxed)
+    {
+        kept.value.get_or_init(|| value.clone());
     }
     let revision = stamp + place.sequence;
     Ok(TopicValue {
@@ -184,7 +198,7 @@ async fn read_subjects(
             .unwrap_or_default();
         let place = Place {
             sequence: info.stream_sequence,
-            value: topic
+            kept: topic
                 .starts_with(IncidentRecord::TOPIC_PREFIX)
                 .then(Arc::default),
         };

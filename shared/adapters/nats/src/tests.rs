@@ -185,6 +185,29 @@ async fn resumes_after_consumer_is_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
+async fn replaces_a_consumer_that_starts_over() {
+    let (_dir, server) = start_server().await;
+    let (bus, from) = (connect(&server).await, subscription("sre"));
+    for n in 1..=3 {
+        let batch = gauge_batch("east", n);
+        bus.publish(&batch, &dedupe_key(n)).await.unwrap();
+    }
+    let pulled = bus.pull(&from, 2, 1_000).await.unwrap();
+    bus.acknowledge(&from, pulled[1].sequence).await.unwrap();
+    // A cluster of servers that restarts keeps the consumer, but not what it had in memory.
+    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
+    let stream = context.get_stream("TELEMETRY").await.unwrap();
+    let config = stream.consumer_info("sre-g1").await.unwrap().config;
+    assert!(config.memory_storage);
+    stream.delete_consumer("sre-g1").await.unwrap();
+    stream.create_consumer(config).await.unwrap();
+    assert!(bus.pull(&from, 1, 1_000).await.is_err());
+    let pulled = bus.pull(&from, 1, 1_000).await.unwrap();
+    assert_eq!(gauge_value(&pulled[0]), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn delivers_invalid_payload_as_error() {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
@@ -202,7 +225,7 @@ async fn delivers_invalid_payload_as_error() {
         .await
         .unwrap();
     let pulled = bus.pull(&subscription("sre"), 9, 1_000).await.unwrap();
-    assert!(pulled[0].batch.is_err());
+    assert!(pulled[0].batch().is_err());
     assert_eq!(gauge_value(&pulled[1]), 1);
 }
 

@@ -60,9 +60,10 @@ pub(super) async fn read_latest_values(
         has_repeated: false,
     };
     let is_wanted = |topic: &str| !is_whole_topic || topic == prefix;
-    // The index keeps no signatures.
-    if let Some(index) = index.filter(|_| check.is_none())
-        && let Some(values) = index.read(stream, is_wanted, prefix, read.after).await
+    if let Some(index) = index
+        && let Some(values) = index
+            .read(stream, is_wanted, prefix, read.after, check.is_some())
+            .await
     {
         return Ok(values);
     }
