@@ -31,9 +31,8 @@ use tokio::sync::OnceCell;
 
 /// Real time between two iterations of the observer's loop.
 const STEP_INTERVAL_MS: u64 = 250;
-/// How often the observer of a joined cluster asks for telemetry while no action is open. Each step
-/// sends two calls over the link, even if there is nothing to read.
-const LINK_POLL_MS: i64 = 1_000;
+/// The topics that end the observer's rest, because a tool waits for the answer.
+const WAKING_TOPICS: &[&str] = &[topics::LOOKUP.prefix];
 /// Real time after each step in which old telemetry is read. It leaves the facts fresh.
 const BACKLOG_TIME: Duration = Duration::from_secs(1);
 
@@ -63,8 +62,12 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let config = &wiring.config;
     let role = Principal::Observer(cluster.into());
     let client = wiring.coordinator_client(&role)?;
-    let rest = Rest::until_news(client.clone());
-    let bus = ClusterBus::start(wiring, &role).await?;
+    let mut rest = Rest::until_news(client.clone());
+    let mut bus = ClusterBus::start(wiring, &role).await?;
+    if let ClusterBus::Nats(nats) = &mut bus {
+        *nats = nats.clone().with_index();
+        rest = Rest::until_news_or_message(client.clone(), nats.clone(), WAKING_TOPICS, false);
+    }
     let reporter = Arc::new(parts::report_on(
         Part::Observer {
             cluster: cluster.into(),
@@ -126,11 +129,6 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         source,
     );
     let mut marker = BusMarker::new(topics::MARKER.of(&cluster.into()).name);
-    let poll_ms = if config.hub.is_joined() {
-        LINK_POLL_MS
-    } else {
-        0
-    };
     let mut webhook_token: Option<TokenFile> = None;
     crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
@@ -149,7 +147,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         observer.step(wiring.clock.now()).await?;
         let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());
         while Instant::now() < until && observer.read_backlog(wiring.clock.now()).await? {}
-        let idle_ms = observer.idle_ms(wiring.clock.now(), poll_ms).unsigned_abs();
+        let idle_ms = observer.idle_ms(wiring.clock.now()).unsigned_abs();
         Ok(Duration::from_millis(idle_ms).div_f64(wiring.clock.speed()))
     })
     .await;

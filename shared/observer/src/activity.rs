@@ -41,7 +41,7 @@ impl ActivityPublisher {
         if (record.severity >= SEVERITY_WARNING || is_error_log(record))
             && let Ok(service) = detector.workload_of(signal)
         {
-            let reason = record.attributes.get("k8s.event.reason");
+            let reason = record.attributes.value("k8s.event.reason");
             let (kind, text) = match reason {
                 // The cluster's API has the same event.
                 Some(_) if self.source.is_some() => return,

@@ -490,7 +490,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 let is_new = at > *newest || (is_of_container && at > *newest_of_container);
                 // Flows do not show the agents that a workload's pods have a problem.
                 let is_new = is_new && !matches!(signal, Signal::Flow(_));
-                if is_new && !signal.resource().attributes.contains_key(SignalBatch::SOURCE_ATTRIBUTE) {
+                if is_new && signal.resource().attributes.value(SignalBatch::SOURCE_ATTRIBUTE).is_none() {
                     *newest = (*newest).max(at);
                     if is_of_container {
                         *newest_of_container = (*newest_of_container).max(at);

@@ -2,22 +2,20 @@
 //! its names change.
 
 use super::outbox::CONCURRENT_PUTS;
-use super::to_json_bytes;
-use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Unchanged values are republished, because the bus deletes them after a week.
 const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
 
-/// The time and digest of the last publication for each workload.
+/// The time and value of the last publication for each workload.
 #[derive(Debug, Default)]
 pub(super) struct PublishedNames {
-    written: BTreeMap<ServiceId, (Timestamp, Digest)>,
+    written: BTreeMap<ServiceId, (Timestamp, WorkloadNames)>,
     has_read: bool,
 }
 
@@ -40,78 +38,45 @@ impl PublishedNames {
     ) -> PortResult<Vec<WorkloadNames>> {
         let is_first = !self.has_read;
         if is_first {
-            let left = bus
-                .latest(&topics::workload_names_topic_prefix(cluster), 0)
-                .await?;
-            let known = left.iter().filter_map(|value| {
-                let names = serde_json::from_slice::<WorkloadNames>(&value.value)
-                    .ok()
-                    .filter(|names| !names.pods.is_empty() || names.network.is_some())?;
-                Some((names.workload, (now, Digest::of(&value.value))))
-            });
-            self.written = known.collect();
+            let left = topics::NAMES.of(cluster).read(bus).await?;
+            self.written = left
+                .filter(|names| !names.pods.is_empty() || names.network.is_some())
+                .map(|names| (names.workload.clone(), (now, names)))
+                .collect();
             self.has_read = true;
         }
-        let mut current: BTreeMap<&ServiceId, Vec<u8>> = names
-            .iter()
-            .map(|names| (&names.workload, to_json_bytes(names)))
-            .collect();
-        current.retain(|workload, value| {
-            let known = self.written.get(*workload);
-            known.is_none_or(|(at, digest)| {
-                now.since_ms(*at) >= REPUBLISH_INTERVAL_MS || *digest != Digest::of(value)
+        let is_changed = |names: &&WorkloadNames| {
+            let known = self.written.get(&names.workload);
+            known.is_none_or(|(at, known)| {
+                now.since_ms(*at) >= REPUBLISH_INTERVAL_MS || known != *names
             })
-        });
-        let mut changed: Vec<(ServiceId, Option<Vec<u8>>)> = current
-            .into_iter()
-            .map(|(workload, value)| (workload.clone(), Some(value)))
-            .collect();
-        let there: std::collections::BTreeSet<&ServiceId> =
-            names.iter().map(|names| &names.workload).collect();
-        changed.extend(
-            self.written
-                .keys()
-                .filter(|workload| !there.contains(workload))
-                .map(|workload| (workload.clone(), None)),
-        );
-        let is_changed: std::collections::BTreeSet<&ServiceId> =
-            changed.iter().map(|(workload, _)| workload).collect();
-        let mut news: Vec<WorkloadNames> = names
-            .iter()
-            .filter(|names| is_first || is_changed.contains(&names.workload))
-            .cloned()
-            .collect();
-        let gone = changed.iter().filter(|(_, value)| value.is_none());
-        news.extend(gone.map(|(workload, _)| WorkloadNames {
+        };
+        let mut changed = Vec::from_iter(names.iter().filter(is_changed).cloned());
+        let present = BTreeSet::from_iter(names.iter().map(|names| &names.workload));
+        let gone = self.written.keys().filter(|id| !present.contains(id));
+        let removals = Vec::from_iter(gone.map(|workload| WorkloadNames {
             workload: workload.clone(),
             ..WorkloadNames::default()
         }));
+        changed.extend_from_slice(&removals);
         for together in changed.chunks(CONCURRENT_PUTS) {
-            let puts = together.iter().map(|(workload, value)| async move {
-                let gone = || {
-                    to_json_bytes(&WorkloadNames {
-                        workload: workload.clone(),
-                        ..WorkloadNames::default()
-                    })
-                };
-                bus.put(
-                    &topics::NAMES.of_service(workload).name,
-                    value.clone().unwrap_or_else(gone),
-                )
-                .await
-            });
+            let puts = together
+                .iter()
+                .map(|names| topics::NAMES.of_service(&names.workload).put(bus, names));
             futures::future::try_join_all(puts).await?;
-            for (workload, value) in together {
-                match value {
-                    Some(value) => drop(
-                        self.written
-                            .insert(workload.clone(), (now, Digest::of(value))),
-                    ),
-                    None => drop(self.written.remove(workload)),
+            for names in together {
+                let id = &names.workload;
+                if present.contains(id) {
+                    self.written.insert(id.clone(), (now, names.clone()));
+                } else {
+                    self.written.remove(id);
                 }
             }
         }
-        Ok(news)
+        if is_first {
+            return Ok([names, removals.as_slice()].concat());
+        }
+        Ok(changed)
     }
 }
 

@@ -7,6 +7,9 @@ use picket_core::time::Timestamp;
 
 /// A fault that began within this time is likely to get a proposal, which should not wait for facts.
 const NEW_FAULT_MS: i64 = 10 * 60_000;
+/// How often the observer asks for telemetry while no action is open. Each step calls the bus and the
+/// coordinator, even if there is nothing to read.
+const POLL_MS: i64 = 1_000;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Asks for fresh facts only while an action is open or likely.
@@ -21,15 +24,15 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
 impl<B, C, R> Observer<B, C, R> {
     /// Returns for how many milliseconds the next step can wait, unless the ledger changes: until
-    /// the next facts or the next scan. It is 0 during an action, and at most `poll_ms` on standby
+    /// the next facts or the next scan. It is 0 during an action, and at most a second on standby
     /// and while telemetry arrives.
     #[must_use]
-    pub fn idle_ms(&self, now: Timestamp, poll_ms: i64) -> i64 {
+    pub fn idle_ms(&self, now: Timestamp) -> i64 {
         if self.is_behind || self.intake.has_more() {
             return 0;
         }
         if self.epoch.is_none() {
-            return self.standby_since.map_or(0, |_| poll_ms);
+            return self.standby_since.map_or(0, |_| POLL_MS);
         }
         let is_busy = !self.targets.is_empty()
             || !self.watches.is_empty()
@@ -53,7 +56,7 @@ impl<B, C, R> Observer<B, C, R> {
         let due_ms = left_ms(self.facts_at, self.settings.facts_period_ms)
             .min(left_ms(self.problems_at, PROBLEM_SCAN_INTERVAL_MS));
         match self.others_at.0 {
-            Some(at) if now.since_ms(at) <= TELEMETRY_AGE_MS_MAX => due_ms.min(poll_ms),
+            Some(at) if now.since_ms(at) <= TELEMETRY_AGE_MS_MAX => due_ms.min(POLL_MS),
             _ => due_ms,
         }
     }
