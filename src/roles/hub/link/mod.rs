@@ -148,4 +148,11 @@ impl Bus for ClusterBus {
             Self::Link(bus) => bus.latest(prefix, since).await,
         }
     }
+
+    async fn get(&self, topic: &str, since: u64) -> PortResult<Option<TopicValue>> {
+        match self {
+            Self::Nats(bus) => bus.get(topic, since).await,
+            Self::Link(bus) => bus.get(topic, since).await,
+        }
+    }
 }
