@@ -206,7 +206,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 }
             }
         }
-        self.publish_case(&id).await?;
+        if !self.cases.get(&id).is_some_and(|case| case.is_resting(now)) {
+            self.publish_case(&id).await?;
+            self.let_rest(&id, now);
+        }
         if let Some(case) = self.cases.get(&id) {
             self.withdraw_needless(case, now).await?;
         }
@@ -268,14 +271,27 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         Ok(())
     }
 
-    pub(crate) async fn publish_case(&self, id: &IncidentId) -> PortResult<()> {
-        let Some(case) = self.cases.get(id) else {
+    /// Publishes a case that may have changed, which ends its rest.
+    pub(crate) async fn publish_case(&mut self, id: &IncidentId) -> PortResult<()> {
+        let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
+        case.end_rest();
         topics::INCIDENT
             .at(id)
             .put(&self.ports.bus, &case.record())
             .await
+    }
+
+    fn let_rest(&mut self, id: &IncidentId, now: Timestamp) {
+        if !self.cases.get(id).is_some_and(|case| case.may_rest(now)) {
+            return;
+        }
+        let is_incident = |case: &&IncidentCase| case.is_open() && !case.incident.is_episode();
+        let open_incidents = self.cases.values().filter(is_incident).count();
+        if let Some(case) = self.cases.get_mut(id) {
+            case.begin_rest(open_incidents, now);
+        }
     }
 
     pub(crate) fn incidents_due_for_diagnosis(&self, now: Timestamp) -> Vec<IncidentId> {
@@ -287,8 +303,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         // The gravest go first, and among equals whatever an earlier step has left.
         due.sort_by_key(|(_, case)| {
             let severity = case.severity();
-            let is_urgent = severity == Severity::One || now.since_ms(case.next_at) >= TURN_WAIT_MS;
-            (Reverse((is_urgent, severity)), case.next_at)
+            let due_at = case.diagnosis_due_at();
+            let is_urgent = severity == Severity::One || now.since_ms(due_at) >= TURN_WAIT_MS;
+            (Reverse((is_urgent, severity)), due_at)
         });
         due.into_iter().map(|(id, _)| id.clone()).collect()
     }
@@ -329,7 +346,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
+        let is_repeated = case.is_repeated_by(&diagnosis);
         case.next_at = now.plus_ms(self.settings.again_ms);
+        if is_repeated {
+            self.let_rest(id, now);
+            return Ok(());
+        }
 
         let is_mitigation = diagnosis
             .verdict
@@ -390,7 +412,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 }
             }
         }
-        result.and(self.publish_case(id).await)
+        result.and(self.publish_case(id).await)?;
+        self.let_rest(id, now);
+        Ok(())
     }
 
     /// Returns the reason if an operator has denied the remedy.

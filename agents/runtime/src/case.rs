@@ -10,6 +10,7 @@ mod playbook;
 mod record;
 mod relapse;
 mod request;
+mod resting;
 mod situation;
 mod steps;
 
@@ -141,6 +142,9 @@ pub struct IncidentCase {
     /// A summary of similar earlier incidents, as text for operators.
     pub(super) seen_before: Option<String>,
     pub(super) next_at: Timestamp,
+    /// When the incident last changed in more than its age.
+    changed_at: Timestamp,
+    rest: Option<resting::Rest>,
     since: Timestamp,
     stage: CaseStage,
     /// Whether the remedy is in its cooldown. The agent cannot act during a cooldown, so it pages
@@ -200,6 +204,8 @@ impl IncidentCase {
             undiagnosed_since: Some(now),
             seen_before: None,
             next_at: first_at,
+            changed_at: now,
+            rest: None,
             since: now,
             stage: CaseStage::Diagnose,
             in_cooldown: false,
@@ -367,7 +373,7 @@ impl IncidentCase {
     }
 
     pub(super) fn is_diagnosis_due(&self, now: Timestamp) -> bool {
-        self.is_open() && self.stage == CaseStage::Diagnose && now >= self.next_at
+        self.is_open() && self.stage == CaseStage::Diagnose && now >= self.diagnosis_due_at()
     }
 
     /// Returns the number of services with an impact, at least one.

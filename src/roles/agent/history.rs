@@ -31,6 +31,8 @@ const METRIC_UPLOAD_AGE_MAX_MS: i64 = 29 * 60_000;
 const INCIDENT_LOOKUP_DEADLINE: Duration = Duration::from_secs(120);
 /// Time between two uploads of an incident's curves. The store appends the new points.
 const CURVE_UPLOAD_INTERVAL_MS: i64 = 15_000;
+/// The same for an incident that rests. The detector keeps its samples much longer.
+const RESTING_CURVE_UPLOAD_INTERVAL_MS: i64 = 5 * 60_000;
 /// Maximum number of incidents whose curves one step uploads, to keep the step short.
 const CURVE_UPLOADS_PER_STEP_MAX: usize = 4;
 const COVERAGE_INTERVAL_MS: i64 = 60_000;
@@ -153,9 +155,14 @@ impl<B: Bus + Clone + 'static, S: StoreLine> HistorySync<B, S> {
         for (id, case) in cases {
             let diagnosed_at = case.diagnosis.as_ref().map(|diagnosis| diagnosis.at);
             let (last, is_episode) = (self.recorded.get(id).copied(), case.incident.is_episode());
+            let interval_ms = if case.is_resting(now) {
+                RESTING_CURVE_UPLOAD_INTERVAL_MS
+            } else {
+                CURVE_UPLOAD_INTERVAL_MS
+            };
             let is_due = last.is_none_or(|(at, known)| {
                 let is_first_diagnosis = known.is_none() && diagnosed_at.is_some();
-                is_first_diagnosis || (!is_episode && now.since_ms(at) >= CURVE_UPLOAD_INTERVAL_MS)
+                is_first_diagnosis || (!is_episode && now.since_ms(at) >= interval_ms)
             });
             if is_due {
                 due.push((is_episode, last, id.clone(), diagnosed_at));

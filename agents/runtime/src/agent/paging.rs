@@ -160,8 +160,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             (is_renewal, severity, !is_news, case.paging.renewed_at)
         });
         let (mut result, began) = (Ok(()), (self.settings.stopwatch)());
-        for (id, quiet, _) in due {
-            result = result.and(self.publish_page(&id, quiet, now).await);
+        for (id, quiet, is_news) in due {
+            result = result.and(self.publish_page(&id, quiet, is_news, now).await);
             if (self.settings.stopwatch)() - began >= PUBLISHING_MS {
                 break;
             }
@@ -252,6 +252,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         &mut self,
         id: &IncidentId,
         quiet: Option<Quiet>,
+        is_news: bool,
         now: Timestamp,
     ) -> PortResult<()> {
         let Some(case) = self.cases.get_mut(id) else {
@@ -259,6 +260,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         };
         let needs_person = case.is_open() && pages(quiet.as_ref());
         let page = match case.open_page().cloned() {
+            Some(page) if needs_person && !is_news && case.has_current_page(now) => Some(page),
             _ if needs_person => Some(case.page(now)),
             Some(mut page) if !case.is_open() => {
                 page.end_with(&case.record());

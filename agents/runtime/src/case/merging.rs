@@ -26,6 +26,7 @@ impl IncidentCase {
 
     pub(crate) fn update_incident(&mut self, incident: Incident, now: Timestamp) {
         let before = self.severity();
+        self.note_change(&incident, now);
         self.note_ended_alerts(&incident);
         let is_down = |a| Anomaly::is_down(a) && !self.is_left_to_observer(a);
         self.was_down |= incident.anomalies.iter().any(is_down);

@@ -91,7 +91,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
                     let topic = topics::INCIDENT_PAGE.at(id);
                     topic.put(&agent.ports.bus, page).await?;
                 }
-                agent.publish_case(id).await?;
+                let topic = topics::INCIDENT.at(id);
+                topic.put(&agent.ports.bus, &case.record()).await?;
             }
         }
         // Each agent knows the post-mortems of all.

@@ -3,6 +3,7 @@
 mod paging;
 mod playbooks;
 mod steering;
+mod storm;
 
 use super::*;
 use picket_built_in_agents::{built_in_catalogue, built_in_documents, built_in_profiles};
