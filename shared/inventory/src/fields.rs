@@ -6,9 +6,23 @@ use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// Like [`Value::pointer`], which copies each step twice to replace its escapes.
+fn value_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a Value> {
+    match pointer.strip_prefix('/') {
+        Some(steps) if !steps.contains('~') => {
+            steps
+                .split('/')
+                .try_fold(object, |value, step| match value {
+                    Value::Array(items) => items.get(step.parse::<usize>().ok()?),
+                    _ => value.get(step),
+                })
+        }
+        _ => object.pointer(pointer),
+    }
+}
+
 pub fn str_at<'a>(object: &'a Value, pointer: &str) -> Option<&'a str> {
-    object
-        .pointer(pointer)
+    value_at(object, pointer)
         .and_then(Value::as_str)
         .filter(|text| !text.is_empty())
 }
@@ -23,22 +37,19 @@ pub fn message_at(object: &Value, pointer: &str) -> Redacted {
 }
 
 pub fn array_at<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
-    object
-        .pointer(pointer)
+    value_at(object, pointer)
         .and_then(Value::as_array)
         .map_or(&[], Vec::as_slice)
 }
 
 pub fn u32_at(object: &Value, pointer: &str) -> Option<u32> {
-    object
-        .pointer(pointer)
+    value_at(object, pointer)
         .and_then(Value::as_u64)
         .map(|count| u32::try_from(count).unwrap_or(u32::MAX))
 }
 
 pub fn bool_at(object: &Value, pointer: &str) -> bool {
-    object
-        .pointer(pointer)
+    value_at(object, pointer)
         .and_then(Value::as_bool)
         .unwrap_or(false)
 }
@@ -59,8 +70,7 @@ pub fn timestamp_at(object: &Value, pointer: &str) -> Option<Timestamp> {
 }
 
 pub fn string_map_at(object: &Value, pointer: &str) -> BTreeMap<String, String> {
-    let fields = object
-        .pointer(pointer)
+    let fields = value_at(object, pointer)
         .and_then(Value::as_object)
         .into_iter()
         .flatten();

@@ -5,6 +5,7 @@ use crate::fields::pods_or_percent;
 use crate::{Kind, NamespacedName, ProblemSubject};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 /// An object with only the fields that checks may read, at their paths in the Kubernetes API.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,7 +43,9 @@ impl Object {
 /// read, which is different from having no objects.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterObjects {
-    objects: BTreeMap<Kind, BTreeMap<NamespacedName, Object>>,
+    /// By kind, namespace and name.
+    objects: BTreeMap<Kind, BTreeMap<String, BTreeMap<String, Arc<Object>>>>,
+    pub(crate) selections: Selections,
     /// Whether all objects of a kind are present, or the reason why not.
     coverage: BTreeMap<Kind, Result<(), String>>,
     /// False if only some namespaces were read, or if that is unknown.
@@ -51,16 +54,37 @@ pub struct ClusterObjects {
     pub of_manifests: Option<AddOnObjects>,
 }
 
+/// The objects that many checks ask for. They are searched once after each change.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Selections {
+    pub workloads: OnceLock<Vec<Arc<Object>>>,
+    pub pods_with_added_containers: OnceLock<Vec<Arc<Object>>>,
+}
+
+impl PartialEq for Selections {
+    /// They follow from the objects.
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 impl ClusterObjects {
     pub fn put(&mut self, object: Object) {
-        let key = (object.namespace.clone(), object.name.clone());
+        self.selections = Selections::default();
         let of_kind = self.objects.entry(object.kind).or_default();
-        of_kind.insert(key, object);
+        let by_name = of_kind.entry(object.namespace.clone()).or_default();
+        by_name.insert(object.name.clone(), Arc::new(object));
     }
 
-    pub fn remove(&mut self, kind: Kind, key: &NamespacedName) {
-        if let Some(of_kind) = self.objects.get_mut(&kind) {
-            of_kind.remove(key);
+    pub fn remove(&mut self, kind: Kind, (namespace, name): &NamespacedName) {
+        self.selections = Selections::default();
+        if let Some(of_kind) = self.objects.get_mut(&kind)
+            && let Some(by_name) = of_kind.get_mut(namespace)
+        {
+            by_name.remove(name);
+            if by_name.is_empty() {
+                of_kind.remove(namespace);
+            }
         }
     }
 
@@ -80,15 +104,18 @@ impl ClusterObjects {
 
     #[must_use]
     pub fn get(&self, kind: Kind, namespace: &str, name: &str) -> Option<&Object> {
-        let key = (namespace.to_owned(), name.to_owned());
-        self.objects.get(&kind)?.get(&key)
+        Some(self.objects.get(&kind)?.get(namespace)?.get(name)?.as_ref())
     }
 
     /// Returns the objects of a kind, ordered by namespace and name.
     pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Object> {
-        self.objects
-            .get(&kind)
-            .into_iter()
+        self.shared_of_kind(kind).map(Arc::as_ref)
+    }
+
+    pub(crate) fn shared_of_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<Object>> {
+        let of_kind = self.objects.get(&kind).into_iter();
+        of_kind
+            .flat_map(BTreeMap::values)
             .flat_map(BTreeMap::values)
     }
 
@@ -100,8 +127,8 @@ impl ClusterObjects {
     ) -> impl Iterator<Item = &'a Object> {
         let of_kind = self.objects.get(&kind).into_iter();
         of_kind
-            .flat_map(move |objects| objects.range((namespace.to_owned(), String::new())..))
-            .map(|(_, object)| object)
-            .take_while(move |object| object.namespace == namespace)
+            .filter_map(move |by_namespace| by_namespace.get(namespace))
+            .flat_map(BTreeMap::values)
+            .map(Arc::as_ref)
     }
 }

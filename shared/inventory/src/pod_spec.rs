@@ -5,6 +5,7 @@ use crate::fields::{array_at, str_at, timestamp_at};
 use crate::{ClusterObjects, Kind, Object, ProblemSubject};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 impl Kind {
     /// The kinds that [`ClusterObjects::workloads`] reads.
@@ -130,9 +131,32 @@ impl ClusterObjects {
     /// Returns the workloads that no other workload owns, so that each pod counts once. A pod
     /// counts itself if its owner is missing or of another kind.
     pub fn workloads(&self) -> impl Iterator<Item = &Object> {
-        let all = Kind::WORKLOADS.into_iter();
-        all.flat_map(|kind| self.of_kind(kind))
-            .filter(|object| !object.has_ended() && self.owner_of(object).is_none())
+        let select = || {
+            let all = Kind::WORKLOADS.into_iter();
+            all.flat_map(|kind| self.shared_of_kind(kind))
+                .filter(|object| self.owner_of(object).is_none() && !object.has_ended())
+                .cloned()
+                .collect()
+        };
+        let selected = self.selections.workloads.get_or_init(select);
+        selected.iter().map(Arc::as_ref)
+    }
+
+    /// Returns the pods that have not ended, and have a container which their template lacks.
+    pub fn pods_with_added_containers(&self) -> impl Iterator<Item = &Object> {
+        let has_added = |pod: &Object| {
+            let template = self.template_of(self.workload_of(pod));
+            pod.containers()
+                .any(|own| template.containers().all(|other| other.name != own.name))
+        };
+        let select = || {
+            self.shared_of_kind(Kind::Pod)
+                .filter(|pod| has_added(pod.as_ref()) && !pod.has_ended())
+                .cloned()
+                .collect()
+        };
+        let selected = &self.selections.pods_with_added_containers;
+        selected.get_or_init(select).iter().map(Arc::as_ref)
     }
 
     /// Returns the workload at the top of an object's owners, or the object itself.
@@ -174,5 +198,32 @@ impl ClusterObjects {
         let mut creators = object.kind.creators().iter();
         let kind = creators.find(|kind| owner["kind"] == kind.as_str())?;
         self.get(*kind, &object.namespace, str_at(owner, "/name")?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn workloads_follow_each_change() {
+        let object = |kind, fields| Object {
+            kind,
+            namespace: "shop".into(),
+            name: "web".into(),
+            fields,
+        };
+        let kinds = |objects: &ClusterObjects| -> Vec<Kind> {
+            objects.workloads().map(|workload| workload.kind).collect()
+        };
+        let mut objects = ClusterObjects::default();
+        let metadata = json!({"ownerReferences": [{"kind": "Job", "name": "web"}]});
+        objects.put(object(Kind::Pod, json!({"metadata": metadata})));
+        assert_eq!(kinds(&objects), [Kind::Pod]);
+        objects.put(object(Kind::Job, json!({})));
+        assert_eq!(kinds(&objects), [Kind::Job]);
+        objects.remove(Kind::Job, &("shop".into(), "web".into()));
+        assert_eq!(kinds(&objects), [Kind::Pod]);
     }
 }

@@ -226,9 +226,9 @@ impl Rule {
         }
         // Webhooks and `kubectl debug` add containers that are in no template.
         let mut seen = BTreeSet::new();
-        for pod in objects.of_kind(Kind::Pod).filter(|pod| !pod.has_ended()) {
+        for pod in objects.pods_with_added_containers() {
+            let workload = objects.template_of(objects.workload_of(pod));
             for container in pod.containers().filter(|own| can_judge(pod, own)) {
-                let workload = objects.template_of(objects.workload_of(pod));
                 if workload.containers().all(|own| own.name != container.name)
                     && let Some(mut added) = self.find(
                         objects,
