@@ -41,6 +41,18 @@ pub struct PageUrlSender {
     /// senders may know different mutes, and would otherwise mute and send a page in turn for ever.
     unmuted: (Option<Steering>, BTreeSet<String>),
     last_sent: Option<SentPage>,
+    /// What the last decision rested on, if it found nothing due.
+    idle_with: Option<Inputs>,
+}
+
+/// Identifies all that decides what is due.
+#[derive(Debug, PartialEq, Eq)]
+struct Inputs {
+    pages_version: u64,
+    told_revision: u64,
+    clusters: BTreeSet<ClusterName>,
+    /// With the number of mutes that have not expired.
+    mutes: Option<(Steering, usize)>,
 }
 
 impl PageUrlSender {
@@ -71,6 +83,7 @@ impl PageUrlSender {
             told_revision: 0,
             unmuted: Default::default(),
             last_sent: None,
+            idle_with: None,
         }
     }
 
@@ -145,8 +158,19 @@ impl PageUrlSender {
 
     /// Returns true if [`Self::send_next`] has something to do.
     #[must_use]
-    pub fn is_due(&self, mutes: Mutes<'_>) -> bool {
-        self.outbox.gravest().is_some() || !self.steps(mutes).is_empty()
+    pub fn is_due(&mut self, mutes: Mutes<'_>) -> bool {
+        let inputs = Inputs {
+            pages_version: self.pages.version,
+            told_revision: self.told_revision,
+            clusters: self.outbox.clusters(),
+            mutes: mutes.map(|(steering, now)| {
+                let lasting = steering.mutes.iter().filter(|mute| now < mute.until);
+                (steering.clone(), lasting.count())
+            }),
+        };
+        let is_idle = self.idle_with.as_ref() == Some(&inputs) || self.steps(mutes).is_empty();
+        self.idle_with = is_idle.then_some(inputs);
+        !is_idle || self.outbox.gravest().is_some()
     }
 
     fn steps(&self, mutes: Mutes<'_>) -> Vec<Step> {
@@ -190,6 +214,7 @@ impl PageUrlSender {
         pager: &impl Notifier,
         mutes: Mutes<'_>,
     ) -> PortResult<bool> {
+        self.idle_with = None;
         let steering = mutes.map(|(steering, _)| steering);
         if self.unmuted.0.as_ref() != steering {
             self.unmuted = (steering.cloned(), BTreeSet::new());

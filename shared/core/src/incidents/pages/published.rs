@@ -21,6 +21,8 @@ pub struct PublishedPages {
     of_agents: BTreeMap<IncidentId, ProblemPage>,
     observers_revision: u64,
     agents_revision: u64,
+    /// Rises whenever a page changes.
+    pub(super) version: u64,
 }
 
 impl PublishedPages {
@@ -47,11 +49,13 @@ impl PublishedPages {
         let pages = topic.read_new(bus, &mut self.observers_revision).await?;
         for page in pages.filter(is_wanted) {
             self.of_observers.insert(page.workload.clone(), page);
+            self.version += 1;
         }
         let topic = topics::INCIDENT_PAGE.all();
         let pages = topic.read_new(bus, &mut self.agents_revision).await?;
         for page in pages.filter(is_wanted) {
             self.of_agents.insert(page.incident.clone(), page);
+            self.version += 1;
         }
         self.forget_ended();
         Ok(())
@@ -73,8 +77,11 @@ impl PublishedPages {
     pub fn follow_incidents(&mut self, records: &[IncidentRecord]) {
         let records = BTreeMap::from_iter(records.iter().map(|new| (&new.incident.id, new)));
         for page in self.of_observers.values_mut() {
-            if let Some(record) = records.get(&page.incident) {
-                page.context.agent.get_or_insert(record.incident.agent);
+            if let Some(record) = records.get(&page.incident)
+                && page.context.agent.is_none()
+            {
+                page.context.agent = Some(record.incident.agent);
+                self.version += 1;
             }
         }
         for (id, record) in records {
@@ -83,6 +90,7 @@ impl PublishedPages {
                 && page.over_at.is_none()
             {
                 page.end_with(record);
+                self.version += 1;
             }
         }
     }
