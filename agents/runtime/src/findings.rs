@@ -257,10 +257,7 @@ impl ClusterFindings {
     /// Writes some of the findings that have changed.
     pub async fn publish(&mut self, bus: &impl Bus) -> PortResult<()> {
         for agent in self.agents.values_mut() {
-            for _ in 0..WRITES_PER_STEP_MAX {
-                let Some(mut next) = agent.book.next_unwritten() else {
-                    break;
-                };
+            for mut next in agent.book.unwritten(WRITES_PER_STEP_MAX) {
                 bus.put(&next.topic, std::mem::take(&mut next.value))
                     .await?;
                 agent.book.mark_written(&next);

@@ -270,22 +270,32 @@ impl FindingBook {
         }
     }
 
-    /// Returns the next value to write. Call [`Self::mark_written`] when the bus has it.
-    pub fn next_unwritten(&self) -> Option<UnwrittenValue> {
-        let page = self.unwritten_pages.first().copied();
-        let (topic, value) = match page {
-            Some(page) => {
-                let is_on_page = |r: &&FindingRecord| FindingRecord::page_of(&r.finding.id) == page;
-                let records: Vec<_> = self.records().filter(is_on_page).collect();
-                let prefix =
-                    FindingRecord::topic_prefix(&self.coverage.cluster, self.coverage.agent);
-                (format!("{prefix}{page}"), encode_page(&records))
+    /// Returns the next values to write, the coverage last. Call [`Self::mark_written`] for each
+    /// that the bus has taken.
+    pub fn unwritten(&self, count_max: usize) -> Vec<UnwrittenValue> {
+        let pages = self.unwritten_pages.iter().take(count_max);
+        let mut pages: BTreeMap<_, _> = pages.map(|page| (*page, Vec::new())).collect();
+        if !pages.is_empty() {
+            for (id, record) in &self.records {
+                if let Some(records) = pages.get_mut(&FindingRecord::page_of(id)) {
+                    records.push(record);
+                }
             }
-            None if self.written_coverage.as_ref() == Some(&self.coverage) => return None,
-            None => (self.coverage.topic(), serde_json::to_vec(&self.coverage)),
+        }
+        let mut values = Vec::new();
+        let mut add = |topic, value: serde_json::Result<Vec<u8>>, page| {
+            let value = value.expect("serialization cannot fail");
+            values.push(UnwrittenValue { topic, value, page });
         };
-        let value = value.expect("serialization cannot fail");
-        Some(UnwrittenValue { topic, value, page })
+        let coverage = &self.coverage;
+        let prefix = FindingRecord::topic_prefix(&coverage.cluster, coverage.agent);
+        for (page, records) in &pages {
+            add(format!("{prefix}{page}"), encode_page(records), Some(*page));
+        }
+        if pages.len() < count_max && self.written_coverage.as_ref() != Some(coverage) {
+            add(coverage.topic(), serde_json::to_vec(coverage), None);
+        }
+        values
     }
 
     pub fn mark_written(&mut self, written: &UnwrittenValue) {

@@ -462,11 +462,11 @@ fn worst_findings_are_kept_and_topics_are_rewritten_daily() {
     book.record_result("low", low, |_| true, Timestamp(0));
     let mut writes_at = |hours: i64| {
         book.expire(Timestamp(hours * 3_600_000));
-        let write = || {
-            book.next_unwritten()
-                .inspect(|next| book.mark_written(next))
-        };
-        std::iter::from_fn(write).count()
+        let values = book.unwritten(usize::MAX);
+        for value in &values {
+            book.mark_written(value);
+        }
+        values.len()
     };
     assert_eq!([0, 23, 24].map(&mut writes_at), [2, 0, 2]);
 
@@ -533,7 +533,7 @@ fn full_page_of_the_longest_findings_fits_on_the_bus() {
         |_| true,
         Timestamp(0),
     );
-    let page = book.next_unwritten().unwrap().value;
+    let page = book.unwritten(1).remove(0).value;
     assert!(page.len() < 1 << 20, "{} bytes", page.len());
     let read: Vec<FindingRecord> = serde_json::from_slice(&page).unwrap();
     assert_eq!(read.len(), count);
@@ -553,7 +553,7 @@ fn lists_reach_the_bus_whole_or_say_how_much_is_missing() {
         let finding = found.into_finding(Some(&cluster), agent, "long", &[]);
         let mut book = FindingBook::new(&cluster, agent, ["long"].into());
         book.record_result("long", vec![finding], |_| true, Timestamp(0));
-        let page = book.next_unwritten().unwrap().value;
+        let page = book.unwritten(1).remove(0).value;
         let mut read: Vec<FindingRecord> = serde_json::from_slice(&page).unwrap();
         read.remove(0).finding.evidence
     };
