@@ -6,6 +6,7 @@ mod hub;
 pub use hub::joining_client_config;
 
 use crate::raft::wire::ALPN;
+use crate::statement::VerifiedChains;
 use picket_coordinator_transport::certificate::{
     CertificateFileError, CertificateFiles, read_certificates,
 };
@@ -69,6 +70,7 @@ pub struct TlsIdentity {
     ca: CertificateDer<'static>,
     roots: Arc<RootCertStore>,
     files: Arc<CertificateFiles>,
+    pub(crate) verified_chains: Arc<VerifiedChains>,
 }
 
 impl TlsIdentity {
@@ -80,7 +82,12 @@ impl TlsIdentity {
     pub fn read(dir: &Path, principal: &Principal) -> Result<Self, TlsError> {
         let (ca, roots) = read_roots(&dir.join("ca.pem"))?;
         let files = CertificateFiles::open(dir, &principal.file_stem())?;
-        Ok(Self { ca, roots, files })
+        Ok(Self {
+            ca,
+            roots,
+            files,
+            verified_chains: Arc::default(),
+        })
     }
 
     pub(crate) fn root_certificates(&self) -> Arc<RootCertStore> {

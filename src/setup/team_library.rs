@@ -22,9 +22,10 @@ pub struct StoreRunbookLibrary {
 
 impl StoreRunbookLibrary {
     /// Creates the library. A search fails after `deadline`.
-    pub const fn new(bus: JetStreamBus, deadline: Duration) -> Self {
+    pub fn new(bus: JetStreamBus, deadline: Duration) -> Self {
         Self {
-            bus,
+            // The store checks no signature of a search, which would cost more than the diagnosis.
+            bus: bus.with_signer(None),
             deadline,
             failed_at: Mutex::new(None),
         }

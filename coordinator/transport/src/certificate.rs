@@ -22,7 +22,15 @@ pub struct CertificateFileError {
 pub struct CertificateFiles {
     certificate: PathBuf,
     key: PathBuf,
-    last_usable: Mutex<Arc<CertifiedKey>>,
+    last_usable: Mutex<Pair>,
+}
+
+/// Loading a key costs as much as a signature, so it is done only when a file has changed.
+#[derive(Debug)]
+struct Pair {
+    /// Tells whether the key's file has changed.
+    private: PrivateKeyDer<'static>,
+    loaded: Arc<CertifiedKey>,
 }
 
 impl CertificateFiles {
@@ -33,7 +41,7 @@ impl CertificateFiles {
     pub fn open(dir: &Path, stem: &str) -> Result<Arc<Self>, CertificateFileError> {
         let certificate = dir.join(format!("{stem}.pem"));
         let key = dir.join(format!("{stem}.key"));
-        let last_usable = Mutex::new(read_pair(&certificate, &key)?);
+        let last_usable = Mutex::new(read_pair(&certificate, &key, None)?);
         Ok(Arc::new(Self {
             certificate,
             key,
@@ -45,15 +53,14 @@ impl CertificateFiles {
     /// a replacement, it returns the last pair that did.
     #[must_use]
     pub fn current(&self) -> Arc<CertifiedKey> {
-        let read = read_pair(&self.certificate, &self.key);
         let mut last = self
             .last_usable
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if let Ok(pair) = read {
+        if let Ok(pair) = read_pair(&self.certificate, &self.key, Some(&*last)) {
             *last = pair;
         }
-        Arc::clone(&last)
+        Arc::clone(&last.loaded)
     }
 }
 
@@ -81,13 +88,23 @@ pub fn read_certificates(
     Ok(found)
 }
 
-fn read_pair(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, CertificateFileError> {
+fn read_pair(
+    certificate: &Path,
+    key: &Path,
+    known: Option<&Pair>,
+) -> Result<Pair, CertificateFileError> {
     let chain = read_certificates(certificate)?;
     let text = picket_files::read_text(key).map_err(|e| unusable(key, e))?;
     let private = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|e| unusable(key, e))?;
-    CertifiedKey::from_der(chain, private, &picket_tls::provider())
-        .map(Arc::new)
-        .map_err(|e| unusable(key, e))
+    let loaded = match known {
+        Some(known) if known.private == private && known.loaded.cert == chain => {
+            Arc::clone(&known.loaded)
+        }
+        _ => CertifiedKey::from_der(chain, private.clone_key(), &picket_tls::provider())
+            .map(Arc::new)
+            .map_err(|e| unusable(key, e))?,
+    };
+    Ok(Pair { private, loaded })
 }
 
 impl ResolvesClientCert for CertificateFiles {
