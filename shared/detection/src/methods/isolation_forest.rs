@@ -11,25 +11,18 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 pub const TREE_COUNT: usize = 100;
 /// Number of training rows that are sampled for each tree.
 pub const ROWS_PER_TREE: usize = 256;
-const LEAF_MARKER: u32 = u32::MAX;
 
-/// A node of a tree: either a split on one feature, or a leaf.
-#[derive(Copy, Clone, Debug)]
+/// A node of a tree: either a split on one feature, or a leaf. A leaf leads to itself, so that a
+/// search needs no branch to stop there.
+#[derive(Copy, Clone, Debug, Default)]
 struct TreeNode {
-    /// Index of the feature that the node splits on, or [`LEAF_MARKER`] for a leaf.
+    /// Index of the feature that the node splits on. For a leaf, the number of features.
     feature: u32,
-    /// The threshold of the split. For a leaf, the estimated remaining path length of its rows.
+    /// The threshold of the split. For a leaf, the estimated path length of its rows.
     value: f32,
     /// Index of the left child; the right one follows it.
     left: u32,
 }
-
-/// Placeholder for a node that has not been built yet.
-const PLACEHOLDER_NODE: TreeNode = TreeNode {
-    feature: LEAF_MARKER,
-    value: 0.0,
-    left: 0,
-};
 
 /// Training data.
 struct TrainingRows {
@@ -83,6 +76,7 @@ impl TrainingRows {
 pub struct IsolationForest {
     nodes: Vec<TreeNode>,
     roots: Vec<u32>,
+    height: u32,
     normal_path: f32,
     features: usize,
 }
@@ -109,6 +103,10 @@ fn random_fraction(rng: &mut ChaCha8Rng) -> f32 {
     (rng.next_u32() >> 8) as f32 / (1u32 << 24) as f32
 }
 
+const fn finite_or_zero(value: f32) -> f32 {
+    if value.is_finite() { value } else { 0.0 }
+}
+
 impl IsolationForest {
     /// Fits a forest, treating non-finite values as 0. Returns `None` if there are fewer than two
     /// rows, or if the rows are empty or differ in length.
@@ -120,11 +118,7 @@ impl IsolationForest {
         }
         let flat: Vec<f32> = rows
             .iter()
-            .flat_map(|r| {
-                r.as_ref()
-                    .iter()
-                    .map(|v| if v.is_finite() { *v } else { 0.0 })
-            })
+            .flat_map(|row| row.as_ref().iter().copied().map(finite_or_zero))
             .collect();
         let sample = ROWS_PER_TREE.min(rows.len());
         let height = (sample as f32).log2().ceil() as u32;
@@ -134,6 +128,7 @@ impl IsolationForest {
         let mut forest = Self {
             nodes,
             roots: Vec::with_capacity(TREE_COUNT),
+            height,
             normal_path: average_path_length(sample),
             features,
         };
@@ -151,10 +146,10 @@ impl IsolationForest {
                 order.swap(i, j);
             }
             let root = forest.nodes.len() as u32;
-            forest.nodes.push(PLACEHOLDER_NODE);
+            forest.nodes.push(TreeNode::default());
             forest.roots.push(root);
             sampled.copy_from_slice(&order[..sample]);
-            forest.grow_subtree(root, &mut sampled, &rows_of, height, &mut rng);
+            forest.grow_subtree(root, &mut sampled, &rows_of, 0, &mut rng);
         }
         Some(forest)
     }
@@ -165,33 +160,33 @@ impl IsolationForest {
         at: u32,
         rows: &mut [u32],
         data: &TrainingRows,
-        height: u32,
+        depth: u32,
         rng: &mut ChaCha8Rng,
     ) {
-        let cut = if height == 0 || rows.len() <= 1 {
+        let cut = if depth == self.height || rows.len() <= 1 {
             None
         } else {
             data.random_split(rows, rng)
         };
         let Some((feature, cut)) = cut else {
             self.nodes[at as usize] = TreeNode {
-                feature: LEAF_MARKER,
-                value: data.paths[rows.len()],
-                left: 0,
+                feature: self.features as u32,
+                value: depth as f32 + data.paths[rows.len()],
+                left: at,
             };
             return;
         };
         let split = data.partition(rows, feature, cut);
         let left = self.nodes.len() as u32;
-        self.nodes.extend([PLACEHOLDER_NODE, PLACEHOLDER_NODE]);
+        self.nodes.extend([TreeNode::default(); 2]);
         self.nodes[at as usize] = TreeNode {
             feature: feature as u32,
             value: cut,
             left,
         };
         let (lower, upper) = rows.split_at_mut(split);
-        self.grow_subtree(left, lower, data, height - 1, rng);
-        self.grow_subtree(left + 1, upper, data, height - 1, rng);
+        self.grow_subtree(left, lower, data, depth + 1, rng);
+        self.grow_subtree(left + 1, upper, data, depth + 1, rng);
     }
 
     /// Returns the anomaly score of a row: close to 1 for an outlier, and 0.5 or less for a normal
@@ -201,17 +196,18 @@ impl IsolationForest {
         if row.len() != self.features || self.normal_path <= 0.0 {
             return 0.0;
         }
-        let mut total = 0.0;
-        for root in &self.roots {
-            let (mut node, mut depth) = (self.nodes[*root as usize], 0.0);
-            while node.feature != LEAF_MARKER {
-                let value = row[node.feature as usize];
-                let value = if value.is_finite() { value } else { 0.0 };
-                node = self.nodes[(node.left + u32::from(value > node.value)) as usize];
-                depth += 1.0;
+        let finite = row.iter().copied().map(finite_or_zero);
+        let row: Vec<f32> = finite.chain([f32::NEG_INFINITY]).collect();
+        // A forest is rarely in the cache. Descending all trees together lets their loads overlap.
+        let mut places = self.roots.clone();
+        for _ in 0..self.height {
+            for place in &mut places {
+                let node = self.nodes[*place as usize];
+                *place = node.left + u32::from(row[node.feature as usize] > node.value);
             }
-            total += depth + node.value;
         }
+        let leaves = places.iter().map(|place| self.nodes[*place as usize]);
+        let total: f32 = leaves.map(|leaf| leaf.value).sum();
         (-(total / self.roots.len() as f32) / self.normal_path).exp2()
     }
 
