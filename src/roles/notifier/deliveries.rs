@@ -29,7 +29,11 @@ pub fn of_page_url(wiring: &Wiring, bus: impl Bus + 'static) -> RecordDelivery {
 /// Starts a task, which ends once the result is dropped and all records are published.
 pub fn start(clock: Clock, bus: impl Bus + 'static) -> RecordDelivery {
     let (queue, waiting) = broadcast::channel(WAITING_MAX);
-    tokio::spawn(publish(bus, waiting));
+    let backlog = Backlog {
+        waiting,
+        is_publishing: false,
+    };
+    tokio::spawn(publish(bus, backlog));
     let sender = format!("{:016x}", rand::random::<u64>());
     let last = Mutex::new(None::<Timestamp>);
     Arc::new(move |page| {
@@ -44,9 +48,28 @@ pub fn start(clock: Clock, bus: impl Bus + 'static) -> RecordDelivery {
     })
 }
 
-async fn publish(bus: impl Bus, mut waiting: broadcast::Receiver<Arc<PageDelivery>>) {
+/// The records that the bus has yet to take.
+struct Backlog {
+    waiting: broadcast::Receiver<Arc<PageDelivery>>,
+    is_publishing: bool,
+}
+
+/// The store notices a loss by the sender's next record, and a process that ends has none.
+impl Drop for Backlog {
+    fn drop(&mut self) {
+        let lost = self.waiting.len() + usize::from(self.is_publishing);
+        if lost > 0 {
+            tracing::error!(
+                lost,
+                "exiting before the bus took the records of sent pages; `picket report` may not count them"
+            );
+        }
+    }
+}
+
+async fn publish(bus: impl Bus, mut backlog: Backlog) {
     loop {
-        let delivery = match waiting.recv().await {
+        let delivery = match backlog.waiting.recv().await {
             Ok(delivery) => delivery,
             Err(RecvError::Lagged(lost)) => {
                 tracing::warn!(lost, "the bus took no records of pages; dropped the oldest");
@@ -56,6 +79,7 @@ async fn publish(bus: impl Bus, mut waiting: broadcast::Receiver<Arc<PageDeliver
         };
         let key = format!("{}.{}", delivery.sender, delivery.at.0);
         let mut failures = 0_u32;
+        backlog.is_publishing = true;
         while let Err(error) = topics::DELIVERY.at(&key).put(&bus, &*delivery).await {
             if failures == 0 {
                 tracing::warn!(%error, "cannot record a page for the report; retrying");
@@ -63,6 +87,7 @@ async fn publish(bus: impl Bus, mut waiting: broadcast::Receiver<Arc<PageDeliver
             failures = failures.saturating_add(1);
             tokio::time::sleep(BACKOFF.delay(failures, rand::random())).await;
         }
+        backlog.is_publishing = false;
     }
 }
 
@@ -89,5 +114,24 @@ mod tests {
         assert_eq!(all.len(), WAITING_MAX);
         let first = all.iter().min_by_key(|delivery| delivery.at).unwrap();
         assert_eq!(first.previous_at, Some(Timestamp(1)));
+    }
+
+    #[test]
+    fn exit_logs_how_many_records_the_bus_lacks() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let subscriber = tracing_subscriber::fmt().with_ansi(false);
+        let subscriber = subscriber.with_writer(log.reopen().unwrap()).finish();
+        tracing::subscriber::with_default(subscriber, || {
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            builder.build().unwrap().block_on(async {
+                let record = start(Arc::new(|| Timestamp(1)), InMemoryBus::default());
+                record(SentPage::default());
+                tokio::task::yield_now().await;
+                record(SentPage::default());
+                record(SentPage::default());
+            });
+        });
+        let text = std::fs::read_to_string(log.path()).unwrap();
+        assert!(text.contains("lost=2"), "{text}");
     }
 }
