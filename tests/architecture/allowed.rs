@@ -315,6 +315,7 @@ pub const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "hex",
     "hmac",
     "html-escape",
+    "indexmap",
     // Formats times as text. The crate's own clippy.toml forbids jiff's clock.
     "jiff",
     // The time zones, as constants.

@@ -51,13 +51,12 @@ pub(super) struct MetricSources {
 
 impl MetricSources {
     pub fn record_report(&mut self, sender: &Resource) {
-        if sender.attributes.contains_key("telemetry.sdk.language") {
+        if sender.attributes.value("telemetry.sdk.language").is_some() {
             self.sdks.has_reported = true;
         } else {
             // The observer reads the metrics API when it gets nothing better.
-            self.scraped.has_reported |= !sender
-                .attributes
-                .contains_key(SignalBatch::SOURCE_ATTRIBUTE);
+            let source = sender.attributes.value(SignalBatch::SOURCE_ATTRIBUTE);
+            self.scraped.has_reported |= source.is_none();
         }
     }
 

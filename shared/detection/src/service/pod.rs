@@ -123,14 +123,15 @@ impl Pod {
         &self,
         of: impl Fn(&Container) -> Option<UsageShare>,
     ) -> impl Iterator<Item = (&str, UsageShare)> {
-        let all: Vec<_> = self
+        let mut shares = self
             .containers
             .iter()
-            .filter_map(|(name, container)| Some((name.as_str(), of(container)?)))
-            .collect();
-        let named = all.iter().any(|(name, _)| !name.is_empty());
-        all.into_iter()
-            .filter(move |(name, _)| !named || !name.is_empty())
+            .filter_map(move |(name, container)| Some((name.as_str(), of(container)?)))
+            .peekable();
+        // The empty name of the whole pod comes first.
+        let whole = shares.next_if(|(name, _)| name.is_empty());
+        let whole = whole.filter(|_| shares.peek().is_none());
+        whole.into_iter().chain(shares)
     }
 
     pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {

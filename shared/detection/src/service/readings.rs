@@ -98,13 +98,13 @@ impl ServiceState {
         let long = self.long.summary().unwrap_or_default();
         let main = self.main.clone();
         let limit = self.newest_main_container_value(|c| c.memory_limit);
-        let memory = self
-            .series_by_key(SeriesKey::Memory(&main))
-            .or_else(|| self.series_by_key(SeriesKey::Memory("")));
-        let highest_fraction = memory
-            .and_then(|s| s.history().iter().map(|(_, v)| *v).reduce(f64::max))
-            .zip(limit)
-            .map(|(f, l)| f * l);
+        let highest_in_history = || {
+            let memory = self
+                .series_by_key(SeriesKey::Memory(&main))
+                .or_else(|| self.series_by_key(SeriesKey::Memory("")))?;
+            let shares = memory.history().iter().map(|(_, share)| *share);
+            Some(shares.reduce(f64::max)? * limit?)
+        };
         let volumes = self.volumes.iter().filter_map(|(claim, v)| {
             let growth =
                 forecast::find_significant_fall(&v.available, 0.0).map_or(0.0, |f| f.per_s);
@@ -117,7 +117,7 @@ impl ServiceState {
         });
         Readings {
             memory_limit_bytes: limit,
-            memory_working_set_max_bytes: long.memory_max_bytes.or(highest_fraction),
+            memory_working_set_max_bytes: long.memory_max_bytes.or_else(highest_in_history),
             cpu_request_cores: self.newest_main_container_value(|c| c.cpu_request),
             cpu_p95_cores: long.cpu_p95_cores,
             cpu_utilization: self

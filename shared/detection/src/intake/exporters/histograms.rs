@@ -7,13 +7,14 @@
 
 use super::sample::Sample;
 use crate::intake::keys::{KeyMap, key_of};
+use foldhash::fast::FixedState;
 use picket_core::request_metrics::{
     RequestMetric, RequestSources, RequestTotals, SeriesPart, StatusAndCallee,
 };
 use picket_core::route::is_probe_route;
 use picket_core::signal::MetricPoint;
 use picket_core::time::Timestamp;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Beyond this number of series, a pod with a new bucket loses its buckets. Counts have as much room
 /// again, and those of failures once more.
@@ -82,7 +83,7 @@ struct HistogramFamilyState {
     /// since then are not expected, because the new process may never create them.
     restarted: Timestamp,
     /// Time and value of the last sample of each series.
-    last: KeyMap<(Timestamp, f64)>,
+    last: HashMap<u64, (Timestamp, f64), FixedState>,
     /// Increase since the first scrape.
     added: BTreeMap<StatusAndCallee, RequestTotals>,
     routes: BTreeSet<Box<str>>,

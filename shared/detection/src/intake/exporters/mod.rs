@@ -31,6 +31,7 @@ pub(crate) use ways::TAKEOVERS_ATTRIBUTE;
 use crate::intake::keys::KeyMap;
 use containers::{ContainerMetricConverter, ContainerSeries};
 use histograms::{RequestHistogramBuilder, RequestSeries};
+use indexmap::map::Entry;
 use objects::{ObjectMetricConverter, ObjectSeriesKind};
 use picket_core::config::{OwnQueueMetric, OwnRequestMetric};
 use picket_core::request_metrics::{
@@ -40,7 +41,6 @@ use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
 use replicas::{ReplicaSelector, Scraper};
 use sample::Sample;
-use std::collections::hash_map::Entry;
 use table::{Conversion, conversion_of_series};
 use ways::{Way, WaySelector};
 
