@@ -66,7 +66,7 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
         let deliveries = bus.pull(&from, 1_000, 5_000).await.expect("pull");
         let signals = deliveries
             .into_iter()
-            .flat_map(|delivery| delivery.batch.expect("a batch").signals.clone());
+            .flat_map(|delivery| delivery.batch().expect("a batch").signals.clone());
         assert_signals_arrived(
             &signals
                 .filter(|signal| signal.resource().service.name == service)

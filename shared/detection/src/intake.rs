@@ -37,7 +37,6 @@ pub struct TelemetryConsumer {
     /// Whether the last pull returned nothing.
     is_drained: bool,
     has_more: bool,
-    unreadable: u64,
     received: u64,
     limits: ReachedLimits,
 }
@@ -106,7 +105,6 @@ impl TelemetryConsumer {
             is_measured: false,
             is_drained: false,
             has_more: false,
-            unreadable: 0,
             received: 0,
             limits: ReachedLimits::default(),
         }
@@ -155,10 +153,9 @@ impl TelemetryConsumer {
                 break;
             };
             for delivery in deliveries {
-                match &delivery.batch {
+                match delivery.batch() {
                     Ok(batch) => self.pass_on(&batch.signals, &mut each),
                     Err(_) => {
-                        self.unreadable += 1;
                         self.limits
                             .record(Limit::Unreadable, self.newest.unwrap_or_default(), "");
                     }
@@ -212,12 +209,6 @@ impl TelemetryConsumer {
     #[must_use]
     pub fn blind_spots(&self) -> Vec<BlindSpot> {
         self.limits.blind_spots(self.newest.unwrap_or_default())
-    }
-
-    /// Returns the number of messages that could not be read.
-    #[must_use]
-    pub const fn unreadable_message_count(&self) -> u64 {
-        self.unreadable
     }
 
     /// Returns whether the consumer has caught up: the newest signal is at most `lag_ms` old. A

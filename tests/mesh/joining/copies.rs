@@ -98,7 +98,7 @@ async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
     let pull = async || {
         received.store(0, Ordering::SeqCst);
         let pulled = bus.pull(&from, 10, 2_000).await.unwrap().into_iter();
-        let batches: Vec<_> = pulled.map(|one| one.batch.unwrap()).collect();
+        let batches: Vec<_> = pulled.map(|one| one.batch().unwrap()).collect();
         (batches, received.load(Ordering::SeqCst))
     };
     // The bytes of the first call include the handshake.

@@ -123,5 +123,5 @@ async fn hub_takes_the_event_of_a_refused_request_once() {
             .filter(|stored| stored.len() == 3)
     })
     .await;
-    assert_eq!(stored[1].batch.as_ref().unwrap().signals, [event]);
+    assert_eq!(stored[1].batch().unwrap().signals, [event]);
 }

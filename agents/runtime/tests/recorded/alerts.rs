@@ -66,7 +66,7 @@ async fn post_to_gateway(path: &str, body: &str) -> Vec<Signal> {
         .await
         .unwrap()
         .into_iter()
-        .flat_map(|delivery| delivery.batch.unwrap().signals.clone())
+        .flat_map(|delivery| delivery.batch().unwrap().signals.clone())
         .collect()
 }
 

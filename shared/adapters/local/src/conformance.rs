@@ -39,11 +39,8 @@ pub fn gauge_batch(cluster: &str, value: u32) -> SignalBatch {
 /// Panics if the delivery contains anything else.
 #[must_use]
 pub fn gauge_value(delivery: &Delivery) -> u32 {
-    match delivery
-        .batch
-        .as_ref()
-        .map(|batch| batch.signals.as_slice())
-    {
+    let batch = delivery.batch();
+    match batch.as_ref().map(|batch| batch.signals.as_slice()) {
         Ok(
             [
                 Signal::Metric(MetricPoint {
@@ -101,9 +98,8 @@ pub async fn run_bus_suite<B: Bus>(bus: &B) {
 
 async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     let reader = subscription("suite-order", "telemetry.order.>");
-    assert_eq!(
-        bus.pull(&reader, 8, 20).await.expect("pull"),
-        vec![],
+    assert!(
+        bus.pull(&reader, 8, 20).await.expect("pull").is_empty(),
         "a pull from an empty bus MUST return no batches"
     );
     publish_values(bus, "order", 1..=6).await;
@@ -125,7 +121,7 @@ async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
         "acknowledged batches MUST NOT be redelivered"
     );
     bus.acknowledge(&reader, last).await.expect("acknowledge");
-    assert_eq!(bus.pull(&reader, 8, 20).await.expect("pull"), vec![]);
+    assert!(bus.pull(&reader, 8, 20).await.expect("pull").is_empty());
 }
 
 async fn deduplicates_batches_by_key<B: Bus>(bus: &B) {

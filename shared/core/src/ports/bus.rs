@@ -4,15 +4,40 @@ use super::{PortError, PortResult};
 use crate::action::Digest;
 use crate::signal::SignalBatch;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+type ReadBatch = dyn Fn() -> Result<Arc<SignalBatch>, String> + Send + Sync;
 
 /// A batch from the bus, and the handle by which it is acknowledged.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone)]
 pub struct Delivery {
-    /// The batch, shared between the consumers of an in-process bus. `Err` if it could not be
-    /// decoded; the consumer then acknowledges it, counts it and continues.
-    pub batch: Result<std::sync::Arc<SignalBatch>, String>,
+    read: Arc<ReadBatch>,
     /// Position in the stream. Pass it to `acknowledge`.
     pub sequence: u64,
+}
+
+impl Delivery {
+    pub fn new(
+        sequence: u64,
+        read: impl Fn() -> Result<Arc<SignalBatch>, String> + Send + Sync + 'static,
+    ) -> Self {
+        let read = Arc::new(read);
+        Self { read, sequence }
+    }
+
+    /// Decodes the batch. One batch at a time fits in the CPU's cache, but a whole pull does not.
+    ///
+    /// # Errors
+    /// Returns why it cannot be decoded. The consumer then acknowledges it and continues.
+    pub fn batch(&self) -> Result<Arc<SignalBatch>, String> {
+        (self.read)()
+    }
+}
+
+impl std::fmt::Debug for Delivery {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Delivery({})", self.sequence)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -77,7 +77,7 @@ fn encode_some(
 ) -> Vec<(u64, Result<Vec<u8>, String>)> {
     let (mut batches, mut bytes) = (Vec::new(), 0);
     for delivery in deliveries {
-        let encoded = delivery.batch.and_then(|batch| encode(&batch));
+        let encoded = delivery.batch().and_then(|batch| encode(&batch));
         bytes += encoded.as_ref().map_or(0, Vec::len);
         batches.push((delivery.sequence, encoded));
         if bytes >= PULL_BYTES_MAX {

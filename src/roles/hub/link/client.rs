@@ -199,7 +199,7 @@ impl HubLink {
                 PulledBatch::Binary(binary) => read(&binary, "hub"),
                 PulledBatch::Unreadable(why) => Err(why),
             };
-            Some(Delivery { batch, sequence })
+            Some(Delivery::new(sequence, move || batch.clone()))
         };
         let deliveries: Option<_> = batches.into_iter().map(deliver).collect();
         deliveries.ok_or_else(|| self.unexpected_reply())

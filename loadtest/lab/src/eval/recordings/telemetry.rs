@@ -101,7 +101,7 @@ pub async fn collect(
             }
             for delivery in bus.pull(&polled, usize::MAX, 0).await? {
                 bus.acknowledge(&polled, delivery.sequence).await?;
-                arrivals.push((now, delivery.batch.ok().context("a batch is damaged")?));
+                arrivals.push((now, delivery.batch().ok().context("a batch is damaged")?));
             }
         }
     }

@@ -160,9 +160,9 @@ impl InMemoryBus {
             .filter(|(_, subject, _)| subject_matches(&from.filter, subject));
         Ok(wanted
             .take(max)
-            .map(|(sequence, _, batch)| Delivery {
-                batch: Ok(batch.clone()),
-                sequence: *sequence,
+            .map(|(sequence, _, batch)| {
+                let batch = batch.clone();
+                Delivery::new(*sequence, move || Ok(batch.clone()))
             })
             .collect())
     }

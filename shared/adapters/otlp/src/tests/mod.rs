@@ -64,7 +64,7 @@ pub async fn published_batches(bus: &InMemoryBus, filter: &str) -> Vec<SignalBat
         .await
         .unwrap()
         .into_iter()
-        .map(|delivery| Arc::unwrap_or_clone(delivery.batch.unwrap()))
+        .map(|delivery| Arc::unwrap_or_clone(delivery.batch().unwrap()))
         .collect()
 }
 

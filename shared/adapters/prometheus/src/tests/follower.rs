@@ -75,7 +75,7 @@ async fn published_times(bus: &InMemoryBus) -> Vec<i64> {
     let deliveries = bus.pull(&all, 1_000, 0).await.unwrap();
     let batches = deliveries
         .into_iter()
-        .map(|delivery| delivery.batch.unwrap());
+        .map(|delivery| delivery.batch().unwrap());
     batches
         .flat_map(|batch| {
             batch
@@ -235,7 +235,7 @@ async fn values_match_their_timestamps() {
         filter: "telemetry.east.shop.metrics".into(),
     };
     for delivery in bus.pull(&all, 1_000, 0).await.unwrap() {
-        let batch = delivery.batch.unwrap();
+        let batch = delivery.batch().unwrap();
         let picket_core::signal::Signal::Metric(point) = &batch.signals[0] else {
             panic!("{batch:?}")
         };

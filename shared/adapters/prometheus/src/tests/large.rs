@@ -104,7 +104,7 @@ async fn splits_queries_reads_missed_periods_and_follows_trouble() {
     };
     let mut pods: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for delivery in bus.pull(&all, 10_000, 0).await.unwrap() {
-        for signal in &delivery.batch.unwrap().signals {
+        for signal in &delivery.batch().unwrap().signals {
             if let Signal::Metric(point) = signal
                 && let MetricValue::Histogram { bounds, count, .. } = &point.value
             {

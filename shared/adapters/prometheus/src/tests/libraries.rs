@@ -312,7 +312,7 @@ async fn queries_show_slow_and_failing_requests_of_each_library() {
     };
     let polled = bus.pull(&all, 10_000, 0).await.unwrap().into_iter();
     assert_each_service_meets_its_fate(
-        polled.map(|delivery| SignalBatch::clone(&delivery.batch.unwrap())),
+        polled.map(|delivery| SignalBatch::clone(&delivery.batch().unwrap())),
     );
 
     let reader = PastReader::open(server(), "east".into(), "", &[], &[], &[], time_of(0)..end);

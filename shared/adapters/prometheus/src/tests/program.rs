@@ -432,7 +432,7 @@ async fn converts_exporter_series_to_detection_metrics() {
     let mut newest = BTreeMap::new();
     let mut times = std::collections::BTreeSet::new();
     for delivery in bus.pull(&all, 10_000, 0).await.unwrap() {
-        for signal in &delivery.batch.unwrap().signals {
+        for signal in &delivery.batch().unwrap().signals {
             let Signal::Metric(point) = signal else {
                 panic!("{signal:?}")
             };

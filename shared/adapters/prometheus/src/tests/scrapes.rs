@@ -67,7 +67,7 @@ async fn published(name: &str) -> Vec<[i64; 3]> {
         now = now.plus_ms(pause.map_or(1_000, |pause| pause.as_millis() as i64));
         for delivery in bus.pull(&all, 1_000, 0).await.unwrap() {
             bus.acknowledge(&all, delivery.sequence).await.unwrap();
-            for signal in &delivery.batch.unwrap().signals {
+            for signal in &delivery.batch().unwrap().signals {
                 let Signal::Metric(point) = signal else {
                     continue;
                 };
