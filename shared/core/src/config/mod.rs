@@ -234,7 +234,7 @@ section! {
         /// Provider of the second model. By default, names that start with `claude` use Anthropic's
         /// API and all others an OpenAI-compatible one.
         second_opinion_provider: Option<ReasonerProvider> = None,
-        /// Confidence below which Picket proposes no action, 0..1.
+        /// Confidence below which Picket proposes no action, from 0.5 to 1.
         min_confidence_score: f64 = 0.85,
     }
 }
@@ -310,7 +310,7 @@ section! {
         /// when it starts, unless sign-in is on.
         #[serde(skip_serializing_if = "Option::is_none")]
         current_phase: Option<Phase> = None,
-        /// Accuracy required for a promotion, 0..1.
+        /// Accuracy required for a promotion, from 0.5 to 0.999.
         accuracy_threshold: f64 = 0.92,
         /// Number of invariant violations tolerated for a promotion. Must be 0.
         violation_limit: u32 = 0,

@@ -36,7 +36,7 @@ pub struct Timing {
     pub write_timeout: Span,
     /// Largest jump of the replicated clock at a leader change (ε).
     pub clock_jump: Span,
-    /// Maximum relative drift between any two clocks (ρ), 0..1.
+    /// Maximum relative drift between any two clocks (ρ), from 0 to below 0.2.
     pub clock_drift: f64,
     /// Expected duration of a leader election.
     pub election: Span,
