@@ -112,7 +112,7 @@ fn create_authority(
         who: ca_name.to_owned(),
         error,
     };
-    let ca_key = KeyPair::generate().map_err(failed)?;
+    let ca_key = generate_key().map_err(failed)?;
     let mut ca = CertificateParams::default();
     ca.distinguished_name = distinguished_name_with_cn(ca_name);
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -174,7 +174,7 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate().map_err(failed)?;
+    let key = generate_key().map_err(failed)?;
     let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
     write_with_mode(
         &dir.join(format!("{GATEWAY_TLS_FILE_STEM}.key")),
@@ -191,6 +191,11 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
 fn read_file(dir: &Path, name: &str) -> Result<String, PkiError> {
     let path = dir.join(name);
     picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
+}
+
+/// The library's default is P-384, which makes each signature and handshake many times slower.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 fn load_ca(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
@@ -219,7 +224,7 @@ fn issue_certificate(
         Principal::Hub => issuer::ensure_issuer(dir)?,
         _ => {}
     }
-    let key = KeyPair::generate().map_err(|error| PkiError::Certificate {
+    let key = generate_key().map_err(|error| PkiError::Certificate {
         who: principal.to_string(),
         error,
     })?;
