@@ -112,7 +112,7 @@ fn create_authority(
         who: ca_name.to_owned(),
         error,
     };
-    let ca_key = generate_key().map_err(failed)?;
+    let ca_key = generate_key_pair().map_err(failed)?;
     let mut ca = CertificateParams::default();
     ca.distinguished_name = distinguished_name_with_cn(ca_name);
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -174,7 +174,7 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.use_authority_key_identifier_extension = true;
-    let key = generate_key().map_err(failed)?;
+    let key = generate_key_pair().map_err(failed)?;
     let certificate = params.signed_by(&key, &issuer).map_err(failed)?;
     write_with_mode(
         &dir.join(format!("{GATEWAY_TLS_FILE_STEM}.key")),
@@ -194,7 +194,7 @@ fn read_file(dir: &Path, name: &str) -> Result<String, PkiError> {
 }
 
 /// The library's default is P-384, which makes each signature and handshake many times slower.
-fn generate_key() -> Result<KeyPair, rcgen::Error> {
+fn generate_key_pair() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
@@ -224,7 +224,7 @@ fn issue_certificate(
         Principal::Hub => issuer::ensure_issuer(dir)?,
         _ => {}
     }
-    let key = generate_key().map_err(|error| PkiError::Certificate {
+    let key = generate_key_pair().map_err(|error| PkiError::Certificate {
         who: principal.to_string(),
         error,
     })?;

@@ -47,7 +47,9 @@ fn key_error(error: rcgen::Error) -> PkiError {
 /// # Errors
 /// Returns an error if the system's random number generator fails.
 pub fn generate_key() -> Result<String, PkiError> {
-    Ok(super::generate_key().map_err(key_error)?.serialize_pem())
+    Ok(super::generate_key_pair()
+        .map_err(key_error)?
+        .serialize_pem())
 }
 
 /// The public keys of [`cluster_roles`], in PEM.
