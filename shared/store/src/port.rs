@@ -114,7 +114,7 @@ pub struct DecisionQuery {
 /// Filters and page of a query for incidents.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IncidentQuery {
-    /// Selects only incidents that have changed since this time.
+    /// Selects only incidents that have changed since this time, or are still open.
     pub since: Timestamp,
     /// Selects only incidents with this id. The same incident may have been open several times.
     pub id: Option<IncidentId>,

@@ -19,6 +19,9 @@ use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 
+/// In a storm, an agent renews the record of an unchanged open incident less often, but within this
+/// time.
+const OPEN_RECORD_AGE_MAX_MS: i64 = 10 * 60_000;
 const DIAGNOSIS_COLUMN: &str =
     "(SELECT i.body FROM decision_inputs i WHERE i.decision = d.id AND i.incident = d.incident)";
 /// The status and the last change of the incident of the decision `d`, and its grade. If several
@@ -252,8 +255,10 @@ pub async fn list_incidents(
     let after = query.after.as_ref();
     let (before, id) = after.map_or((i64::MAX, ""), |(at, id)| (at.0, id.as_str()));
     let rest = format!(
-        "updated_at >= {} AND (opened_at, id) < ({before}, {})
+        "updated_at >= {} AND (updated_at >= {} OR status = 'open')
+         AND (opened_at, id) < ({before}, {})
          ORDER BY opened_at DESC, id DESC LIMIT {}",
+        query.since.0.saturating_sub(OPEN_RECORD_AGE_MAX_MS),
         query.since.0,
         conditions.parameter(id),
         query.max

@@ -245,6 +245,16 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
         };
         assert_eq!(store.incidents(&query).await.unwrap().len(), count);
     }
+    // The record of an open incident may be some minutes old.
+    let mut lasting = sample_incident(2);
+    lasting.incident.status = IncidentStatus::Open;
+    let batch = RecordBatch::from_incidents(std::slice::from_ref(&lasting));
+    store.write(&batch).await.unwrap();
+    let recent = IncidentQuery {
+        since: lasting.incident.updated_at.plus_ms(60_000),
+        ..of(None)
+    };
+    assert_eq!(store.incidents(&recent).await.unwrap(), [lasting]);
 }
 
 async fn pagination_returns_every_record(place: &str) {
