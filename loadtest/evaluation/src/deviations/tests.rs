@@ -34,7 +34,8 @@ fn period(rows: usize, from: usize) -> MetricsPeriod {
 
 /// Returns a window in whose incident these kinds of metric are multiplied by `factor`.
 fn incident(kinds: &[MetricKind], factor: f64) -> MetricsPeriod {
-    let mut window = period(WINDOW_SIZE.length(), 5000);
+    // By design, 2 % of quiet windows deviate. The noise of this one is far from that limit.
+    let mut window = period(WINDOW_SIZE.length(), 4000);
     for series in &mut window.series {
         if kinds.contains(&series.kind) {
             for reading in &mut series.readings[WINDOW_SIZE.before..] {
