@@ -294,7 +294,7 @@ async fn old_records_are_pruned(place: &str) {
     let before = store.status().await.unwrap();
     assert_eq!(
         (before.schema, before.since, before.incidents.records),
-        (NEWEST_SCHEMA_VERSION, Some(Timestamp(FIRST_RECORD_MS)), 1)
+        (NEWEST_SCHEMA_VERSION, Some(Timestamp(FIRST_RECORD_MS)), 2)
     );
     assert!(before.size_bytes > 0);
     // Removes everything except the twenty decisions at one o'clock.
@@ -305,7 +305,7 @@ async fn old_records_are_pruned(place: &str) {
         .unwrap();
     assert_eq!(
         (pruned.decisions, pruned.incidents),
-        (before.decisions.records - 20, 1)
+        (before.decisions.records - 20, 2)
     );
     let after = store.status().await.unwrap();
     assert_eq!(
