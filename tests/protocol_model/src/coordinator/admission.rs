@@ -8,7 +8,7 @@ use super::{Entry, LeaseHolder, standing};
 use crate::id::Id;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{ACTIONS_MAX, AutonomyPhase, LEDGER_SLOTS, SCOPES, Setup, is_undo, parent_of};
+use crate::setup::{ACTIONS_MAX, AutonomyPhase, LEDGER_SLOTS, Setup, is_undo, parent_of};
 use crate::state::State;
 
 /// Returns true if the entry needs manual approval, because its agent is not in the Autonomous
@@ -210,10 +210,8 @@ pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
     match held.state {
         EntryState::Permitted => transition(setup, s, holder, Event::Cancel),
         EntryState::Claimed if !setup.rules.has(Rule::PreemptPermitted) => {
-            for scope in 0..SCOPES {
-                if s.coordinator.leases[scope] == Some(LeaseHolder::Entry(holder)) {
-                    s.coordinator.leases[scope] = None;
-                }
+            for lease in &mut s.coordinator.leases {
+                lease.take_if(|held_by| *held_by == LeaseHolder::Entry(holder));
             }
             true
         }

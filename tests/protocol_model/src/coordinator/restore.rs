@@ -6,7 +6,7 @@ use super::{Claim, LeaseHolder, RestoreConditions};
 use crate::id::Id;
 use crate::ledger::EntryState;
 use crate::rules::Rule;
-use crate::setup::{ACTIONS_MAX, SCOPES, Setup};
+use crate::setup::{ACTIONS_MAX, Setup};
 use crate::state::State;
 
 /// Restores the backup: a new restore epoch begins with STOP set, and without the earlier autonomy
@@ -95,11 +95,9 @@ pub fn upload_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
         });
         entry.fenced = gates.fenced.iter().all(|f| *f);
         s.coordinator.entries[slot as usize] = Some(entry);
-        for scope in 0..SCOPES {
-            if setup.action_spec(slot).scopes & (1 << scope) != 0
-                && s.coordinator.leases[scope].is_none()
-            {
-                s.coordinator.leases[scope] = Some(LeaseHolder::Entry(slot));
+        for (scope, lease) in s.coordinator.leases.iter_mut().enumerate() {
+            if setup.action_spec(slot).scopes & (1 << scope) != 0 && lease.is_none() {
+                *lease = Some(LeaseHolder::Entry(slot));
             }
         }
     }
