@@ -132,6 +132,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         );
         let problems = self.listed_problems.as_deref().unwrap_or_default();
         readings.extend(super::published::readings_of_jobs(problems));
+        let pods_of = |id: &ServiceId| Some((id.clone(), self.pods_of(id)?));
+        self.earlier_pods = readings.keys().filter_map(pods_of).collect();
         self.published.update(&self.bus, &facts, &readings).await?;
         let published = PublishedFacts {
             facts: facts.without_services(),

@@ -122,6 +122,9 @@ pub struct Observer<B, C, R> {
     unclear: unclear::UnclearActions,
     /// The pods of each action's target when the action was permitted.
     pods_at_permit: BTreeMap<EntryId, (Timestamp, WorkloadPods)>,
+    /// The pods before the last read of the cluster, until the ledger has been read too. That read
+    /// may already show the effect of a permit that the observer has not seen yet.
+    earlier_pods: BTreeMap<ServiceId, (Timestamp, WorkloadPods)>,
     /// When the last successful read of the cluster began.
     pods_read_at: Timestamp,
     /// Actions that the last round found in the ledger and that are not watched yet.
@@ -200,6 +203,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             settled: BTreeSet::new(),
             unclear: unclear::UnclearActions::default(),
             pods_at_permit: BTreeMap::new(),
+            earlier_pods: BTreeMap::new(),
             pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),
             suspects: BTreeMap::new(),

@@ -204,6 +204,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         for entry in entries {
             self.apply_entry(entry);
         }
+        self.earlier_pods.clear();
         self.follow_watched_triggers(now);
         // Actions are graded by metrics from the time after them, which may arrive late.
         let seen = self.detector.metrics_complete_until(now);
@@ -278,7 +279,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 self.pending_watches.push(entry)
             }
             EntryState::Permitted => {
-                let pods = self.pods_of(&entry.work.action().service);
+                let service = &entry.work.action().service;
+                let earlier = self.earlier_pods.get(service).copied();
+                let pods = earlier.or_else(|| self.pods_of(service));
                 self.pods_at_permit
                     .extend(pods.map(|pods| (entry.id, pods)));
             }
