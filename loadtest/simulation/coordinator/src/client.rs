@@ -82,7 +82,14 @@ impl Client {
 
     fn switch_to_next_node(&mut self) {
         let nodes = self.world.machine_ids();
-        self.preferred = nodes[self.rng.random_range(0..nodes.len())];
+        // Liveness must not depend on luck: random choices may meet only removed nodes until the
+        // deadline. The real client tries the nodes in turn.
+        self.preferred = if self.world.history().healed_ms.is_some() {
+            let later = nodes.iter().find(|id| **id > self.preferred);
+            *later.unwrap_or(&nodes[0])
+        } else {
+            nodes[self.rng.random_range(0..nodes.len())]
+        };
     }
 
     /// Repeats a call until it is answered or the deadline passes.
