@@ -257,6 +257,19 @@ fn gives_the_answers_of_the_sixth_format() {
     assert_gives_stored_answers(&mut MeshProcesses::unpack("4e01707e"));
 }
 
+#[test]
+#[ignore = "needs PICKET_DATA, nats-server"]
+fn gives_the_answers_of_the_seventh_format() {
+    let mut mesh = MeshProcesses::unpack("c208dfe2");
+    assert_gives_stored_answers(&mut mesh);
+    let stored = std::fs::read(mesh.folder.path().join("answers/report.json")).unwrap();
+    let stored: Value = serde_json::from_slice(&stored).unwrap();
+    let report = mesh.wait_for_json(&["report", "--since", "3650d", "--json"]);
+    for count in ["pages", "incidents", "repairs"] {
+        assert_eq!(report[count], stored[count], "{count}");
+    }
+}
+
 fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
     let folder = mesh.folder.path().to_owned();
     let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
