@@ -89,16 +89,20 @@ impl Response {
         self.headers.get(name)?.to_str().ok()
     }
 
-    /// Parses `retry-after-ms`, or `retry-after` in seconds (RFC 9110, 10.2.3). Ignores dates.
+    /// Parses `retry-after-ms`, or `retry-after` in seconds or as a date (RFC 9110, 10.2.3). A date
+    /// counts from the response's own `date`, because the clocks may differ.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         let number = |name| {
             let number: f64 = self.header(name)?.trim().parse().ok()?;
             (number.is_finite() && number >= 0.0).then_some(number)
         };
+        let date = |name| httpdate::parse_http_date(self.header(name)?.trim()).ok();
+        let until_date = || date("retry-after")?.duration_since(date("date")?).ok();
         let seconds = number("retry-after-ms")
             .map(|ms| ms / 1000.0)
-            .or_else(|| number("retry-after"))?;
+            .or_else(|| number("retry-after"))
+            .or_else(|| until_date().map(|delay| delay.as_secs_f64()))?;
         Some(Duration::from_secs_f64(seconds.min(RETRY_AFTER_MAX_S)))
     }
 }
@@ -169,12 +173,18 @@ mod tests {
     fn parses_retry_after() {
         let parse = |name: &'static str, value: &str| {
             let mut response = Response::default();
+            let sent_at = "Fri, 27 Nov 2026 12:01:00 GMT".parse().unwrap();
+            response.headers.insert("date", sent_at);
             response.headers.insert(name, value.parse().unwrap());
             response.retry_after().map(|delay| delay.as_millis())
         };
         assert_eq!(parse("retry-after", "2"), Some(2000));
         assert_eq!(parse("retry-after-ms", "250"), Some(250));
         assert_eq!(parse("retry-after", "1e300"), Some(3_600_000));
+        assert_eq!(
+            parse("retry-after", "Fri, 27 Nov 2026 12:03:00 GMT"),
+            Some(120_000)
+        );
         for invalid in ["Fri, 27 Nov 2026 12:00:00 GMT", "-1", "NaN", ""] {
             assert_eq!(parse("retry-after", invalid), None, "{invalid}");
         }
