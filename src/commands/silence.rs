@@ -87,9 +87,5 @@ async fn latest_value(
     topic: &str,
     since: u64,
 ) -> anyhow::Result<Option<TopicValue>> {
-    Ok(bus
-        .latest(topic, since)
-        .await?
-        .into_iter()
-        .find(|value| value.topic == topic))
+    Ok(bus.get(topic, since).await?)
 }

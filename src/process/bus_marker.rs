@@ -36,8 +36,7 @@ impl BusMarker {
     }
 
     async fn look(&mut self, bus: &impl Bus) -> PortResult<bool> {
-        let values = bus.latest(&self.topic, 0).await?;
-        let Some(marker) = values.iter().find(|value| value.topic == self.topic) else {
+        let Some(marker) = bus.get(&self.topic, 0).await? else {
             bus.put(&self.topic, b"1".to_vec()).await?;
             self.revision = None;
             return Ok(true);

@@ -175,8 +175,14 @@ fn is_same_fault(earlier: &Incident, later: &Incident) -> bool {
 
 /// Returns true if the observer has published that the workload no longer exists.
 async fn is_deleted<B: Bus>(bus: &B, service: &ServiceId) -> PortResult<bool> {
-    let mut values = topics::SERVICE.of_service(service).read(bus).await?;
-    Ok(values.any(|published| published.facts.is_none() && published.readings.api.is_none()))
+    let value = topics::SERVICE
+        .of_service(service)
+        .get_new(bus, &mut 0)
+        .await?;
+    Ok(
+        value
+            .is_some_and(|published| published.facts.is_none() && published.readings.api.is_none()),
+    )
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ async fn wait_for_report(
     loop {
         polls.tick().await;
         let topic = topics::STOP.named(topics::stop_report_topic(cluster));
-        let latest = topic.read(bus).await;
+        let latest = topic.get_new(bus, &mut 0).await;
         let report = latest.into_iter().flatten().find(|report| {
             report.stop_epoch == stop_epoch && report.obstacle.is_some() == has_obstacle
         });

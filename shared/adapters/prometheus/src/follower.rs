@@ -225,11 +225,8 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
 
     async fn published_until(&self) -> PortResult<Option<Timestamp>> {
         let topic = self.progress_topic();
-        let values = self.bus.latest(&topic, 0).await?;
-        let entry = values
-            .into_iter()
-            .find(|entry| entry.topic == topic)
-            .and_then(|entry| String::from_utf8(entry.value).ok());
+        let entry = self.bus.get(&topic, 0).await?;
+        let entry = entry.and_then(|entry| String::from_utf8(entry.value).ok());
         Ok(entry.and_then(|text| text.parse().ok()).map(Timestamp))
     }
 
