@@ -115,9 +115,8 @@ impl ConfiguredModel<'_> {
         let settings = self.settings;
         let price = price_of(self.name, settings);
         let tokens = settings.max_output_tokens;
-        let usd = reserved_micro_usd(price.unwrap_or(ASSUMED_PRICE), SMALL_REQUEST_BYTES, tokens)
-            as f64
-            / 1e6;
+        let assumed = price.unwrap_or(ASSUMED_PRICE);
+        let usd = reserved_micro_usd(self.name, assumed, SMALL_REQUEST_BYTES, tokens) as f64 / 1e6;
         let unknown = price.is_none().then(|| {
             format!(
                 "the price is unknown, so {} and {} US dollars per million input and output tokens \

@@ -1,6 +1,7 @@
 //! Anthropic's Messages API, version 2023-06-01.
 
 use super::ModelSettings;
+use super::call::{missed_schema, refusal};
 use picket_core::opinion::{
     ModelReply, ModelRequest, ModelTurn, TokenUsage, ToolCall, UnusableReason,
 };
@@ -8,6 +9,8 @@ use serde_json::{Value, json};
 
 pub(super) const MESSAGES_PATH: &str = "/messages";
 pub(super) const VERSION_HEADER: (&str, &str) = ("anthropic-version", "2023-06-01");
+/// The stop reason of a message that misses the schema. Its text and tool calls must not be used.
+pub(super) const MISSED_SCHEMA: &str = "schema_enforcement_failed";
 const ANSWER_TOOL_NAME: &str = "answer";
 
 /// Name prefixes of models without structured outputs. The request forces them to call a tool whose
@@ -97,7 +100,8 @@ pub(super) fn parse_reply(model: &str, answer: &Value) -> ModelReply {
         });
     let message = match answer["stop_reason"].as_str() {
         Some("end_turn" | "stop_sequence" | "tool_use") => Ok(read_message(model, answer)),
-        Some("refusal") => Err(UnusableReason::Refused),
+        Some("refusal") => Err(refusal(&answer["stop_details"]["category"])),
+        Some(MISSED_SCHEMA) => Err(missed_schema()),
         Some("max_tokens" | "model_context_window_exceeded") => Err(UnusableReason::Truncated),
         _ => Err(UnusableReason::Malformed {
             why: "unknown stop reason".to_owned(),

@@ -3,8 +3,9 @@
 
 use super::spend::{Caps, Reservation, SpendRecord};
 use picket_core::config::Models;
-use picket_core::opinion::UnusableReason;
+use picket_core::opinion::{ModelRequest, UnusableReason};
 use picket_core::ports::{Bus, PortError};
+use picket_core::severity::Severity;
 use picket_core::topics;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,12 +17,14 @@ const CONFLICT_PAUSE: Duration = Duration::from_millis(20);
 
 type Change = Box<dyn Fn(&mut SpendRecord) -> Result<(), UnusableReason> + Send + Sync>;
 type Update = Pin<Box<dyn Future<Output = Result<(), UnusableReason>> + Send>>;
+type Read = Pin<Box<dyn Future<Output = Result<(SpendRecord, u64), UnusableReason>> + Send>>;
 
 /// The spending caps that all calls to models share.
 #[derive(Clone)]
 pub struct Budget {
     caps: Caps,
     update: Arc<dyn Fn(Change) -> Update + Send + Sync>,
+    read: Arc<dyn Fn() -> Read + Send + Sync>,
 }
 
 impl std::fmt::Debug for Budget {
@@ -33,7 +36,12 @@ impl std::fmt::Debug for Budget {
 impl Budget {
     /// `draw` returns a random number in 0..1.
     pub fn new<B: Bus + Clone + 'static>(bus: B, settings: &Models, draw: fn() -> f64) -> Self {
+        let reader = bus.clone();
         Self {
+            read: Arc::new(move || {
+                let bus = reader.clone();
+                Box::pin(async move { read_record(&bus).await })
+            }),
             caps: Caps {
                 hour: (settings.hour_cap_usd * 1e6) as u64,
                 account: (settings.incident_cap_usd * 1e6) as u64,
@@ -48,24 +56,27 @@ impl Budget {
         }
     }
 
+    /// Returns false also if the record cannot be read, because no call could be paid then.
+    pub(super) async fn has_room(&self, severity: Severity) -> bool {
+        let caps = self.caps.for_severity(Some(severity));
+        let read = tokio::time::timeout(UPDATE_TIMEOUT, (self.read)()).await;
+        matches!(read, Ok(Ok((record, _))) if record.has_room(current_minute(), caps))
+    }
+
     /// Sets money aside for one request. Unless it is settled, all of it counts as spent.
     pub(super) async fn reserve(
         &self,
-        account: &str,
+        request: &ModelRequest,
         micro_usd: u64,
     ) -> Result<Reservation, UnusableReason> {
         let reservation = Reservation {
-            account: account.to_owned(),
-            // Providers bill in real time, whatever the speed of the mesh's clock.
-            minute: SystemTime::UNIX_EPOCH
-                .elapsed()
-                .unwrap_or_default()
-                .as_secs()
-                / 60,
+            account: request.account.clone(),
+            minute: current_minute(),
             micro_usd,
         };
         if micro_usd > 0 {
-            let (wanted, caps) = (reservation.clone(), self.caps);
+            let wanted = reservation.clone();
+            let caps = self.caps.for_severity(request.severity);
             (self.update)(Box::new(move |record| record.reserve(&wanted, caps))).await?;
         }
         Ok(reservation)
@@ -95,20 +106,9 @@ async fn update_record(
 ) -> Result<(), UnusableReason> {
     let topic = spend_topic();
     loop {
-        let stored = bus
-            .latest(&topic, 0)
-            .await
-            .map_err(|e| unreachable_record(&e))?
-            .pop();
-        let mut record = match &stored {
-            Some(stored) => {
-                serde_json::from_slice(&stored.value).map_err(|e| unreachable_record(&e))?
-            }
-            None => SpendRecord::default(),
-        };
+        let (mut record, revision) = read_record(&bus).await?;
         change(&mut record)?;
         let value = serde_json::to_vec(&record).map_err(|e| unreachable_record(&e))?;
-        let revision = stored.map_or(0, |stored| stored.revision);
         match bus.put_if_unchanged(&topic, value, revision).await {
             Err(PortError::Conflict { .. }) => {
                 tokio::time::sleep(CONFLICT_PAUSE.mul_f64(draw())).await
@@ -116,6 +116,22 @@ async fn update_record(
             written => return written.map_err(|e| unreachable_record(&e)),
         }
     }
+}
+
+/// Returns the record and its revision.
+async fn read_record(bus: &impl Bus) -> Result<(SpendRecord, u64), UnusableReason> {
+    let stored = bus.get(&spend_topic(), 0).await;
+    let Some(stored) = stored.map_err(|e| unreachable_record(&e))? else {
+        return Ok((SpendRecord::default(), 0));
+    };
+    let record = serde_json::from_slice(&stored.value).map_err(|e| unreachable_record(&e))?;
+    Ok((record, stored.revision))
+}
+
+/// Providers bill in real time, whatever the speed of the mesh's clock.
+fn current_minute() -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    now.as_secs() / 60
 }
 
 fn spend_topic() -> String {

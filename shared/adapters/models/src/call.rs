@@ -3,6 +3,7 @@
 
 use super::key::ApiKey;
 use super::prices::{CachedTokens, cost_micro_usd, reserved_micro_usd};
+use super::usage::{CallSize, Plausibility};
 use super::{ModelSettings, anthropic, openai, responses, served};
 use picket_core::config::ReasonerProvider;
 use picket_core::opinion::{ModelReply, ModelRequest, ModelTurn, TokenUsage, UnusableReason};
@@ -10,8 +11,9 @@ use picket_core::retry::Backoff;
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// The maximum number of HTTP attempts per model call, including the first.
 const ATTEMPTS_MAX: u32 = 4;
@@ -40,8 +42,10 @@ const NO_CREDIT_CODES: [&str; 6] = [
 const SETTLE_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) struct ModelEndpoint {
-    pub http: reqwest::Client,
+    http: reqwest::Client,
     pub settings: ModelSettings,
+    /// Until when the server has asked for no requests, and the error with which it did.
+    pause: Mutex<Option<(Instant, UnusableReason)>>,
 }
 
 /// The result of one HTTP request.
@@ -70,6 +74,19 @@ pub(super) fn failed(why: UnusableReason) -> ModelReply {
     ModelReply::new(Err(why), None)
 }
 
+/// The category reaches logs and chats, so only a plain name is taken.
+pub(super) fn refusal(category: &Value) -> UnusableReason {
+    let category = category.as_str().filter(|name| is_plain_name(name));
+    UnusableReason::Refused {
+        category: category.map(str::to_owned),
+    }
+}
+
+pub(super) fn missed_schema() -> UnusableReason {
+    let why = "the provider found that it does not match the schema".to_owned();
+    UnusableReason::Malformed { why }
+}
+
 /// Builds the reply from the text and tool calls of a provider's message.
 pub(super) fn reply_from(
     message: Result<(String, ModelTurn), UnusableReason>,
@@ -89,6 +106,14 @@ pub(super) fn reply_from(
 }
 
 impl ModelEndpoint {
+    pub(super) const fn new(http: reqwest::Client, settings: ModelSettings) -> Self {
+        Self {
+            http,
+            settings,
+            pause: Mutex::new(None),
+        }
+    }
+
     /// Retries until the model responds, an error is permanent, or `deadline` passes.
     pub(super) async fn call(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
         // What the call has counted against the caps, also if the deadline interrupts it.
@@ -120,22 +145,27 @@ impl ModelEndpoint {
             }
             _ => openai::request_body(&self.settings, request),
         };
-        let reserved =
-            reserved_micro_usd(*price, body.to_string().len(), request.output_tokens_max);
+        let bytes = body.to_string().len();
+        let reserved = reserved_micro_usd(model, *price, bytes, request.output_tokens_max);
         let mut attempts = 0;
         loop {
+            if let Err(why) = self.sit_out_pause(deadline).await {
+                return failed(why);
+            }
             // Each attempt is reserved, because one that broke off may be billed as well.
-            let reservation = match budget.reserve(&request.account, reserved).await {
+            let reservation = match budget.reserve(request, reserved).await {
                 Ok(reservation) => reservation,
                 Err(why) => return failed(why),
             };
             let earlier = cost.fetch_add(reserved, Ordering::Relaxed);
-            let attempt = self.try_once(&body).await;
-            let billed = match attempt.reply.usage {
-                Some(usage) => cost_micro_usd(model, *price, usage, attempt.cached),
-                None if attempt.may_be_billed => reserved,
-                None => 0,
+            let mut attempt = self.try_once(&body).await;
+            self.note_pause(&attempt);
+            let size = CallSize {
+                request_bytes: bytes as u64,
+                output_tokens_max: request.output_tokens_max,
+                has_output: attempt.reply.text.is_ok(),
             };
+            let billed = self.bill(&mut attempt, size, reserved);
             cost.store(earlier.saturating_add(billed), Ordering::Relaxed);
             let settling = tokio::spawn(budget.clone().settle(reservation, billed));
             let left = deadline.saturating_duration_since(Instant::now());
@@ -150,6 +180,57 @@ impl ModelEndpoint {
                 return attempt.reply;
             }
             sleep(wait).await;
+        }
+    }
+
+    /// Returns what an attempt counts against the caps. Drops token counts that are too high.
+    fn bill(&self, attempt: &mut Attempt, size: CallSize, reserved: u64) -> u64 {
+        let ModelSettings { model, price, .. } = &self.settings;
+        let Some(usage) = attempt.reply.usage else {
+            return if attempt.may_be_billed { reserved } else { 0 };
+        };
+        match size.judge(usage, attempt.cached) {
+            Plausibility::Plausible => return cost_micro_usd(model, *price, usage, attempt.cached),
+            Plausibility::TooHigh => attempt.reply.usage = None,
+            Plausibility::TooLow => {}
+        }
+        if reserved > 0 {
+            tracing::warn!(
+                %model, ?usage, request_bytes = size.request_bytes,
+                "the server's token counts do not fit the call; its reserved cost counts instead"
+            );
+        }
+        reserved
+    }
+
+    /// A `Retry-After` holds for all calls to this model, not only for the one that got it.
+    fn note_pause(&self, attempt: &Attempt) {
+        if let (Some(delay), Err(why)) = (attempt.retry_after, &attempt.reply.text) {
+            let until = Instant::now() + delay;
+            let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+            if pause.as_ref().is_none_or(|(known, _)| *known < until) {
+                *pause = Some((until, why.clone()));
+            }
+        }
+    }
+
+    /// Fails at once if the pause would take more than half of the time that is left, because a
+    /// request that is cut off is billed.
+    async fn sit_out_pause(&self, deadline: Instant) -> Result<(), UnusableReason> {
+        loop {
+            let now = Instant::now();
+            let pause = self
+                .pause
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
+            let Some((until, why)) = pause.filter(|(until, _)| *until > now) else {
+                return Ok(());
+            };
+            if until - now > deadline.saturating_duration_since(now) / 2 {
+                return Err(why);
+            }
+            sleep_until(until).await;
         }
     }
 
@@ -249,8 +330,9 @@ impl ModelEndpoint {
 
     fn parse_reply(&self, bytes: &[u8]) -> Attempt {
         let Ok(answer) = serde_json::from_slice::<Value>(bytes) else {
+            // Something other than the model has answered, such as a proxy with its sign-in page.
             let why = "the server's response is not JSON".to_owned();
-            return Attempt::billed(failed(UnusableReason::Malformed { why }));
+            return Attempt::billed(failed(UnusableReason::Unavailable { why }));
         };
         let reply = match self.settings.provider {
             ReasonerProvider::Anthropic => anthropic::parse_reply(&self.settings.model, &answer),
@@ -350,9 +432,10 @@ fn has_no_credit(error: &Value) -> bool {
 fn error_code(answer: &Value) -> Option<String> {
     let error = &answer["error"];
     let name = error["code"].as_str().or_else(|| error["type"].as_str())?;
-    (name.len() <= 64
-        && name
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.')))
-    .then(|| name.to_owned())
+    is_plain_name(name).then(|| name.to_owned())
+}
+
+fn is_plain_name(name: &str) -> bool {
+    let is_allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.');
+    (1..=64).contains(&name.len()) && name.bytes().all(is_allowed)
 }

@@ -7,6 +7,7 @@ use picket_core::action::Digest;
 use picket_core::config::{ModelPrice, ReasonerProvider};
 use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
 use picket_core::ports::ModelClient;
+use picket_core::severity::Severity;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -90,7 +91,7 @@ impl HttpModel {
         }
         let http = builder.build().map_err(|e| failed(e.to_string()))?;
         Ok(Self {
-            endpoint: Arc::new(ModelEndpoint { http, settings }),
+            endpoint: Arc::new(ModelEndpoint::new(http, settings)),
         })
     }
 }
@@ -115,6 +116,10 @@ impl ModelClient for HttpModel {
             let why = "the call was abandoned".to_owned();
             failed(UnusableReason::Unavailable { why })
         })
+    }
+
+    async fn has_budget(&self, severity: Severity) -> bool {
+        self.endpoint.settings.budget.has_room(severity).await
     }
 }
 

@@ -15,6 +15,7 @@ mod prices;
 mod responses;
 mod served;
 mod spend;
+mod usage;
 
 pub use budget::Budget;
 pub use client::{HttpModel, ModelError, ModelSettings};

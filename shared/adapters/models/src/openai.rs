@@ -1,15 +1,19 @@
 //! OpenAI's Chat Completions API, and the servers that are compatible with it.
 
 use super::ModelSettings;
+use super::anthropic::MISSED_SCHEMA;
+use super::call::missed_schema;
 use picket_core::opinion::{
     ModelReply, ModelRequest, ModelTurn, TokenUsage, ToolCall, UnusableReason,
 };
 use serde_json::{Value, json};
 
 pub(super) const COMPLETIONS_PATH: &str = "/chat/completions";
+/// Mistral's models refuse a user's message right after a tool's result, so this stands between.
+const AFTER_RESULTS: &str = "I have read the results.";
 
 pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> Value {
-    let mut body = json!({ "model": settings.model, "messages": messages(request) });
+    let mut body = json!({ "model": settings.model, "messages": messages(request, settings.own) });
     // OpenAI's newer models accept only the first name, and most other servers only the second.
     let limit = match settings.token_limit_parameter.as_str() {
         "" if settings.own || is_reasoning_model(&settings.model) => "max_completion_tokens",
@@ -20,10 +24,9 @@ pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> 
     if let Some(effort) = &settings.effort {
         body["reasoning_effort"] = json!(effort);
     }
-    // Local servers apply a schema to every token, which rules out tool calls, and some ignore
-    // `tool_choice`. They get either the tools or the schema.
-    let offers_tools = !request.tools.is_empty() && (settings.own || !request.must_answer);
-    if offers_tools {
+    // The tools stay listed in the last round. Bedrock refuses results without them, and Claude its
+    // earlier reasoning.
+    if !request.tools.is_empty() {
         let tools = request.tools.iter().map(|t| {
             json!({ "type": "function", "function": { "name": t.name, "description": t.description, "parameters": t.schema } })
         });
@@ -35,7 +38,8 @@ pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> 
             body["reasoning_effort"] = json!("none");
         }
     }
-    if settings.own || !offers_tools {
+    // Local servers apply a schema to every token, which rules out tool calls.
+    if settings.own || request.must_answer || request.tools.is_empty() {
         body["response_format"] = json!({
             "type": "json_schema",
             "json_schema": { "name": "diagnosis", "strict": true, "schema": request.schema },
@@ -63,7 +67,7 @@ pub(super) fn refuses_tools_while_reasoning(model: &str) -> bool {
         .is_some_and(|minor| minor >= 4)
 }
 
-fn messages(request: &ModelRequest) -> Vec<Value> {
+fn messages(request: &ModelRequest, is_own_api: bool) -> Vec<Value> {
     let mut messages = vec![
         json!({ "role": "system", "content": request.instructions }),
         json!({ "role": "user", "content": request.data }),
@@ -74,6 +78,9 @@ fn messages(request: &ModelRequest) -> Vec<Value> {
             |result| json!({ "role": "tool", "tool_call_id": result.call, "content": result.text }),
         ));
         if !exchange.note.is_empty() {
+            if !is_own_api && !exchange.results.is_empty() {
+                messages.push(json!({ "role": "assistant", "content": AFTER_RESULTS }));
+            }
             messages.push(json!({ "role": "user", "content": exchange.note }));
         }
     }
@@ -93,12 +100,18 @@ pub(super) fn parse_reply(answer: &Value) -> ModelReply {
             });
     let choice = &answer["choices"][0];
     let message = &choice["message"];
+    // Gateways translate Claude's stop reason, and keep the original beside it.
+    let has_missed_schema = [choice, &choice["provider_specific_fields"]]
+        .iter()
+        .any(|fields| fields["native_finish_reason"] == MISSED_SCHEMA);
+    let refused = UnusableReason::Refused { category: None };
     let message = match (
         choice["finish_reason"].as_str(),
         message["refusal"].as_str(),
     ) {
-        (_, Some(refusal)) if !refusal.is_empty() => Err(UnusableReason::Refused),
-        (Some("content_filter"), _) => Err(UnusableReason::Refused),
+        _ if has_missed_schema => Err(missed_schema()),
+        (_, Some(refusal)) if !refusal.is_empty() => Err(refused),
+        (Some("content_filter"), _) => Err(refused),
         (Some("length"), _) => Err(UnusableReason::Truncated),
         (Some("stop" | "tool_calls"), _) => Ok(read_message(message)),
         _ => Err(UnusableReason::Malformed {

@@ -69,12 +69,17 @@ pub const ASSUMED_PRICE: ModelPrice = ModelPrice {
 /// that fits counts. Other models get no discount.
 const CACHE_READ_SHARES: &[(&str, f64)] = &[
     ("claude-fable-5-1", 0.025),
+    ("claude-fable-5-2", 0.025),
     ("claude-opus-5-5", 0.05),
+    ("claude-opus-5-6", 0.05),
+    ("claude-sonnet-5-5", 0.05),
+    ("claude-sonnet-5-6", 0.05),
     ("claude-3-haiku", 0.12),
     ("claude", 0.1),
     ("gpt-4o", 0.5),
     ("gpt-4.1", 0.25),
     ("gpt-5", 0.1),
+    ("gpt-6.", 0.05),
     ("gpt-6", 0.1),
     ("o3-mini", 0.5),
     ("o3", 0.25),
@@ -84,6 +89,18 @@ const CACHE_READ_SHARES: &[(&str, f64)] = &[
 /// The same for a token that is written to the cache: at Anthropic, and from GPT-5.6 on. Earlier
 /// models write for free, and report no writes.
 const CACHE_WRITE_SHARE: f64 = 1.25;
+
+/// A request with more input tokens than this costs more as a whole: the factors for the prices of
+/// input and output. The first prefix that fits counts.
+const LONG_REQUESTS: &[(&str, u64, f64, f64)] = &[
+    ("claude-haiku-5-5", 100_000, 5.0, 5.0),
+    ("gpt-5.4-mini", u64::MAX, 1.0, 1.0),
+    ("gpt-5.4-nano", u64::MAX, 1.0, 1.0),
+    ("gpt-5.4", 272_000, 2.0, 1.5),
+    ("gpt-5.5", 272_000, 2.0, 1.5),
+    ("gpt-5.6", 272_000, 2.0, 1.5),
+    ("gpt-6", 272_000, 2.0, 1.5),
+];
 
 /// Bytes per input token, for reserving a call's cost. English prose averages four, but a request
 /// is JSON with many numbers and names.
@@ -134,6 +151,17 @@ pub fn effort_of(model: &str, settings: &Models) -> Option<String> {
     }
 }
 
+fn price_at(model: &str, price: ModelPrice, input_tokens: u64) -> ModelPrice {
+    let tier = LONG_REQUESTS.iter().find(|tier| model.starts_with(tier.0));
+    match tier {
+        Some(&(_, above, input, output)) if input_tokens > above => ModelPrice {
+            input_usd_per_million: price.input_usd_per_million * input,
+            output_usd_per_million: price.output_usd_per_million * output,
+        },
+        _ => price,
+    }
+}
+
 /// The input tokens of a call that the provider read from its cache, and that it wrote to it.
 #[derive(Copy, Clone, Debug, Default)]
 pub(super) struct CachedTokens {
@@ -142,6 +170,10 @@ pub(super) struct CachedTokens {
 }
 
 impl CachedTokens {
+    pub(super) const fn tokens(self) -> u64 {
+        self.read.saturating_add(self.written)
+    }
+
     /// Reads the `usage` of a response of any of the three APIs.
     pub(super) fn of(usage: &Value) -> Self {
         let count = |anthropic: &str, openai: &str| {
@@ -166,11 +198,10 @@ pub(super) fn cost_micro_usd(
     usage: TokenUsage,
     cached: CachedTokens,
 ) -> u64 {
+    let price = price_at(model, price, usage.input_tokens);
     let mut shares = CACHE_READ_SHARES.iter();
     let share = shares.find(|(prefix, _)| model.starts_with(prefix));
-    let plain = usage
-        .input_tokens
-        .saturating_sub(cached.read.saturating_add(cached.written));
+    let plain = usage.input_tokens.saturating_sub(cached.tokens());
     let input = plain as f64
         + cached.read as f64 * share.map_or(1.0, |(_, share)| *share)
         + cached.written as f64 * CACHE_WRITE_SHARE;
@@ -181,8 +212,15 @@ pub(super) fn cost_micro_usd(
 /// Returns what is reserved for a request of this size. The cache may have expired, and all of the
 /// request may be written to it.
 #[must_use]
-pub fn reserved_micro_usd(price: ModelPrice, bytes: usize, output_tokens_max: u32) -> u64 {
-    let input = bytes.div_ceil(BYTES_PER_TOKEN) as f64 * CACHE_WRITE_SHARE;
+pub fn reserved_micro_usd(
+    model: &str,
+    price: ModelPrice,
+    bytes: usize,
+    output_tokens_max: u32,
+) -> u64 {
+    let input_tokens = bytes.div_ceil(BYTES_PER_TOKEN) as u64;
+    let price = price_at(model, price, input_tokens);
+    let input = input_tokens as f64 * CACHE_WRITE_SHARE;
     let output = price.output_usd_per_million * f64::from(output_tokens_max);
     (price.input_usd_per_million * input + output).ceil() as u64
 }
@@ -200,7 +238,8 @@ mod tests {
             let mut spent = 0;
             for tokens in [6_250, 8_750, 11_250, 13_750, 16_250, 18_750] {
                 let bytes = usize::try_from(tokens * 4).unwrap();
-                let held = spent + reserved_micro_usd(price, bytes, settings.max_output_tokens);
+                let held =
+                    spent + reserved_micro_usd(model, price, bytes, settings.max_output_tokens);
                 let cap = settings.incident_cap_usd.min(settings.hour_cap_usd);
                 assert!(held as f64 <= cap * 1e6, "{model}: {held}");
                 let usage = TokenUsage {
@@ -213,6 +252,38 @@ mod tests {
                 };
                 spent += cost_micro_usd(model, price, usage, cached);
             }
+        }
+    }
+
+    #[test]
+    fn cached_tokens_and_long_requests_have_their_own_prices() {
+        let price = ModelPrice {
+            input_usd_per_million: 1.0,
+            output_usd_per_million: 10.0,
+        };
+        for (model, input_tokens, read, expected) in [
+            ("claude-sonnet-5", 1_000, 1_000, 100 + 1_000),
+            ("claude-sonnet-5-6", 1_000, 1_000, 50 + 1_000),
+            ("claude-fable-5-2", 1_000, 1_000, 25 + 1_000),
+            ("gpt-6-sol", 1_000, 1_000, 100 + 1_000),
+            ("gpt-6.1-sol", 1_000, 1_000, 50 + 1_000),
+            ("claude-haiku-5-5", 100_000, 0, 100_000 + 1_000),
+            ("claude-haiku-5-5", 101_000, 1_000, 500_500 + 5_000),
+            ("gpt-5.4", 300_000, 0, 600_000 + 1_500),
+            ("gpt-5.4-mini", 300_000, 0, 300_000 + 1_000),
+        ] {
+            let usage = TokenUsage {
+                input_tokens,
+                output_tokens: 100,
+            };
+            let cached = CachedTokens { read, written: 0 };
+            let cost = cost_micro_usd(model, price, usage, cached);
+            assert_eq!(cost, expected, "{model} with {input_tokens} tokens");
+            let bytes = usize::try_from(input_tokens).unwrap() * BYTES_PER_TOKEN;
+            assert!(
+                reserved_micro_usd(model, price, bytes, 100) >= cost,
+                "{model}"
+            );
         }
     }
 

@@ -81,8 +81,8 @@ pub(super) fn parse_reply(answer: &Value) -> ModelReply {
         answer["incomplete_details"]["reason"].as_str(),
     ) {
         (_, Some("max_output_tokens")) => Err(UnusableReason::Truncated),
-        (_, Some("content_filter")) => Err(UnusableReason::Refused),
-        _ if parts("refusal").next().is_some() => Err(UnusableReason::Refused),
+        (_, Some("content_filter")) => Err(UnusableReason::Refused { category: None }),
+        _ if parts("refusal").next().is_some() => Err(UnusableReason::Refused { category: None }),
         (Some("completed"), _) => {
             let calls = of_type(output, "function_call").map(|call| ToolCall {
                 id: call["call_id"].as_str().unwrap_or_default().to_owned(),

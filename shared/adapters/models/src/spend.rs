@@ -1,6 +1,7 @@
 //! The record of what all models have cost, and the decision whether another call fits the caps.
 
 use picket_core::opinion::UnusableReason;
+use picket_core::severity::Severity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -12,6 +13,23 @@ const ACCOUNTS_MAX: usize = 1024;
 pub(super) struct Caps {
     pub hour: u64,
     pub account: u64,
+}
+
+impl Caps {
+    /// Returns the caps for a call of this severity. A storm of warnings leaves 40% of the hour, by
+    /// default the cap of a whole incident. Any workload that is down has severity 2, so a storm of
+    /// those must leave something as well.
+    pub(super) const fn for_severity(self, severity: Option<Severity>) -> Self {
+        let percent = match severity {
+            Some(Severity::One) => 100,
+            Some(Severity::Two) => 80,
+            Some(Severity::Three | Severity::Four) | None => 60,
+        };
+        Self {
+            hour: self.hour * percent / 100,
+            ..self
+        }
+    }
 }
 
 /// The money that is set aside for one request.
@@ -32,6 +50,14 @@ pub(super) struct SpendRecord {
 }
 
 impl SpendRecord {
+    /// Returns true if a tenth of the hourly cap is free. With less, an investigation would pay for
+    /// its first round and then be refused.
+    pub(super) fn has_room(&self, minute: u64, caps: Caps) -> bool {
+        let recent = self.minutes.range(minute.saturating_sub(60)..);
+        let spent = recent.fold(0, |sum: u64, (_, cost)| sum.saturating_add(*cost));
+        spent < caps.hour - caps.hour / 10
+    }
+
     /// Adds the reservation if both caps allow it.
     pub(super) fn reserve(
         &mut self,
@@ -122,6 +148,16 @@ mod tests {
         ] {
             assert_eq!(record.reserve(&wanted, CAPS), expected, "{wanted:?}");
         }
+    }
+
+    #[test]
+    fn has_room_again_when_the_spending_is_an_hour_old() {
+        let mut record = SpendRecord::default();
+        record.reserve(&call("one", 0, 580), CAPS).unwrap();
+        let has_room =
+            |minute, severity| record.has_room(minute, CAPS.for_severity(Some(severity)));
+        assert!(!has_room(60, Severity::Three));
+        assert!(has_room(60, Severity::Two) && has_room(61, Severity::Three));
     }
 
     #[test]

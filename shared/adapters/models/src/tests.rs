@@ -195,6 +195,59 @@ fn maps_stop_reasons() {
     }
 }
 
+#[test]
+fn a_missed_schema_is_malformed_also_behind_a_gateway() {
+    let stop = "schema_enforcement_failed";
+    let mut of_litellm = openai_response("{}", "length");
+    of_litellm["choices"][0]["provider_specific_fields"] = json!({ "native_finish_reason": stop });
+    for reply in [
+        anthropic::parse_reply(CLAUDE_MODEL, &anthropic_response("{}", stop)),
+        openai::parse_reply(&of_litellm),
+    ] {
+        assert_eq!(reply.text, Err(super::call::missed_schema()));
+    }
+}
+
+#[test]
+fn a_refusal_names_its_category() {
+    for (category, end) in [
+        (json!("cyber"), "(the provider's category is cyber)"),
+        (json!("<!channel>"), "declined to answer"),
+        (Value::Null, "declined to answer"),
+    ] {
+        let mut answer = anthropic_response("", "refusal");
+        answer["stop_details"] = json!({ "type": "refusal", "category": category });
+        let why = anthropic::parse_reply(CLAUDE_MODEL, &answer)
+            .text
+            .unwrap_err();
+        assert!(why.to_string().ends_with(end), "{why}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_after_holds_back_other_calls() {
+    for (seconds, expected, requests) in [
+        ("120", Err(UnusableReason::RateLimited), 1),
+        ("1", Ok("{}".to_owned()), 2),
+    ] {
+        let server = ScriptedServer::start(move |_, before| match before {
+            // The first call does not try again, because the account has no credit.
+            0 if seconds == "1" => {
+                let body = json!({ "error": { "code": "insufficient_quota" } });
+                ScriptedResponse::Answer(429, vec![("retry-after", seconds)], body.to_string())
+            }
+            0 => ScriptedResponse::Answer(429, vec![("retry-after", seconds)], "{}".into()),
+            _ => ok_response(&openai_response("{}", "stop")),
+        })
+        .await;
+        let (model, started) = (gpt_client(&server, LONG_TIMEOUT), std::time::Instant::now());
+        assert!(call_model(&model).await.text.is_err());
+        assert_eq!(call_model(&model.clone()).await.text, expected);
+        assert_eq!(server.recorded_requests().len(), requests);
+        assert!(expected.is_err() || started.elapsed() >= Duration::from_secs(1));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn retries_transient_errors() {
     for status in [429, 500, 503, 529] {
@@ -367,7 +420,7 @@ async fn reports_unusable_responses() {
     .await;
     assert!(matches!(
         call_model(&claude_client(&page, LONG_TIMEOUT)).await.text,
-        Err(UnusableReason::Malformed { .. })
+        Err(UnusableReason::Unavailable { .. })
     ));
     let nobody = std::net::TcpListener::bind("127.0.0.1:0")
         .unwrap()

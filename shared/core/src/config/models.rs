@@ -15,7 +15,8 @@ pub struct Models {
     pub deadline: Span,
     /// Maximum number of tokens per answer, including reasoning tokens.
     pub max_output_tokens: u32,
-    /// Spending cap of all processes together in any hour, in US dollars.
+    /// Spending cap of all processes together in any hour, in US dollars. The last 40% are kept for
+    /// incidents of severity 1 and 2, and the last 20% for severity 1.
     pub hour_cap_usd: f64,
     /// Spending cap per incident or question, in US dollars.
     pub incident_cap_usd: f64,

@@ -1,5 +1,6 @@
 //! Questions to language models, and their answers. The built-in reasoner always answers as well.
 
+use crate::severity::Severity;
 use serde::{Deserialize, Serialize};
 
 /// A question to a model. Secrets were removed from it.
@@ -7,6 +8,8 @@ use serde::{Deserialize, Serialize};
 pub struct ModelRequest {
     /// The id of the incident or question whose spending cap the call counts against.
     pub account: String,
+    /// Decides how much of the hourly cap the call may use. `None` for a question.
+    pub severity: Option<Severity>,
     /// The task for the model. Only Picket writes it; it contains no telemetry and no text of
     /// runbooks.
     pub instructions: String,
@@ -120,8 +123,15 @@ impl ModelReply {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum UnusableReason {
-    #[error("it declined to answer")]
-    Refused,
+    #[error(
+        "it declined to answer{}",
+        .category.as_ref().map(|name| format!(" (the provider's category is {name})")).unwrap_or_default()
+    )]
+    Refused {
+        /// The provider's name for the rule that the request has met, such as `cyber`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        category: Option<String>,
+    },
     #[error("its answer was cut off at the token limit")]
     Truncated,
     #[error("its answer is not in the requested format: {why}")]
@@ -163,8 +173,8 @@ pub enum UnusableReason {
     },
     #[error("its server's answer is too long")]
     TooLong,
-    /// The call could have exceeded the spending cap for one hour.
-    #[error("the hourly spend cap has been reached")]
+    /// The call could have exceeded the part of the hourly cap that its severity may use.
+    #[error("the hourly spend cap has been reached, or its rest is kept for more severe incidents")]
     HourSpent,
     /// The call could have exceeded the spending cap for the incident.
     #[error("the spend cap for this incident has been reached")]
@@ -176,7 +186,7 @@ impl UnusableReason {
     #[must_use]
     pub const fn as_str(&self) -> &'static str {
         match self {
-            Self::Refused => "refused",
+            Self::Refused { .. } => "refused",
             Self::Truncated => "truncated",
             Self::Malformed { .. } => "malformed",
             Self::OffCatalogue { .. } => "off_catalogue",
@@ -190,5 +200,18 @@ impl UnusableReason {
             Self::HourSpent => "hour_spent",
             Self::IncidentSpent => "incident_spent",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_refusal_without_a_category_keeps_its_form() {
+        let stored = r#"{"kind":"refused"}"#;
+        let why: UnusableReason = serde_json::from_str(stored).unwrap();
+        assert_eq!(why.to_string(), "it declined to answer");
+        assert_eq!(serde_json::to_string(&why).unwrap(), stored);
     }
 }

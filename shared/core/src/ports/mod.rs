@@ -33,6 +33,7 @@ use crate::pod_inspection::PodInspection;
 use crate::proposal::{Proposal, Work};
 use crate::restore::JournaledAct;
 use crate::scope::{FencingToken, Scope};
+use crate::severity::Severity;
 use crate::signal::SignalBatch;
 use crate::time::Timestamp;
 use crate::token_vectors::TokenVectors;
@@ -383,6 +384,10 @@ pub trait ModelClient: Send + Sync {
     fn model(&self) -> &str;
     /// Makes the call that `key` identifies. It MUST end within the implementation's deadline.
     fn ask(&self, key: &Digest, request: ModelRequest) -> impl Future<Output = ModelReply> + Send;
+    /// Returns true if the hourly cap has room for work of this severity. It MUST cost nothing.
+    fn has_budget(&self, _severity: Severity) -> impl Future<Output = bool> + Send {
+        std::future::ready(true)
+    }
 }
 
 /// Append-only, hash-chained record.

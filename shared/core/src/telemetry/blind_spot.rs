@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 /// A limit is reported for this long after it last dropped something.
 pub const REPORTED_FOR_MS: i64 = 600_000;
+/// The kind that says that a language model gives no answers.
+pub const MODEL_FAILS: &str = "model_fails";
+/// The kind that says that incidents wait for the hourly spending cap.
+pub const MODEL_BUDGET: &str = "model_budget";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BlindSpot {

@@ -104,7 +104,7 @@ async fn anthropic_gets_its_reasoning_back_after_an_unchanged_beginning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn openai_gets_tools_with_the_schema_and_local_servers_one_of_them() {
+async fn tools_stay_and_a_compatible_server_gets_no_note_right_after_a_result() {
     let call = |id: &str, arguments: &str| json!({ "id": id, "type": "function", "function": { "name": "logs", "arguments": arguments } });
     let message = json!({
         "role": "assistant", "content": null, "reasoning_content": "Logs first.",
@@ -118,7 +118,13 @@ async fn openai_gets_tools_with_the_schema_and_local_servers_one_of_them() {
             "none",
             ["tools response_format", "tools tool_choice response_format"],
         ),
-        ("qwen3", false, "stop", "low", ["tools", "response_format"]),
+        (
+            "qwen3",
+            false,
+            "stop",
+            "low",
+            ["tools", "tools tool_choice response_format"],
+        ),
     ] {
         let mut calling = openai_response("", finish);
         calling["choices"][0]["message"] = message.clone();
@@ -143,16 +149,23 @@ async fn openai_gets_tools_with_the_schema_and_local_servers_one_of_them() {
         }
         let result = |id: &str| json!({ "role": "tool", "tool_call_id": id, "content": "3 lines" });
         let note = json!({ "role": "user", "content": "Answer now." });
-        assert_eq!(
-            bodies[1]["messages"].as_array().unwrap()[2..],
-            [message.clone(), result("t1"), result("t2"), note]
-        );
+        let mut expected = vec![message.clone(), result("t1"), result("t2"), note];
+        if !own {
+            let between = json!({ "role": "assistant", "content": "I have read the results." });
+            expected.insert(3, between);
+        }
+        assert_eq!(bodies[1]["messages"].as_array().unwrap()[2..], expected);
+        assert_eq!(bodies[0]["tools"], bodies[1]["tools"]);
     }
 }
 
 #[test]
 fn tool_calls_of_a_truncated_or_refused_message_are_dropped() {
-    for (stop, finish) in [("max_tokens", "length"), ("refusal", "content_filter")] {
+    for (stop, finish) in [
+        ("max_tokens", "length"),
+        ("refusal", "content_filter"),
+        ("schema_enforcement_failed", "length"),
+    ] {
         let mut claude = anthropic_response("", stop);
         claude["content"] =
             json!([{ "type": "tool_use", "id": "t1", "name": "logs", "input": {} }]);

@@ -5,6 +5,7 @@ use crate::Budget;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::config::{ModelPrice, Models};
 use picket_core::ports::Bus as _;
+use picket_core::severity::Severity;
 
 /// At a dollar per million output tokens, the sample request reserves this many micro-dollars.
 const RESERVED: u64 = 500;
@@ -28,6 +29,14 @@ fn settings_on(bus: &InMemoryBus, server: &ScriptedServer) -> ModelSettings {
     }
 }
 
+fn request_of(account: impl std::fmt::Display, severity: Option<Severity>) -> ModelRequest {
+    ModelRequest {
+        account: account.to_string(),
+        severity,
+        ..sample_request()
+    }
+}
+
 async fn recorded_cost(bus: &InMemoryBus) -> u64 {
     let stored = bus.latest(TOPIC, 0).await.unwrap().remove(0);
     let record: Value = serde_json::from_slice(&stored.value).unwrap();
@@ -44,6 +53,13 @@ async fn counts_what_the_provider_may_have_billed() {
         response["usage"] = usage;
         (200, response)
     };
+    let counted = |input: u64, output: u64| {
+        with_usage(json!({ "prompt_tokens": input, "completion_tokens": output }))
+    };
+    let overcached = json!({
+        "prompt_tokens": 100, "completion_tokens": 5,
+        "prompt_tokens_details": { "cache_write_tokens": u32::MAX },
+    });
     let reasoning = json!({ "prompt_tokens": 10, "completion_tokens": 5, "total_tokens": 310 });
     for (responses, cost) in [
         (vec![finished("stop")], BILLED),
@@ -51,6 +67,12 @@ async fn counts_what_the_provider_may_have_billed() {
         (vec![finished("content_filter")], BILLED),
         (vec![with_usage(reasoning)], 300),
         (vec![with_usage(json!({}))], RESERVED),
+        (vec![counted(u32::MAX.into(), 5)], RESERVED),
+        (vec![counted(100, u64::MAX)], RESERVED),
+        (vec![with_usage(overcached)], RESERVED),
+        (vec![counted(0, 0)], RESERVED),
+        (vec![counted(1, 1)], RESERVED),
+        (vec![counted(100, 0)], RESERVED),
         (vec![error(400)], 0),
         (vec![error(429), error(529), finished("stop")], BILLED),
         (vec![error(529); 4], 0),
@@ -65,7 +87,10 @@ async fn counts_what_the_provider_may_have_billed() {
         })
         .await;
         let bus = InMemoryBus::default();
-        let reply = call_model(&HttpModel::new(settings_on(&bus, &server)).unwrap()).await;
+        let model = HttpModel::new(settings_on(&bus, &server)).unwrap();
+        let request = request_of("incident", Some(Severity::One));
+        let reply = model.ask(&Digest::of(b"call"), request).await;
+        assert!(reply.usage.is_none_or(|usage| usage.tokens() < 2_000));
         let requests = server.recorded_requests().len();
         assert_eq!(
             (reply.cost_micro_usd, recorded_cost(&bus).await, requests),
@@ -87,9 +112,9 @@ async fn counts_reads_and_writes_of_the_providers_cache_at_their_prices() {
     let of_responses =
         json!({ "input_tokens": 1000, "input_tokens_details": details, "output_tokens": 0 });
     for (model, usage, read) in [
-        (CLAUDE_MODEL, of_claude, 80),
+        (CLAUDE_MODEL, of_claude, 40),
         ("gpt-5.6", of_chat.clone(), 80),
-        ("gpt-6.2-sol", of_responses, 80),
+        ("gpt-6.2-sol", of_responses, 40),
         ("unknown", of_chat, 800),
     ] {
         let response = json!({ "usage": usage });
@@ -112,10 +137,7 @@ async fn running_calls_of_several_clients_cannot_exceed_a_cap_together() {
         let mut calls = tokio::task::JoinSet::new();
         for client in 0..8 {
             let model = HttpModel::new(settings_on(&bus, &server)).unwrap();
-            let request = ModelRequest {
-                account: (client % accounts).to_string(),
-                ..sample_request()
-            };
+            let request = request_of(client % accounts, Some(Severity::One));
             calls.spawn(async move { model.ask(&Digest::of(b"call"), request).await });
         }
         for _ in allowed..8 {
@@ -128,6 +150,31 @@ async fn running_calls_of_several_clients_cannot_exceed_a_cap_together() {
         server.wait_for_requests(allowed).await;
         assert_eq!(recorded_cost(&bus).await, allowed as u64 * RESERVED);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_storm_leaves_money_for_more_severe_incidents() {
+    let server = ScriptedServer::start(|_, _| ok_response(&openai_response("{}", "stop"))).await;
+    let bus = InMemoryBus::default();
+    let model = HttpModel::new(settings_on(&bus, &server)).unwrap();
+    let mut accounts = 0..;
+    // Each storm lasts until it is refused. The hourly cap is 1,600.
+    for (severity, spent) in [
+        (Some(Severity::Three), 500),
+        (None, 500),
+        (Some(Severity::Two), 800),
+        (Some(Severity::One), 1_150),
+    ] {
+        for account in &mut accounts {
+            let request = request_of(account, severity);
+            if let Err(why) = model.ask(&Digest::of(b"call"), request).await.text {
+                assert_eq!(why, UnusableReason::HourSpent);
+                break;
+            }
+        }
+        assert_eq!(recorded_cost(&bus).await, spent, "{severity:?}");
+    }
+    assert!(!model.has_budget(Severity::Three).await && model.has_budget(Severity::One).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
