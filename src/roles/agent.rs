@@ -118,6 +118,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         (agent_profile(kind), engine)
     });
     let agents = agents.collect();
+    let bus = bus.with_index();
     let desk = investigations::desk(wiring, kinds, models, &bus, retriever)?;
     run_together(wiring, bus, agents, desk, replay).await
 }
@@ -127,6 +128,7 @@ pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::R
     let evidence = profile.engine(picket_assembly::engine_settings(&wiring.config))?;
     let bus = wiring.signing_as(&Principal::Agent(profile.kind), wiring.start_bus().await?);
     let models = investigations::models(wiring, &bus, false)?;
+    let bus = bus.with_index();
     let desk = investigations::desk(wiring, &[profile.kind], models, &bus, evidence.retriever())?;
     run_together(wiring, bus, vec![(profile, evidence)], desk, false).await
 }
@@ -140,7 +142,7 @@ async fn run_together(
 ) -> anyhow::Result<()> {
     let kinds: Vec<_> = agents.iter().map(|(profile, _)| profile.kind).collect();
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
-    let (lease, bus) = (duty::new_lease(wiring.clock.speed()), bus.with_index());
+    let lease = duty::new_lease(wiring.clock.speed());
     // The replicas of a process ask under the same name, in whichever order they list the agents.
     let first = *kinds.iter().min().context("no agent is given")?;
     let role = Principal::Agent(first);
@@ -200,7 +202,12 @@ async fn run_together(
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
     let (own_duty, for_desk) = tokio::sync::watch::channel(Duty::default());
-    let investigating = tokio::spawn(investigations::run(desk, for_desk, wiring.clock.speed()));
+    let investigating = tokio::spawn(investigations::run(
+        desk,
+        for_desk,
+        wiring.clock.speed(),
+        reporter.clone(),
+    ));
     let step = async || {
         // Without the coordinator, the agents go on with the settings that they have.
         let read_settings = async {

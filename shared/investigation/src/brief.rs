@@ -9,6 +9,7 @@ use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::knowledge::Passage;
+use picket_core::severity::Severity;
 use picket_core::topics;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ pub type FindPassages = Arc<dyn Fn(&str) -> Vec<Passage> + Send + Sync>;
 pub struct Brief {
     pub(crate) incident: IncidentId,
     pub(crate) agent: AgentKind,
+    pub(crate) severity: Severity,
     pub(crate) offer: Option<Action>,
     /// One for each namespace that the steps have read, the incident's own first.
     pub(crate) services: Vec<ServiceId>,
@@ -57,6 +59,7 @@ impl Brief {
         let mut brief = Self {
             incident: incident.id.clone(),
             agent: incident.agent,
+            severity: incident.severity,
             offer: offer.clone(),
             services: Vec::new(),
             callers: Vec::new(),
@@ -86,10 +89,10 @@ impl Brief {
                     .flat_map(|arguments| tools.iter().map(|tool| (*tool, arguments.clone()))),
             );
         }
-        let (mut read, found, graphs) = futures::join!(
+        let (mut read, found, graph) = futures::join!(
             call_all(sources, &scope, calls),
             tokio::time::timeout(CALL_TIMEOUT, runbooks(&call, record, passages)),
-            tokio::time::timeout(CALL_TIMEOUT, graphs_of(&call, &incident.service)),
+            tokio::time::timeout(CALL_TIMEOUT, graph_of(&call, &incident.service)),
         );
         let is_unknown = |step: &&ToolCall| matches!(step.result, Err(ToolError::NotFound(_)));
         if let Some(first) = read.first().filter(is_unknown) {
@@ -109,8 +112,8 @@ impl Brief {
             .steps
             .extend(found.map(|all| own("runbooks", Ok(all))));
 
-        let graphs = graphs.unwrap_or_default();
-        let edges = graphs.iter().flat_map(|graph| &graph.calls);
+        let graph = graph.unwrap_or_default();
+        let edges = graph.iter().flat_map(|graph| &graph.calls);
         let edges = edges.map(|edge| (&edge.caller, &edge.callee));
         let edges = edges.chain(incident.subgraph.iter().map(|(a, b)| (a, b)));
         let mut callers = Vec::from_iter(&incident.services);
@@ -175,12 +178,9 @@ pub(crate) async fn call_all(
     futures::future::join_all(running).await
 }
 
-async fn graphs_of(call: &Call<'_>, service: &ServiceId) -> Vec<GraphSnapshot> {
+async fn graph_of(call: &Call<'_>, service: &ServiceId) -> Option<GraphSnapshot> {
     let topic = topics::graph_topic(&service.cluster);
-    let values = call.sources.latest(&topic).await.unwrap_or_default();
-    let own = values.iter().filter(|value| value.topic == topic);
-    own.filter_map(|value| serde_json::from_slice(&value.value).ok())
-        .collect()
+    call.get(&topic).await.ok()?
 }
 
 async fn runbooks(

@@ -3,9 +3,12 @@
 
 use crate::brief::{FindPassages, add_namespaces};
 use crate::cache::ConclusionCache;
+use crate::health::{ModelHealth, Shortage, probe};
 use crate::inquiry::{Inquiry, Progress, Team};
+use crate::retries::{Failure, Now, Retries};
 use crate::{Investigator, Sources};
 use picket_core::action::Action;
+use picket_core::blind_spot::BlindSpot;
 use picket_core::case_decision::CaseDecision;
 use picket_core::config::Diagnostics;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId};
@@ -13,7 +16,6 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::{Investigation, InvestigationEnd, PublishedInvestigation};
 use picket_core::ledger::EntryState;
-use picket_core::opinion::UnusableReason;
 use picket_core::ports::{Bus, ModelClient, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -22,10 +24,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// Further incidents wait, the gravest first.
 const RUNNING_MAX: usize = 4;
-/// The first run, and two after a new offer or a failed repair.
+/// The first run, and two after a new offer or a failed repair. A retry takes the place of the run
+/// that failed.
 const RUNS_MAX: usize = 3;
 
 /// The investigations of one process.
@@ -40,6 +44,11 @@ pub struct Investigations<M, B> {
     cases: BTreeMap<IncidentId, Case>,
     /// Dropping these ends the runs.
     tasks: JoinSet<()>,
+    /// One for each of the team's models.
+    health: Vec<ModelHealth>,
+    /// Each returns the place of its model if that has responded.
+    probes: JoinSet<Option<usize>>,
+    shortage: Shortage,
 }
 
 struct Case {
@@ -49,6 +58,7 @@ struct Case {
     published: Option<PublishedInvestigation>,
     must_publish: bool,
     running: Option<watch::Receiver<Progress>>,
+    retries: Retries,
 }
 
 impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
@@ -69,9 +79,13 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
             output_tokens_max: settings.models.max_output_tokens,
         };
         let models = models.into_iter().map(investigator);
+        let models: Vec<_> = models.filter(|_| settings.investigation.enabled).collect();
         Self {
+            health: models.iter().map(|_| ModelHealth::default()).collect(),
+            probes: JoinSet::new(),
+            shortage: Shortage::default(),
             team: Arc::new(Team {
-                models: models.filter(|_| settings.investigation.enabled).collect(),
+                models,
                 sources,
                 passages,
                 cache: ConclusionCache::new(settings.models.cache_ttl.ms()),
@@ -98,6 +112,14 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
         !self.team.models.is_empty()
     }
 
+    /// Says which models fail, and for which incidents the hourly spending cap has no room.
+    #[must_use]
+    pub fn blind_spots(&self) -> Vec<BlindSpot> {
+        let models = self.health.iter().zip(&self.team.models);
+        let failing = models.filter_map(|(health, own)| health.blind_spot(own.model.model()));
+        failing.chain(self.shortage.blind_spot()).collect()
+    }
+
     /// Starts what is due in these `clusters`, and publishes what has changed. It waits for no model.
     ///
     /// # Errors
@@ -108,36 +130,62 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
         }
         while self.tasks.try_join_next().is_some() {}
         self.follow_incidents().await?;
-        self.cases.values_mut().for_each(Case::follow_run);
-        let mut due = Vec::new();
+        let now = Now {
+            instant: Instant::now(),
+            wall: self.team.sources.now(),
+        };
+        self.follow_runs(now);
+        self.shortage.refresh(&self.team.models[0].model, now).await;
+        let (mut due, mut has_retries, mut unpaid) = (Vec::new(), false, None);
         for (id, case) in &mut self.cases {
             let is_own = clusters.contains(&case.record.incident.service.cluster);
             if is_own && reaches_person(&case.record, self.covers_existing) {
                 if case.failed_repairs.is_none() {
                     let topic = topics::INVESTIGATION.at(id);
-                    case.take_over(topic.get_new(&self.bus, &mut 0).await?);
+                    case.take_over(topic.get_new(&self.bus, &mut 0).await?, now);
                 }
-                due.extend(case.is_due().then_some(case));
+                let (severity, pending) = (case.record.incident.severity, case.retries.pending());
+                let lacks_money = pending == Some(Failure::HourSpent);
+                unpaid = unpaid.max(lacks_money.then_some(severity));
+                let may_retry =
+                    pending.is_some() && (!lacks_money || self.shortage.allows(severity));
+                has_retries |= may_retry;
+                if case.is_due() || (may_retry && case.retries.is_due(severity, now)) {
+                    due.push(case);
+                }
             } else {
                 case.leave_queue();
             }
         }
+        self.shortage.waiting = unpaid;
+        let is_down = self.health[0].is_down();
         due.sort_by_key(|case| {
             let (incident, details) = (&case.record.incident, case.record.details());
             let urgency = (incident.severity, details.awaits_model, incident.opened_at);
-            Reverse(urgency)
+            // They take turns, because the request of the gravest may be what the server refuses.
+            let failures = if is_down { case.retries.failures() } else { 0 };
+            (failures, Reverse(urgency))
         });
         for case in due {
             let run = Investigation {
                 model: self.team.models[0].model.model().to_owned(),
-                started_at: case.next_start(self.team.sources.now()),
+                started_at: case.next_start(now.wall),
                 offer: offer_of(&case.record),
                 ..Investigation::default()
             };
-            if self.tasks.len() >= RUNNING_MAX {
+            let is_busy = self.tasks.len() >= RUNNING_MAX;
+            if !case.is_due() {
+                // A retry that must wait goes on showing why the last run failed.
+                let may_try = !is_down || (self.tasks.is_empty() && self.health[0].take_try(now));
+                if is_busy || !may_try {
+                    continue;
+                }
+                case.discard_failed_run();
+            } else if is_busy {
                 case.queue(run);
                 continue;
             }
+            case.retries.begin(case.record.incident.severity, is_down);
             let mut inquiry = case.begin(run, may_suggest);
             if !self.shows_diagnosis {
                 inquiry.record.diagnosis = None;
@@ -146,6 +194,7 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
             }
             self.tasks.spawn(Box::pin(inquiry.run(self.team.clone())));
         }
+        self.start_probes(has_retries, now);
         for (id, case) in &mut self.cases {
             if let Some(published) = case.published.as_ref().filter(|_| case.must_publish) {
                 topics::INVESTIGATION
@@ -159,6 +208,47 @@ impl<M: ModelClient + 'static, B: Bus> Investigations<M, B> {
             case.record.incident.status == IncidentStatus::Open || case.running.is_some()
         });
         Ok(())
+    }
+
+    /// Learns from the runs and probes that have ended.
+    fn follow_runs(&mut self, now: Now) {
+        while let Some(probed) = self.probes.try_join_next() {
+            if let Ok(Some(place)) = probed {
+                self.health[place] = ModelHealth::default();
+            }
+        }
+        for (incident, case) in &mut self.cases {
+            let has_ended = case.follow_run();
+            let Some(published) = case.published.as_ref().filter(|_| has_ended) else {
+                continue;
+            };
+            let run = &published.investigation;
+            let runs = std::iter::once(run).chain(run.second.as_deref());
+            for (health, run) in self.health.iter_mut().zip(runs) {
+                health.record(run, now);
+                if Failure::of(run) == Some(Failure::HourSpent) {
+                    self.shortage.record_refusal(case.retries.severity(), now);
+                }
+            }
+            let retry_in = case.retries.plan(run, now);
+            if run.conclusion.is_none() {
+                tracing::info!(%incident, end = %run.end, ?retry_in, "an investigation has failed");
+            }
+        }
+    }
+
+    /// Without a probe, a model's blind spot would last until the next incident. A retry serves as
+    /// the first model's.
+    fn start_probes(&mut self, has_retries: bool, now: Now) {
+        let is_tried = has_retries || !self.tasks.is_empty();
+        for (place, health) in self.health.iter_mut().enumerate() {
+            if (place > 0 || !is_tried) && health.take_try(now) {
+                let team = self.team.clone();
+                self.probes.spawn(async move {
+                    probe(&team.models[place], now.wall).await.then_some(place)
+                });
+            }
+        }
     }
 
     async fn follow_incidents(&mut self) -> PortResult<()> {
@@ -212,30 +302,31 @@ fn is_unfinished(run: &Investigation) -> bool {
 }
 
 impl Case {
-    const fn new(record: IncidentRecord) -> Self {
+    fn new(record: IncidentRecord) -> Self {
         Self {
             record,
             failed_repairs: None,
             published: None,
             must_publish: false,
             running: None,
+            retries: Retries::default(),
         }
     }
 
     /// Continues from what another replica, or an earlier process, has published.
-    fn take_over(&mut self, published: Option<PublishedInvestigation>) {
+    fn take_over(&mut self, published: Option<PublishedInvestigation>, now: Now) {
         let opened_at = self.record.incident.opened_at;
         self.published = published.filter(|known| known.investigation.started_at >= opened_at);
         self.failed_repairs = Some(self.record.details().failed_repairs.len());
-        // The restart may have brought the right key or address.
-        if let Some(known) = &mut self.published
-            && let InvestigationEnd::Unusable { why } = &known.investigation.end
-            && matches!(
-                why,
-                UnusableReason::Rejected { .. } | UnusableReason::Unavailable { .. }
-            )
-        {
-            known.investigation.end = InvestigationEnd::Running;
+        if let Some(known) = &self.published {
+            self.retries.take_over(&known.investigation, now);
+        }
+    }
+
+    /// Lets the next run take the place of the newest.
+    fn discard_failed_run(&mut self) {
+        if let Some(published) = &mut self.published {
+            published.investigation.end = InvestigationEnd::Queued;
         }
     }
 
@@ -320,13 +411,14 @@ impl Case {
         }
     }
 
-    fn follow_run(&mut self) {
+    /// Returns true if the run has just ended.
+    fn follow_run(&mut self) -> bool {
         let (Some(running), Some(published)) = (&mut self.running, &mut self.published) else {
-            return;
+            return false;
         };
         let state = running.has_changed();
         if matches!(state, Ok(false)) {
-            return;
+            return false;
         }
         let (run, services) = running.borrow_and_update().clone();
         add_namespaces(&mut published.services, &services);
@@ -339,5 +431,6 @@ impl Case {
                 published.investigation.end = InvestigationEnd::OutOfTime;
             }
         }
+        state.is_err()
     }
 }

@@ -67,6 +67,7 @@ pub async fn investigate<M: ModelClient>(
         calls_left: investigator.limits.max_tool_calls as usize,
         on_change: &on_change,
         steps: Vec::new(),
+        shown: Vec::new(),
         record: Investigation {
             model: investigator.model.model().to_owned(),
             started_at: sources.now(),
@@ -93,20 +94,21 @@ struct Run<'a> {
     on_change: OnChange<'a>,
     /// The whole results, of which the record has excerpts.
     steps: Vec<ToolCall>,
+    /// The steps as the model has got them.
+    shown: Vec<Value>,
     record: Investigation,
 }
 
 impl Run<'_> {
-    /// Each round either uses a call or forces the answer, so the loop ends.
+    /// Each round uses a call, the one correction or the one start without tools, so the loop ends.
     async fn converse<M: ModelClient>(
         &mut self,
         investigator: &Investigator<M>,
         answer_at: Instant,
     ) -> InvestigationEnd {
-        let mut data = self.task.data();
-        data["now"] = self.record.started_at.to_rfc3339().into();
-        let first = self.first_steps().await.into_iter();
-        data["steps"] = first.map(|step| self.record_step(step)).collect();
+        for step in self.first_steps().await {
+            self.record_step(step);
+        }
         let has_neighbours = self
             .task
             .brief()
@@ -116,15 +118,17 @@ impl Run<'_> {
         let mut request = ModelRequest {
             account: self.task.account.clone(),
             instructions: self.task.instructions(),
-            data: data.to_string(),
+            severity: self.task.brief().map(|brief| brief.severity),
+            data: self.data().to_string(),
             schema: self.task.schema(self.steps.len() + self.calls_left),
             output_tokens_max: investigator.output_tokens_max,
             tools: tools.map(definition).collect(),
             exchanges: Vec::new(),
             must_answer: false,
         };
-        let mut was_corrected = false;
+        let mut correction = None::<String>;
         loop {
+            let was_corrected = correction.is_some();
             (self.on_change)(&self.record, &self.services);
             let is_late = Instant::now() >= answer_at;
             request.must_answer = was_corrected || is_late || self.calls_left == 0;
@@ -140,8 +144,23 @@ impl Run<'_> {
             let tokens = reply.usage.map_or(0, TokenUsage::tokens);
             record.tokens = record.tokens.saturating_add(tokens);
             record.cost_usd += reply.cost_micro_usd as f64 / 1e6;
+            let forbids_tools = request.must_answer && !request.tools.is_empty();
+            // Servers refuse a parameter with status 400, and some with 500.
+            let is_refused = matches!(
+                reply.text,
+                Err(UnusableReason::Rejected { .. } | UnusableReason::Unavailable { .. })
+            );
+            if forbids_tools && (is_refused || !reply.turn.calls.is_empty()) {
+                self.start_over_without_tools(&mut request, correction.as_deref());
+                continue;
+            }
             let text = match reply.text {
                 Ok(text) => text,
+                // Nothing of such a message may go back to the provider, so the request is repeated.
+                Err(why @ UnusableReason::Malformed { .. }) if !was_corrected => {
+                    correction = Some(format!("That was refused: {why}."));
+                    continue;
+                }
                 Err(why) => return InvestigationEnd::Unusable { why },
             };
             let mut exchange = Exchange {
@@ -157,14 +176,19 @@ impl Run<'_> {
                     }
                     // The first answer stands if it had only named an impossible action.
                     Err(_) if self.record.conclusion.is_some() => None,
+                    // A local server may enforce the schema only without tools.
+                    Err(UnusableReason::Malformed { .. }) if was_corrected && forbids_tools => {
+                        self.start_over_without_tools(&mut request, correction.as_deref());
+                        continue;
+                    }
                     Err(why) if was_corrected => return InvestigationEnd::Unusable { why },
                     Err(why) => Some(format!("That was refused: {why}.")),
                 };
                 let Some(flaw) = flaw.filter(|_| !was_corrected) else {
                     return InvestigationEnd::Answered;
                 };
-                was_corrected = true;
                 exchange.note = format!("{flaw} {}", self.last_request());
+                correction = Some(flaw);
             } else if !request.must_answer {
                 self.run_calls(&mut exchange).await;
             } else if is_late {
@@ -174,6 +198,29 @@ impl Run<'_> {
             }
             request.exchanges.push(exchange);
         }
+    }
+
+    /// Returns the first message, with all steps so far.
+    fn data(&self) -> Value {
+        let mut data = self.task.data();
+        data["now"] = self.record.started_at.to_rfc3339().into();
+        data["steps"] = self.shown.clone().into();
+        data
+    }
+
+    /// Some servers refuse a request that forbids its tools, and others let the model call them
+    /// anyway. A new conversation has no tools, results or reasoning for a server to object to.
+    fn start_over_without_tools(&self, request: &mut ModelRequest, flaw: Option<&str>) {
+        let model = &self.record.model;
+        tracing::debug!(%model, "the forced round brought no answer; asking without tools");
+        let mut data = self.data();
+        if let Some(flaw) = flaw {
+            data["about_your_last_answer"] = flaw.into();
+        }
+        request.data = data.to_string();
+        request.instructions += &format!("\n\nNo tools are left. {}", self.last_request());
+        request.tools.clear();
+        request.exchanges.clear();
     }
 
     /// Also returns why the action that the model names is not possible.
@@ -295,6 +342,7 @@ impl Run<'_> {
         self.record.steps.push(recorded);
         self.steps.push(step);
         shown["step"] = self.steps.len().into();
+        self.shown.push(shown.clone());
         shown
     }
 }

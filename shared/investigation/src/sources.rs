@@ -13,6 +13,18 @@ pub trait Sources: Send + Sync {
     fn now(&self) -> Timestamp;
     /// Returns the latest values of all topics that start with `prefix`.
     fn latest<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, PortResult<Vec<TopicValue>>>;
+    /// Returns the value of one topic if it has changed after the revision `since`. On a bus where
+    /// [`Self::latest`] reads the topic's neighbours too, this MUST NOT.
+    fn get<'a>(
+        &'a self,
+        topic: &'a str,
+        since: u64,
+    ) -> BoxFuture<'a, PortResult<Option<TopicValue>>> {
+        Box::pin(async move {
+            let mut values = self.latest(topic).await?.into_iter();
+            Ok(values.find(|value| value.topic == topic && value.revision > since))
+        })
+    }
     /// The tools send only requests that read.
     fn ask_store(&self, request: StoreRequest) -> BoxFuture<'_, PortResult<StoreResponse>>;
     /// Returns the built-in runbooks, which the store does not have.

@@ -23,7 +23,15 @@ impl Conclusions {
         // In this order, the incident of each investigation is known at the end.
         let topic = topics::INVESTIGATION.all();
         for found in topic.read_new(bus, &mut self.published_revision).await? {
-            self.published.insert(found.incident.clone(), found);
+            // While a failed run is tried again, its error is all that there is to show.
+            let known = self
+                .published
+                .get(&found.incident)
+                .map(PublishedInvestigation::shown);
+            let has_failed = known.is_some_and(|run| has_ended(run) && run.conclusion.is_none());
+            if !has_failed || has_ended(&found.investigation) {
+                self.published.insert(found.incident.clone(), found);
+            }
         }
         let topic = topics::INCIDENT.all();
         for record in topic.read_new(bus, &mut self.incidents_revision).await? {

@@ -108,6 +108,7 @@ const fn is_needed(part: &Part) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_core::blind_spot::{MODEL_BUDGET, MODEL_FAILS};
 
     fn state(part: Part, standing: PartHealth) -> PartState {
         PartState {
@@ -143,6 +144,10 @@ mod tests {
         let mut working = [state(agent(AgentKind::Sre), PartHealth::Working)];
         assert_eq!(obstacle(&working, true), None);
         assert!(obstacle(&working, false).unwrap().contains("no receiver"));
+        for kind in [MODEL_FAILS, MODEL_BUDGET] {
+            working[0].blind_spots = vec![BlindSpot::new(kind, "", "")];
+            assert_eq!(obstacle(&working, true), None);
+        }
         working[0].blind_spots = vec![BlindSpot::new(PAGER_FAILS, "page_url is down.", "")];
         assert!(obstacle(&working, true).unwrap().contains("page_url"));
     }

@@ -1,9 +1,13 @@
 //! Runs the investigations of the configured model beside the agents.
 
+#[cfg(test)]
+mod tests;
+
 use super::tool_sources::BusSources;
 use crate::setup::search_models::build_compressor;
 use crate::setup::wiring::Wiring;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
+use picket_core::ports::HealthReporter;
 use picket_diagnosis::Retriever;
 use picket_investigation::Investigations;
 use picket_models::HttpModel;
@@ -64,12 +68,18 @@ pub(super) fn desk(
 }
 
 /// Returns at once if there is no model, and otherwise never.
-pub(super) async fn run(mut desk: Desk, duty: watch::Receiver<Duty>, speed: f64) {
+pub(super) async fn run(
+    mut desk: Desk,
+    duty: watch::Receiver<Duty>,
+    speed: f64,
+    reporter: Arc<impl HealthReporter>,
+) {
     while desk.has_model() {
         tokio::time::sleep(INTERVAL.div_f64(speed)).await;
         let duty = duty.borrow().clone();
         if let Err(error) = desk.step(&duty.clusters, duty.may_suggest).await {
             tracing::warn!(%error, "failed to follow the incidents for the model; retrying");
         }
+        reporter.set_blind_spots("models", desk.blind_spots());
     }
 }

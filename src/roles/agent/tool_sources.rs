@@ -67,6 +67,14 @@ impl<B: Bus, S: StoreLine> Sources for BusSources<B, S> {
         Box::pin(self.bus.latest(prefix, 0))
     }
 
+    fn get<'a>(
+        &'a self,
+        topic: &'a str,
+        since: u64,
+    ) -> BoxFuture<'a, PortResult<Option<TopicValue>>> {
+        Box::pin(self.bus.get(topic, since))
+    }
+
     fn ask_store(&self, request: StoreRequest) -> BoxFuture<'_, PortResult<StoreResponse>> {
         Box::pin(async move {
             let answer = self.store.query(&request).await;

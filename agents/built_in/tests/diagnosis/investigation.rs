@@ -1,7 +1,9 @@
 //! Investigations with scripted models, through the real tools.
 
+mod failures;
 mod incidents;
 mod planted;
+mod strict_servers;
 
 use super::*;
 use picket_adapters::in_memory::InMemoryBus;
@@ -26,6 +28,8 @@ struct ScriptedModel {
     name: &'static str,
     script: Arc<Script>,
     requests: Arc<Mutex<Vec<ModelRequest>>>,
+    /// The least severity for which the hourly cap has room.
+    least_paid: Arc<Mutex<Severity>>,
 }
 
 impl ScriptedModel {
@@ -34,6 +38,7 @@ impl ScriptedModel {
             name: "scripted",
             script: Arc::new(script),
             requests: Arc::default(),
+            least_paid: Arc::new(Mutex::new(Severity::Four)),
         }
     }
 
@@ -76,6 +81,10 @@ impl ModelClient for ScriptedModel {
             Some(reply) => reply,
             None => std::future::pending().await,
         }
+    }
+
+    async fn has_budget(&self, severity: Severity) -> bool {
+        severity >= *self.least_paid.lock().unwrap()
     }
 }
 
@@ -193,6 +202,10 @@ impl Desk {
     }
 }
 
+fn desk_with(models: &[&ScriptedModel]) -> Desk {
+    Desk::new(Arc::new(sources_of(&unclear_scene())), models)
+}
+
 async fn ask(investigator: Investigator<ScriptedModel>) -> Investigation {
     let scene = unclear_scene();
     let task = Task::question("q1", "Why does cart fail? password=hunter22");
@@ -208,9 +221,9 @@ async fn ends_when_calls_time_or_money_run_out() {
     let record = ask(greedy.with_limits(6, 60_000)).await;
     assert_eq!(
         (record.end, record.steps.len(), greedy.calls()),
-        (InvestigationEnd::OutOfCalls, 6, 3)
+        (InvestigationEnd::OutOfCalls, 6, 4)
     );
-    let last = greedy.requests.lock().unwrap().pop().unwrap();
+    let last = greedy.requests.lock().unwrap().remove(2);
     assert!(last.must_answer && last.exchanges.iter().all(|one| one.results.len() == 2));
 
     let silent = ScriptedModel::new(|_| None);

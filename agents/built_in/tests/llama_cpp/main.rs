@@ -142,7 +142,7 @@ async fn a_question_and_an_investigation_stay_within_their_budgets() {
         InvestigationEnd::Unusable { why } => assert!(is_own_fault(why), "{found:#?}"),
         end => assert_eq!(*end, InvestigationEnd::Answered, "{found:#?}"),
     }
-    assert!((2..=4).contains(&found.rounds), "{found:#?}");
+    assert!((2..=5).contains(&found.rounds), "{found:#?}");
     assert_billed(&found);
 
     // Another process finds what these have cost.

@@ -62,7 +62,7 @@ pub(super) async fn lines(
     let mut notes = Vec::new();
     for namespace in namespaces {
         let topic = Activity::topic_of(cluster, namespace, kind);
-        let lists = call.read::<Activity>(&topic).await?.into_iter();
+        let lists = call.get::<Activity>(&topic).await?.into_iter();
         let own = lists.filter(|one| one.cluster == *cluster && one.namespace == namespace);
         notes.extend(own.flat_map(|one| one.notes));
     }

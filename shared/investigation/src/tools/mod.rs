@@ -138,6 +138,20 @@ impl Call<'_> {
             .collect())
     }
 
+    async fn get_bytes(&self, topic: &str, since: u64) -> Result<Option<TopicValue>, ToolError> {
+        let value = self.sources.get(topic, since).await;
+        value.map_err(|error| ToolError::unreadable("the bus", &error))
+    }
+
+    /// Like [`Self::read`], for one topic.
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        topic: &str,
+    ) -> Result<Option<T>, ToolError> {
+        let value = self.get_bytes(topic, 0).await?;
+        Ok(value.and_then(|one| serde_json::from_slice(&one.value).ok()))
+    }
+
     /// Publishes a query, and returns the next value of the topic `answered`, or `None` after
     /// [`ANSWER_TIME`].
     async fn query<T: DeserializeOwned>(
@@ -146,7 +160,7 @@ impl Call<'_> {
         query: &(impl serde::Serialize + Sync),
         answered: &str,
     ) -> Result<Option<T>, ToolError> {
-        let earlier = self.read_bytes(answered).await?.pop();
+        let earlier = self.get_bytes(answered, 0).await?;
         let since = earlier.map_or(0, |value| value.revision);
         let sent = self
             .sources
@@ -155,8 +169,7 @@ impl Call<'_> {
             .map_err(|error| ToolError::unreadable("the bus", &error))?;
         let deadline = Instant::now() + ANSWER_TIME;
         while Instant::now() < deadline {
-            let newest = self.read_bytes(answered).await?.pop();
-            if let Some(answer) = newest.filter(|value| value.revision > since) {
+            if let Some(answer) = self.get_bytes(answered, since).await? {
                 return Ok(serde_json::from_slice(&answer.value).ok());
             }
             tokio::time::sleep(POLL_INTERVAL).await;

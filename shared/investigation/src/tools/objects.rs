@@ -92,9 +92,8 @@ async fn read_shards(
     kind: Kind,
 ) -> Result<Vec<Vec<u8>>, ToolError> {
     let index = call
-        .read::<InventoryIndex>(&published::index_topic(cluster))
-        .await?
-        .pop();
+        .get::<InventoryIndex>(&published::index_topic(cluster))
+        .await?;
     let index = index.filter(|index| call.sources.now().since_ms(index.at) <= INDEX_AGE_MS_MAX);
     let coverage = index.and_then(|mut index| index.kinds.remove(kind.as_str()));
     let Some(KindCoverage::Complete { shards, digest }) = coverage else {

@@ -24,14 +24,19 @@ impl<'a> Services<'a> {
     /// Reads the services that send telemetry or are called.
     pub async fn of_graph(call: &Call<'a>) -> Result<Self, ToolError> {
         let (mut all, mut calls) = (BTreeSet::new(), Vec::new());
-        let clusters = call.scope.clusters();
-        let mut prefixes = Vec::from_iter(clusters.iter().flatten().map(topics::graph_topic));
-        prefixes.extend(clusters.is_none().then(|| topics::GRAPH.all().name));
-        for prefix in prefixes {
-            for graph in call.read::<GraphSnapshot>(&prefix).await? {
-                all.extend(graph.services);
-                calls.extend(graph.calls);
+        let mut graphs = Vec::<GraphSnapshot>::new();
+        match call.scope.clusters() {
+            Some(clusters) => {
+                for cluster in clusters {
+                    let topic = topics::graph_topic(&cluster);
+                    graphs.extend(call.get::<GraphSnapshot>(&topic).await?);
+                }
             }
+            None => graphs = call.read(&topics::GRAPH.all().name).await?,
+        }
+        for graph in graphs {
+            all.extend(graph.services);
+            calls.extend(graph.calls);
         }
         Ok(Self {
             scope: call.scope,

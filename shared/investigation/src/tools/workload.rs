@@ -21,8 +21,8 @@ const REVISIONS_SHOWN_MAX: usize = 6;
 
 /// A workload's topic changes only with the workload, so the cluster's tells whether it is current.
 pub(super) async fn read(call: &Call<'_>, service: &ServiceId) -> Result<Readings, ToolError> {
-    let reports: Vec<PublishedFacts> = call.read(&topics::facts_topic(&service.cluster)).await?;
-    let is_current = reports.iter().any(|report| {
+    let report: Option<PublishedFacts> = call.get(&topics::facts_topic(&service.cluster)).await?;
+    let is_current = report.is_some_and(|report| {
         report.facts.cluster == service.cluster
             && call.sources.now().since_ms(report.facts.echo) <= REPORT_AGE_MS_MAX
     });
@@ -30,8 +30,8 @@ pub(super) async fn read(call: &Call<'_>, service: &ServiceId) -> Result<Reading
         let why = "the observer of this cluster has sent no recent report";
         return Err(ToolError::Unavailable(why.to_owned()));
     }
-    let mut published: Vec<PublishedService> = call.read(&topics::service_topic(service)).await?;
-    let published = published.pop().filter(|known| known.facts.is_some());
+    let published: Option<PublishedService> = call.get(&topics::service_topic(service)).await?;
+    let published = published.filter(|known| known.facts.is_some());
     Ok(published.ok_or(ToolError::NotFound("workload"))?.readings)
 }
 

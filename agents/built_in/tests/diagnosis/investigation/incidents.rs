@@ -23,10 +23,6 @@ fn offering(remediation: Remediation) -> (IncidentRecord, Action) {
     (record, action)
 }
 
-fn desk_with(models: &[&ScriptedModel]) -> Desk {
-    Desk::new(Arc::new(sources_of(&unclear_scene())), models)
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_page_starts_it_and_news_start_it_again_twice() {
     let model = ScriptedModel::new(|_| conclusion(json!({ "offer": "useless" })));
