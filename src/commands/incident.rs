@@ -73,8 +73,8 @@ pub enum IncidentCommand {
         #[arg(long)]
         json: bool,
     },
-    /// End an incident by accepting its latency and errors as the new normal, or its service as
-    /// gone.
+    /// End an incident by accepting its latency and errors as the new normal, its service as
+    /// gone, or its intrusion as handled.
     Accept {
         /// Id of the incident.
         id: String,

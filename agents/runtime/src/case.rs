@@ -38,7 +38,7 @@ use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Outcome;
 use picket_core::playbook::PLAYBOOK;
 use picket_core::ports::Readings;
-use picket_core::severity::has_impact;
+use picket_core::severity::{Severity, has_impact};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -109,6 +109,8 @@ pub struct IncidentCase {
     pub(super) worsened_at: Option<Timestamp>,
     /// Whether one of its workloads has been down.
     was_down: bool,
+    /// The gravest [`Incident::least_severity`] so far.
+    least_severity: Severity,
     /// When the incident last opened again, if it had paged before.
     flapped_at: Option<Timestamp>,
     pub(super) has_recovered: bool,
@@ -175,6 +177,7 @@ impl IncidentCase {
     pub(super) fn new(incident: Incident, first_at: Timestamp, now: Timestamp) -> Self {
         Self {
             was_down: incident.outage().is_some(),
+            least_severity: incident.least_severity(),
             incident,
             diagnosis: None,
             decision: None,

@@ -9,8 +9,8 @@ use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::degraded::DegradedServices;
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
-use super::intrusion::is_security_event;
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
+use super::open_intrusions::OpenIntrusions;
 use super::requests::RequestRecords;
 use super::suspects::{clears_rollout, problem_anomaly};
 use super::worsening::Worsenings;
@@ -46,8 +46,7 @@ pub(super) struct ClusterView {
     pub detector: Detector,
     pub findings: ClusterFindings,
     pub requests: RequestRecords,
-    /// The services of the incidents that stay open, because their containment has begun.
-    pub containing: BTreeSet<ServiceId>,
+    pub intrusions: OpenIntrusions,
     /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
     /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
@@ -112,7 +111,7 @@ impl ClusterView {
             detector: Detector::new(settings.detection.clone()),
             findings: ClusterFindings::new(cluster, profiles, settings.check_acceptance.clone()),
             requests: RequestRecords::default(),
-            containing: BTreeSet::new(),
+            intrusions: OpenIntrusions::default(),
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
@@ -353,7 +352,7 @@ impl ClusterView {
                 .and_then(|backlog| backlog.advance(signal.at()))
             {
                 declare_limits(detector, cache);
-                detector.tick(at);
+                self.intrusions.record(&detector.tick(at));
             }
             detector.observe(signal);
         };
@@ -492,6 +491,10 @@ impl ClusterView {
         let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
+            if profile.kind == AgentKind::SecOps && !settings.replay {
+                let objects = self.findings.inputs(profile.kind, now).objects;
+                self.intrusions.update(&mut anomalies, objects, now);
+            }
             if !profile.usage_checks.is_empty() && self.last_tick.is_some() {
                 let cache = &self.facts_cache;
                 let round = UsageRound {
@@ -517,10 +520,8 @@ impl ClusterView {
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             correlator.check_recoveries(&self.detector, now);
-            correlator.hold_open(|anomaly| {
-                self.unproven.covers(anomaly)
-                    || (is_security_event(anomaly) && self.containing.contains(&anomaly.service))
-            });
+            correlator
+                .hold_open(|a| self.unproven.covers(a) || self.intrusions.is_being_contained(a));
             let known = correlator.blind_spots(now);
             events.extend(correlator.ingest(
                 &anomalies,

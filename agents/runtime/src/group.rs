@@ -437,10 +437,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
         }
         view.refresh(bus).await?;
         let cases = self.agents.iter().flat_map(|agent| agent.cases.values());
-        view.containing = cases
-            .filter(|case| case.is_containing())
-            .flat_map(|case| case.incident.services.iter().cloned())
-            .collect();
+        let has_coordinator = self.coordinator_error.is_none();
+        view.intrusions.follow(cases, has_coordinator, now);
         view.reading_ms = reading_ms;
         let mut events = view.detect_incidents(bus, &self.settings, now).await?;
         let is_current = view.is_telemetry_current(now);
@@ -505,6 +503,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             inherited.has_waited = true;
             view.mark_old_incidents_resolved();
         }
+        for incident in inherited.intrusions.drain(..) {
+            view.intrusions.inherit(&incident);
+        }
         Ok(())
     }
 
@@ -521,6 +522,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
         for value in values {
             if let Ok(acceptance) = serde_json::from_slice::<Acceptance>(&value.value) {
                 view.detector.accept(&acceptance);
+                let cases = self.agents.iter().flat_map(|agent| agent.cases.values());
+                let known = inherited
+                    .incidents()
+                    .chain(cases.map(|case| &case.incident));
+                for incident in known.filter(|incident| incident.id == acceptance.incident) {
+                    view.intrusions.end(incident, acceptance.at);
+                }
                 let bus = &self.agents[0].ports.bus;
                 inherited.accept(bus, &acceptance, now).await?;
                 for agent in &mut self.agents {

@@ -27,6 +27,8 @@ pub(super) struct InheritedIncidents {
     records: BTreeMap<IncidentId, IncidentRecord>,
     /// The earlier id, times and severity of the others, by the id that the correlator gave them.
     continued: BTreeMap<IncidentId, (IncidentId, Timestamp, Timestamp, Severity)>,
+    /// The incidents with an intrusion that the last read found, also those that have ended.
+    pub intrusions: Vec<Incident>,
     pub has_read: bool,
     /// Whether every ongoing problem has had the time to be detected again.
     pub has_waited: bool,
@@ -48,6 +50,9 @@ impl InheritedIncidents {
             let is_ours = !record.is_from_api()
                 && agents.contains(&incident.agent)
                 && incident.service.cluster == *cluster;
+            if is_ours && incident.has_intrusion() && !known.contains(&incident.id) {
+                self.intrusions.push(incident.clone());
+            }
             if !is_ours || incident.status != IncidentStatus::Open || known.contains(&incident.id) {
                 self.records.remove(&incident.id);
                 continue;
@@ -93,11 +98,17 @@ impl InheritedIncidents {
         // This process saw the symptoms all at once, so it may blame another of their services.
         let earlier = earlier.filter(|earlier| is_new && is_same_fault(earlier, incident));
         if let Some(earlier) = earlier.min_by_key(|earlier| earlier.service != incident.service) {
+            // The record has the severity that people see, which proposals must not inherit.
+            let severity = if earlier.severity > earlier.least_severity() {
+                earlier.severity
+            } else {
+                Severity::Four
+            };
             let identity = (
                 earlier.id.clone(),
                 earlier.opened_at,
                 earlier.onset,
-                earlier.severity,
+                severity,
             );
             record = self.records.remove(&identity.0);
             self.continued.insert(incident.id.clone(), identity);

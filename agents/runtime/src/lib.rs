@@ -22,6 +22,7 @@ mod knowledge;
 mod leases;
 mod left_open;
 mod objects_mirror;
+mod open_intrusions;
 mod plan;
 mod playbooks;
 mod requests;

@@ -217,7 +217,8 @@ impl Detector {
             return;
         }
         let resource = described_resource(signal);
-        let Some(position) = self.attribute(signal, &resource) else {
+        let position = self.attribute(signal, &resource);
+        let Some(position) = position.or_else(|| self.place_stray_intrusion(signal)) else {
             return;
         };
         if self.is_counted_for_backends(position, signal) {

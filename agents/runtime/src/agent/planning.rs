@@ -63,8 +63,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             .filter(|a| is_security_event(a))
         {
             suspects.insert(event.service.clone());
-            // An intruder has not left because the sensor was silent while a step was approved.
-            if case.is_containing() {
+            // An intruder has not left because the sensor is silent.
+            if case.is_containing() || event.is_intrusion() {
                 event.last_seen = event.last_seen.max(context.now);
             }
         }

@@ -30,6 +30,7 @@ impl IncidentCase {
         self.note_ended_alerts(&incident);
         let is_down = |a| Anomaly::is_down(a) && !self.is_left_to_observer(a);
         self.was_down |= incident.anomalies.iter().any(is_down);
+        self.least_severity = self.least_severity.max(incident.least_severity());
         self.incident = incident;
         if self.severity() > before {
             self.worsened_at = Some(now);
@@ -37,14 +38,14 @@ impl IncidentCase {
     }
 
     /// Returns the severity that people see. Proposals have that of `incident`, because severity 2
-    /// would make each repair of an outage wait for a person.
+    /// would make each repair of an outage, and each quarantine, wait for a person.
     pub(crate) fn severity(&self) -> Severity {
         let least = if self.was_down {
             Severity::Two
         } else {
             Severity::Four
         };
-        self.incident.severity.max(least)
+        self.incident.severity.max(least).max(self.least_severity)
     }
 
     fn is_about_victim(&self) -> bool {

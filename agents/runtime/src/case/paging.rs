@@ -1,6 +1,7 @@
 //! Writes the page of an incident.
 
 use super::{CaseStage, IncidentCase};
+use crate::intrusion::is_security_event;
 use picket_core::action::Digest;
 use picket_core::anomaly::Anomaly;
 use picket_core::cluster_problem::{ClusterProblem, Impact, is_about_unreached_pods};
@@ -125,12 +126,26 @@ impl IncidentCase {
         {
             lines.status = format!("{} {text}.", lines.status).trim_start().to_owned();
         }
+        if self.incident.has_intrusion() {
+            let (status, id) = (&lines.status, &self.incident.id);
+            let text = format!(
+                "{status} This stays open until the pod is gone or quarantined, or you run `picket incident accept {id} --why REASON`."
+            );
+            text.trim_start().clone_into(&mut lines.status);
+        }
         lines.also.clone_from(&self.paging.also_broken);
         (lines, next)
     }
 
+    fn is_about_security(&self) -> bool {
+        self.incident.anomalies.iter().any(is_security_event)
+    }
+
     /// A workload that fails because of another has the same cause as that one's own incident.
     pub(crate) fn keys_of_cause(&self) -> BTreeSet<String> {
+        if self.is_about_security() {
+            return BTreeSet::new();
+        }
         let diagnosis = self.update.as_ref().or(self.diagnosis.as_ref());
         let place = diagnosis
             .and_then(Diagnosis::place)
@@ -182,6 +197,7 @@ impl IncidentCase {
                 lines: Some(Box::new(lines)),
                 causes: self.keys_of_cause(),
                 worsened_at: self.worsened_at,
+                is_security: self.is_about_security(),
                 ..PageContext::default()
             },
         };

@@ -54,6 +54,13 @@ impl IncidentCase {
             effort = Effort::FirstLook { until };
             rule = "harm_may_be_a_spike";
         }
+        if self.incident.has_intrusion() {
+            // A quarantine is only first aid. Someone must rotate the credentials and find the way in.
+            stake = stake.max(Stake::Fault);
+            if !matches!(effort, Effort::FirstLook { .. } | Effort::Asking) {
+                effort = Effort::Exhausted;
+            }
+        }
         // The playbook's owner must hear of it, whatever has become of the fault.
         if self.playbooks.matches.suspension.is_some() {
             (stake, effort) = (stake.max(Stake::Fault), Effort::Asking);

@@ -10,7 +10,6 @@ use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::limits::Violation;
 use picket_core::proposal::Proposal;
 use picket_core::proposal::Work;
-use picket_core::severity::Severity;
 
 const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::LoadSurge, "a surge of load")];
 

@@ -52,7 +52,8 @@ pub fn cap_page(cluster: &ClusterName, cap: Option<&ClusterCap>, now: Timestamp)
 }
 
 /// A step for one channel, with the id under which it is recorded, for example
-/// `problem-east/shop/cart`. All incidents about a workload share it.
+/// `problem-east/shop/cart`. All incidents about a workload share it, except those about its
+/// security events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProblemUpdate {
     pub id: EntryId,
@@ -65,7 +66,7 @@ impl ProblemUpdate {
     #[must_use]
     pub fn new(step: Step, before: Option<Told>) -> Self {
         Self {
-            id: problem_id(&step.told.workload),
+            id: problem_id(&step.told),
             step,
             before,
         }
@@ -101,8 +102,9 @@ impl ProblemUpdate {
     }
 }
 
-fn problem_id(workload: &ServiceId) -> EntryId {
-    format!("{ID_PREFIX}{workload}").into()
+fn problem_id(told: &Told) -> EntryId {
+    let suffix = if told.is_security { "|security" } else { "" };
+    format!("{ID_PREFIX}{}{suffix}", told.workload).into()
 }
 
 /// Replaces the pages in each queue with those that are due now.
@@ -135,7 +137,9 @@ pub fn enqueue(
         let told = store.read(|all| Vec::from_iter(all.of(receiver).pages(channel).cloned()));
         let steps = due_steps(&needs, mutes, to, &told).into_iter();
         queue.replace_pages(steps.map(|step| {
-            let before = told.iter().find(|told| told.workload == step.told.workload);
+            let before = told.iter().find(|told| {
+                told.workload == step.told.workload && told.is_security == step.told.is_security
+            });
             MessageSubject::Problem(Box::new(ProblemUpdate::new(step, before.cloned())))
         }));
     }

@@ -198,6 +198,7 @@ fn a_node_is_no_other_team() {
         key: 1,
         told: Told {
             cut_off_at: None,
+            is_security: false,
             incident: page.incident.clone(),
             workload: page.workload.clone(),
             agent: None,

@@ -1,8 +1,10 @@
 use picket_built_in_agents::built_in_documents;
 use picket_core::action::RemediationKind;
 use picket_core::ids::AgentKind;
+use picket_core::incident::IncidentStatus;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{Containment, Outcome};
+use picket_core::severity::Severity;
 use picket_diagnosis::Retriever;
 use picket_lab::demo::Conflicts;
 use picket_lab::eval::world::SimulatedWorld;
@@ -27,11 +29,20 @@ async fn containment_comes_first_and_the_other_agents_then_need_approval() {
             shown.extend(conflicts.update(&record));
         }
     }
+    let mut intrusions = world.incidents().await.unwrap();
+    intrusions.retain(|record| record.incident.has_intrusion());
     let (_, mut seen, trace) = world.finish().await.unwrap();
     let shown = shown.join("\n");
     println!("{trace}\n{shown}");
     assert!(shown.contains("3 agents want to change east-1/insights/batch-scorer"));
     assert!(seen.violations.values().all(|count| *count == 0));
+
+    let [intrusion] = &intrusions[..] else {
+        panic!("{intrusions:?}");
+    };
+    assert_eq!(intrusion.incident.severity, Severity::Two);
+    assert_eq!(intrusion.incident.status, IncidentStatus::Resolved);
+    assert!(intrusion.trouble.as_ref().unwrap().has_paged);
 
     seen.ledger
         .retain(|entry| entry.work.action().service.name == "batch-scorer");

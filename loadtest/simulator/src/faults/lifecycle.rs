@@ -18,6 +18,8 @@ use rand::RngExt as _;
 const SEVERE_WITHIN_MS: i64 = 10_000;
 /// A service has recovered once it meets its service level for this many consecutive seconds.
 const HEALTHY_SECONDS_FOR_RECOVERY: i64 = 3;
+/// An operator examines an intruder at least this long before removing it.
+const EXAMINATION_S_MIN: f64 = 120.0;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum FaultState {
@@ -48,6 +50,8 @@ pub struct ActiveFault {
     pub template_before: serde_json::Value,
     /// The pod that an intruder is in.
     pub intruded_pod: String,
+    /// Whether an operator has begun to examine the intruder.
+    is_examined: bool,
     /// The working set that causes the OOM kills.
     pub memory_demand_bytes: f64,
     /// Size of the volume at the onset.
@@ -115,6 +119,7 @@ impl SimCluster {
             bad_image: String::new(),
             template_before: serde_json::Value::Null,
             intruded_pod: String::new(),
+            is_examined: false,
             memory_demand_bytes: 0.0,
             volume_bytes: 0.0,
             volume_used_bytes: 0.0,
@@ -245,6 +250,14 @@ impl SimCluster {
                 && fault.state == FaultState::Active
                 && (fault.plan.service == service || fault.truth.service.to_string() == service)
             {
+                // An intruder always pages, and that page is about no other fault.
+                if fault.plan.kind == FaultKind::SuspiciousWorkload && !fault.is_examined {
+                    let wait = (range.0.max(EXAMINATION_S_MIN) * 1000.0) as i64;
+                    let fault = &mut self.faults[index];
+                    fault.manual_repair_at = fault.manual_repair_at.min(self.now.plus_ms(wait));
+                    fault.is_examined = true;
+                    return found + 1;
+                }
                 let wait = (self.streams.faults.random_range(range.0..=range.1) * 1000.0) as i64;
                 let fault = &mut self.faults[index];
                 fault.manual_repair_at = fault.manual_repair_at.min(self.now.plus_ms(wait));

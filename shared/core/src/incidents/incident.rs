@@ -92,6 +92,19 @@ impl Incident {
         down.min_by_key(|a| (a.service != self.service, a.onset))
     }
 
+    /// Returns the gravest [`Anomaly::least_severity`].
+    #[must_use]
+    pub fn least_severity(&self) -> Severity {
+        let severities = self.anomalies.iter().map(Anomaly::least_severity);
+        severities.max().unwrap_or(Severity::Four)
+    }
+
+    /// Returns true if it has a security event with the priority Error or higher.
+    #[must_use]
+    pub fn has_intrusion(&self) -> bool {
+        self.anomalies.iter().any(Anomaly::is_intrusion)
+    }
+
     /// Returns true if this is about a shared fault that reaches another workload on these nodes.
     #[must_use]
     pub fn exposes(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {

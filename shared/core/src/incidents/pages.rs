@@ -101,6 +101,10 @@ pub struct PageContext {
     /// pages also those who have an open page about the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cut_off_at: Option<Timestamp>,
+    /// True for security events. They have an alert of their own, so that they neither hide another
+    /// fault of the workload nor are hidden by one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_security: bool,
 }
 
 /// Metrics and the cluster's API date one fault up to this far apart.

@@ -172,6 +172,31 @@ mod tests {
     }
 
     #[test]
+    fn intrusions_expired_certificates_and_full_volumes_wake_someone() {
+        use Symptom::{CertificateExpiring, DiskFilling, SecurityFinding};
+        const DAY_S: f64 = 86_400.0;
+        for (symptom, score, value, expected, severity) in [
+            (SecurityFinding, 10.0, 1.0, 0.0, 2),
+            (SecurityFinding, 8.0, 1.0, 0.0, 2),
+            (SecurityFinding, 4.0, 1.0, 0.0, 3),
+            (SecurityFinding, 2.0, 1.0, 0.0, 4),
+            (CertificateExpiring, 10.0, -60.0, 14.0 * DAY_S, 2),
+            (CertificateExpiring, 10.0, 3.0 * DAY_S, 14.0 * DAY_S, 4),
+            (CertificateExpiring, 10.0, 1.0, 0.0, 4),
+            (DiskFilling, 10.0, 0.0, 1e9, 2),
+            (DiskFilling, 10.0, 1e8, 1e9, 4),
+        ] {
+            let anomaly = serde_json::json!({
+                "service": "east/shop/cart", "symptom": symptom, "detector": "direct", "series": "",
+                "score": score, "direction": "up", "value": value, "expected": expected,
+                "onset": 0, "last_seen": 0,
+            });
+            let anomaly: crate::anomaly::Anomaly = serde_json::from_value(anomaly).unwrap();
+            assert_eq!(anomaly.least_severity().number(), severity, "{anomaly:?}");
+        }
+    }
+
+    #[test]
     fn lower_number_is_more_severe() {
         assert_eq!(Severity::Three.more_severe(Severity::Two), Severity::Two);
         assert_eq!(Severity::One.more_severe(Severity::Four), Severity::One);

@@ -4,6 +4,7 @@ use crate::alert::Level;
 use crate::harm::{Harm, Urgency};
 use crate::ids::ServiceId;
 use crate::name::open_names;
+use crate::severity::Severity;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +71,10 @@ open_names! {
 /// The symptom of a node, of the cluster's DNS or of the cluster itself, while unrelated workloads
 /// suffer from it. The anomaly's `series` says what is wrong.
 pub const SHARED_FAULT: Symptom = Symptom::named("shared_fault");
+
+/// Names the series of a known controller's security events with the priority Error or higher. They
+/// score like warnings, so that no quarantine follows. The name is stored, and never changes.
+pub const CONTROLLER_INTRUSION_SERIES: &str = "serious security event of a controller";
 
 /// What is wrong with something that unrelated workloads share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,6 +235,38 @@ impl Anomaly {
                     && self.last_seen.since_ms(self.onset) >= LASTING_MS
             }
             _ => false,
+        }
+    }
+
+    /// Returns true for a security event with the priority Error or higher.
+    #[must_use]
+    pub fn is_intrusion(&self) -> bool {
+        self.symptom == Symptom::SecurityFinding
+            && (self.score >= Level::Error.score() || self.series == CONTROLLER_INTRUSION_SERIES)
+    }
+
+    /// Returns the least severity with which people hear of this, even if no request suffers. It
+    /// does not apply to a repair, because severity 2 would make that wait for a person.
+    #[must_use]
+    pub fn least_severity(&self) -> Severity {
+        /// With less time left, the certificate may expire before the next working day.
+        const CERTIFICATE_LEFT_S_MIN: f64 = 86_400.0;
+        /// Writes begin to fail before the last byte is used.
+        const VOLUME_FREE_SHARE_MIN: f64 = 0.01;
+        match self.symptom {
+            _ if self.alert_level().is_some() => Severity::Four,
+            _ if self.is_intrusion() => Severity::Two,
+            Symptom::SecurityFinding => Level::from_score(self.score).severity(),
+            // An anomaly from the cluster's API has no measurement, and expects 0.
+            Symptom::CertificateExpiring
+                if self.expected > 0.0 && self.value < CERTIFICATE_LEFT_S_MIN =>
+            {
+                Severity::Two
+            }
+            Symptom::DiskFilling if self.value < VOLUME_FREE_SHARE_MIN * self.expected => {
+                Severity::Two
+            }
+            _ => Severity::Four,
         }
     }
 

@@ -70,7 +70,11 @@ pub(super) fn is_informational(anomaly: &Anomaly) -> bool {
 
 /// Orders the anomalies of a full incident. A measured fault counts like a critical alert.
 pub(super) fn importance(anomaly: &Anomaly) -> (bool, Option<Level>) {
-    let level = anomaly.alert_level().unwrap_or(Level::Critical);
+    let level = if anomaly.symptom == Symptom::SecurityFinding {
+        Level::from_score(anomaly.score)
+    } else {
+        anomaly.alert_level().unwrap_or(Level::Critical)
+    };
     let is_fault = anomaly.symptom == SHARED_FAULT || !is_informational(anomaly);
     (!anomaly.is_harmless(), is_fault.then_some(level))
 }

@@ -7,6 +7,7 @@ use crate::detector::limits::Limit;
 use crate::intake::keys::{KeyMap, key_of};
 use crate::intake::measure::BURN_RATE_METRIC;
 use crate::service::ServiceState;
+use crate::service::security::is_intrusion;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{Resource, Signal};
 use picket_core::time::Timestamp;
@@ -91,6 +92,27 @@ impl Detector {
             state.observe_resource(resource, at, is_metric, &mut self.changes);
         }
         Some(found.position)
+    }
+
+    /// Returns the position for an intrusion outside all known workloads, such as on a host or in a
+    /// pod that has just started. It must page all the same.
+    pub(super) fn place_stray_intrusion(&mut self, signal: &Signal) -> Option<usize> {
+        if !matches!(signal, Signal::Event(event) if is_intrusion(event)) {
+            return None;
+        }
+        let (resource, at) = (signal.resource(), signal.at());
+        let (cluster, namespace) = (&resource.service.cluster, &resource.service.namespace);
+        let place = match (&resource.pod, &resource.node) {
+            (Some(pod), _) => ServiceId::of_workload(cluster.clone(), namespace, "Pod", pod),
+            (None, node) => {
+                let name = node.as_deref().unwrap_or("unknown");
+                ServiceId::of_workload(cluster.clone(), "", "Node", name)
+            }
+        };
+        let position = self.find_or_add_service(&place, at)?;
+        let state = self.services.state_at(position);
+        state.observe_resource(resource, at, false, &mut self.changes);
+        Some(position)
     }
 
     fn look_up(&mut self, key: u64, signal: &Signal, resource: &Resource) -> Option<Attribution> {

@@ -22,7 +22,7 @@ mod recovery;
 mod replicas;
 mod requests;
 mod rollouts;
-mod security;
+pub(crate) mod security;
 mod span_series;
 mod store;
 mod tallies;

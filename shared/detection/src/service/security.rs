@@ -1,12 +1,14 @@
 //! Tracks the findings of runtime security sensors such as Falco. A finding stays active for as
-//! long as a Kubernetes event does.
+//! long as a Kubernetes event does. The SecOps agent remembers an intrusion after that.
 
 use super::controllers::{SecurityEventClass, classify_security_event};
 use super::{DetectedAnomaly, OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::detector::limits::Limit;
 use crate::settings::DetectionSettings;
 use picket_core::alert::Level;
-use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::anomaly::{
+    Anomaly, CONTROLLER_INTRUSION_SERIES, DetectorKind, Direction, Symptom,
+};
 use picket_core::signal::SecurityEvent;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -28,9 +30,10 @@ const INTRUSION_TAGS: [&str; 10] = [
     "mitre_impact",
 ];
 
-/// The findings of one service, by rule.
+/// The findings of one service, by rule. Those of an intrusion are also by pod, because it lasts
+/// until each of its pods is dealt with.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SecurityFindings(BTreeMap<String, SecurityFinding>);
+pub(super) struct SecurityFindings(BTreeMap<(String, Option<String>), SecurityFinding>);
 
 #[derive(Clone, Debug)]
 struct SecurityFinding {
@@ -39,6 +42,14 @@ struct SecurityFinding {
     count: u64,
     pod: Option<String>,
     level: Level,
+    is_intrusion: bool,
+    /// False until a window has had its last event. An intrusion counts however late it arrives.
+    is_reported: bool,
+}
+
+/// Returns true for an event about the cluster with the priority Error or higher.
+pub(crate) fn is_intrusion(event: &SecurityEvent) -> bool {
+    Level::from_name(&event.priority) >= Some(Level::Error) && event_severity(event).is_some()
 }
 
 /// Returns the severity of an event, or `None` if it should be ignored.
@@ -49,13 +60,13 @@ fn event_severity(event: &SecurityEvent) -> Option<Level> {
     }
     let level = Level::from_name(&event.priority)?;
     let is_notice = event.priority.eq_ignore_ascii_case("notice");
-    let is_intrusion = || {
+    let names_attack = || {
         event.fields.get("tags").is_some_and(|tags| {
             tags.split(',')
                 .any(|tag| INTRUSION_TAGS.contains(&tag.trim()))
         })
     };
-    if level == Level::Info && !(is_notice && is_intrusion()) {
+    if level == Level::Info && !(is_notice && names_attack()) {
         return None;
     }
     match classify_security_event(event) {
@@ -76,18 +87,27 @@ impl ServiceState {
         };
         let rule: String = event.rule.chars().take(RULE_NAME_CHARS_MAX).collect();
         let findings = &mut self.findings.0;
-        if !findings.contains_key(&rule) && findings.len() >= OBJECTS_PER_SERVICE_MAX {
+        let is_intrusion = is_intrusion(event);
+        let key = (rule, event.resource.pod.clone().filter(|_| is_intrusion));
+        if !findings.contains_key(&key) && findings.len() >= OBJECTS_PER_SERVICE_MAX {
             self.reached.insert(Limit::Events);
-            return;
+            let mut lesser = findings.extract_if(.., |_, known| known.level < level);
+            if lesser.next().is_none() {
+                return;
+            }
         }
         let at = event.at;
-        let finding = findings.entry(rule).or_insert(SecurityFinding {
+        let finding = findings.entry(key).or_insert(SecurityFinding {
             first: at,
             last: at,
             count: 0,
             pod: None,
             level,
+            is_intrusion,
+            is_reported: false,
         });
+        finding.is_intrusion |= is_intrusion;
+        finding.is_reported = false;
         finding.count += 1;
         finding.level = finding.level.max(level);
         if at >= finding.last {
@@ -104,16 +124,22 @@ impl ServiceState {
     ) -> Vec<DetectedAnomaly> {
         let arrival = &self.arrival;
         self.findings.0.retain(|_, f| {
-            arrival
+            let was_reported = std::mem::replace(&mut f.is_reported, true);
+            let age_ms = arrival
                 .measured_at(now)
-                .since_ms(arrival.local_time(f.last))
-                <= settings.event_hold_ms
+                .since_ms(arrival.local_time(f.last));
+            age_ms <= settings.event_hold_ms || (f.is_intrusion && !was_reported)
         });
-        let findings = self.findings.0.iter().map(|(rule, finding)| {
+        let findings = self.findings.0.iter().map(|((rule, _), finding)| {
+            let series = if finding.is_intrusion && finding.level < Level::Error {
+                CONTROLLER_INTRUSION_SERIES
+            } else {
+                "security event"
+            };
             let mut one = self.new_detection(
                 Symptom::SecurityFinding,
                 DetectorKind::Direct,
-                "security event",
+                series,
                 finding.level.score(),
                 Direction::Up,
             );

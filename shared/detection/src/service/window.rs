@@ -493,6 +493,7 @@ fn merge_duplicates(found: Vec<DetectedAnomaly>) -> Vec<DetectedAnomaly> {
             k.anomaly.symptom == next.anomaly.symptom
                 && k.peer_name == next.peer_name
                 && k.anomaly.object == next.anomaly.object
+                && next.anomaly.symptom != Symptom::SecurityFinding
         });
         match same {
             None => kept.push(next),

@@ -3,7 +3,8 @@
 use super::direct::at_step;
 use super::emitter::resource;
 use crate::{DetectionSettings, Detector};
-use picket_core::signal::{SecurityEvent, Signal};
+use picket_core::anomaly::Anomaly;
+use picket_core::signal::{Resource, SecurityEvent, Signal};
 use std::collections::BTreeMap;
 
 #[test]
@@ -76,4 +77,53 @@ fn security_score_depends_on_priority_and_workload() {
         Some(4.0),
         "an image from another organisation must not be treated as Velero"
     );
+}
+
+fn event(resource: Resource, priority: &str, rule: &str) -> SecurityEvent {
+    SecurityEvent {
+        resource,
+        at: at_step(1),
+        rule: rule.to_owned(),
+        priority: priority.to_owned(),
+        output: String::new(),
+        fields: BTreeMap::new(),
+    }
+}
+
+/// Returns the intrusions in the first window after the events, which ends at this step.
+fn intrusions(events: impl IntoIterator<Item = SecurityEvent>, step: i64) -> Vec<Anomaly> {
+    let mut detector = Detector::new(DetectionSettings::default());
+    detector.tick(at_step(0));
+    for event in events {
+        detector.observe(&Signal::Event(event));
+    }
+    let mut found = detector.tick(at_step(step));
+    found.retain(Anomaly::is_intrusion);
+    found
+}
+
+#[test]
+fn each_pod_of_an_intrusion_is_reported_although_late_and_among_many_warnings() {
+    let warning = |number| event(resource("cart", "a"), "Warning", &format!("rule {number}"));
+    let miners = ["a", "b"].map(|pod| event(resource("cart", pod), "Error", "miner"));
+    let found = intrusions((0..200).map(warning).chain(miners), 100);
+    let pods: Vec<_> = found.iter().filter_map(|a| a.pod.as_deref()).collect();
+    assert_eq!(pods, ["a", "b"]);
+}
+
+#[test]
+fn intrusion_in_a_controller_or_on_a_host_counts() {
+    let mut of_velero = event(resource("velero", "p0"), "Error", "miner");
+    of_velero.resource.service.namespace = "velero".to_owned();
+    let image = ("container.image.repository".into(), "velero/velero".into());
+    of_velero.fields = [image].into();
+    assert_eq!(intrusions([of_velero], 1)[0].score, 4.0);
+
+    let host = Resource {
+        pod: None,
+        node: Some("node-1".into()),
+        ..resource("", "")
+    };
+    let found = intrusions([event(host, "Critical", "rootkit")], 1);
+    assert_eq!(found[0].service.name, "Node/node-1");
 }

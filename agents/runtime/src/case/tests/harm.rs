@@ -2,7 +2,6 @@
 
 use super::*;
 use picket_core::harm::{Harm, Urgency};
-use picket_core::severity::Severity;
 
 fn measured(symptom: Symptom, urgency: Urgency, goes_on: bool) -> Anomaly {
     Anomaly {

@@ -1,5 +1,6 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
+mod intrusions;
 mod paging;
 mod playbooks;
 mod steering;

@@ -93,6 +93,9 @@ pub struct Told {
     /// The last [`super::PageContext::cut_off_at`] that it has heard.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_at: Option<Timestamp>,
+    /// True if it has the key of the workload's security events, and not that of its other faults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_security: bool,
 }
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,6 +119,7 @@ impl Told {
             oldest_open_key: 1,
             state: ToldState::Open,
             cut_off_at: need.page.context.cut_off_at,
+            is_security: need.page.context.is_security,
         }
     }
 
@@ -406,8 +410,10 @@ impl<'a> Book<'a> {
         if told.incident == page.incident {
             return true;
         }
-        // A workload has one alert, but each agent has its own text pages.
-        let is_apart = matches!(self.medium, Medium::PageUrl(_)) && told.agent != need.agent();
+        // A workload has one alert for security events and one for the rest, but each agent has its
+        // own text pages.
+        let is_apart = told.is_security != page.context.is_security
+            || (matches!(self.medium, Medium::PageUrl(_)) && told.agent != need.agent());
         let own = self.page_of(told);
         let was_taken_over = (told.is_observers || own.is_some_and(|own| own.context.is_merged))
             && page.context.workloads.contains(&told.workload);
@@ -449,8 +455,12 @@ impl<'a> Book<'a> {
     /// Returns the record of an earlier fault that has the key which this page needs.
     fn holder_of_key(&self, page: &ProblemPage) -> Option<usize> {
         let is_keyed_by_workload = !matches!(self.medium, Medium::PageUrl(_));
-        self.about(&page.workload)
-            .find(|&index| is_keyed_by_workload && self.told[index].state == ToldState::Open)
+        self.about(&page.workload).find(|&index| {
+            let told = &self.told[index];
+            is_keyed_by_workload
+                && told.state == ToldState::Open
+                && told.is_security == page.context.is_security
+        })
     }
 
     fn displace(&self, index: usize, by: &ProblemPage) -> Step {

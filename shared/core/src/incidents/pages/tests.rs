@@ -462,3 +462,18 @@ fn a_higher_severity_ends_the_mute_of_an_incident_but_not_of_a_service() {
         assert_eq!(steps.len(), count, "{needs:?}");
     }
 }
+
+#[test]
+fn an_intrusion_and_an_outage_of_one_workload_page_and_close_apart() {
+    let (outage, mut intrusion) = (need(0, "inc-1", 2, 0, false), need(0, "inc-2", 2, 0, false));
+    intrusion.page.context.is_security = true;
+    for (first, second) in [(&outage, &intrusion), (&intrusion, &outage)] {
+        let (mut told, mut needs) = (told_of(first), [first.clone(), second.clone()]);
+        let steps = kinds(&needs, "none", Medium::PagerDuty, "", &told);
+        assert_eq!(steps, [StepKind::Send]);
+        told.extend(told_of(second));
+        needs[0].page.over_at = Some(Timestamp(1));
+        let steps = kinds(&needs, "none", Medium::PagerDuty, "", &told);
+        assert_eq!(steps, [StepKind::Close]);
+    }
+}

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const SUBGRAPH_EDGES_MAX: usize = 400;
 /// An incident names the rules for this many of its services. A storm has hundreds with one rule.
 const DECIDED_MAX: usize = 20;
-/// Service, symptom, peer, object and alert.
+/// Service, symptom, peer, object, and the alert or the pod of an intrusion.
 type AnomalyKey = (
     ServiceId,
     Symptom,
@@ -303,7 +303,8 @@ impl TrackedIncident {
         incident.severity = severity;
         incident.services = services;
         incident.anomalies = anomalies;
-        let least = incident.outage().map_or(Severity::Four, |_| Severity::Two);
+        let of_outage = incident.outage().map_or(Severity::Four, |_| Severity::Two);
+        let least = of_outage.max(incident.least_severity());
         let may_page = !incident.anomalies.iter().all(is_informational);
         self.gravity = (may_page, severity.more_severe(least));
         std::mem::take(&mut self.has_news) || changed
@@ -348,12 +349,13 @@ pub(super) fn anomaly_key(anomaly: &Anomaly) -> AnomalyKey {
         .peer
         .clone()
         .filter(|_| anomaly.alert_level().is_none());
+    let pod = anomaly.pod.as_ref().filter(|_| anomaly.is_intrusion());
     (
         anomaly.service.clone(),
         anomaly.symptom,
         peer,
         anomaly.object.clone(),
-        anomaly.alert.clone(),
+        anomaly.alert.as_ref().or(pod).cloned(),
     )
 }
 
