@@ -99,8 +99,9 @@ async fn judge(wiring: &Wiring, options: &WishOptions, is_needed: bool) -> anyho
     let status = user_client(wiring)?.status().await?;
     let mut history = read_history(wiring, &record.incident.service).await?;
     history.retain(|past| status.now.since_ms(past.incident.opened_at) <= Tuning::HISTORY_MS);
-    let tuning = Tuning::propose(&record, is_needed, &status.steering.page_settings, &history)
-        .context(Tuning::IMPOSSIBLE)?;
+    let settings = PageSetting::in_force(&status.steering.page_settings, status.now);
+    let tuning =
+        Tuning::propose(&record, is_needed, &settings, &history).context(Tuning::IMPOSSIBLE)?;
     if !options.json {
         print_proposal(&tuning);
     }
@@ -156,16 +157,22 @@ fn print_proposal(tuning: &Tuning) {
 }
 
 async fn list(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
-    let settings = user_client(wiring)?.status().await?.steering.page_settings;
+    let status = user_client(wiring)?.status().await?;
+    let settings = status.steering.page_settings;
     if json {
-        return print_json(&json!({ "page_settings": settings }));
+        let listed = settings.iter().map(|setting| {
+            let mut fields = json!(setting);
+            fields["until"] = json!(setting.until());
+            fields
+        });
+        return print_json(&json!({ "page_settings": listed.collect::<Vec<_>>() }));
     }
     let rows = Vec::from_iter(settings.iter().map(|setting| {
         [
             &setting.id,
             &setting.since.to_rfc3339(),
             &setting.by,
-            &setting.to_string(),
+            &setting.title(status.now),
             &setting.why,
         ]
         .map(|cell| on_one_line(cell))

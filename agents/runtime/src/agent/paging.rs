@@ -259,7 +259,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(());
         };
         let needs_person = case.is_open() && pages(quiet.as_ref());
-        let page = match case.open_page().cloned() {
+        let mut page = match case.open_page().cloned() {
             Some(page) if needs_person && !is_news && case.has_current_page(now) => Some(page),
             _ if needs_person => Some(case.page(now)),
             Some(mut page) if !case.is_open() => {
@@ -272,6 +272,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             }
             _ => None,
         };
+        if let Some(page) = page.as_mut().filter(|_| needs_person) {
+            page.context.is_only_for_security = matches!(quiet, Some(Quiet::Tuned { .. }));
+        }
         let is_new_need = needs_person && (case.needs_person_since.is_none() || !case.paged);
         if needs_person {
             case.needs_person_since.get_or_insert(now);

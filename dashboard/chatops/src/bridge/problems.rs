@@ -107,6 +107,14 @@ fn problem_id(told: &Told) -> EntryId {
     format!("{ID_PREFIX}{}{suffix}", told.workload).into()
 }
 
+/// Returns true if a receiver of the SecOps agent's event would not get it from the SRE agent.
+fn is_security_team(routes: &Routes, event: Event, receiver: &str) -> bool {
+    let agent = Some(AgentKind::Sre);
+    !routes
+        .receivers(&Event { agent, ..event })
+        .contains(receiver)
+}
+
 /// Replaces the pages in each queue with those that are due now.
 pub fn enqueue(
     mut needs: Vec<Need>,
@@ -126,6 +134,8 @@ pub fn enqueue(
                 severity: need.page.severity,
             };
             routes.receivers(&event).contains(receiver)
+                && (!need.page.context.is_only_for_security
+                    || is_security_team(routes, event, receiver))
         };
         let to = Recipient {
             medium: match channel {

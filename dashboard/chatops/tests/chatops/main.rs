@@ -17,5 +17,6 @@ mod queue;
 mod receivers;
 mod routes;
 mod secrets;
+mod security;
 mod silence_button;
 mod slack_shape;

@@ -29,7 +29,7 @@ fn in_force(view: &View, is_wanted: impl Fn(&PageSetting) -> bool) -> Vec<api::P
     let wanted = newest_first.filter(|setting| is_wanted(setting));
     let describe = |setting: &PageSetting| api::PageSetting {
         id: setting.id.clone(),
-        title: setting.to_string(),
+        title: setting.title(view.now),
         incident: setting.incident.id.to_string(),
         by: setting.by.clone(),
         why: setting.why.clone(),
@@ -76,7 +76,7 @@ pub async fn propose(
         notice = "The preview has only the newest incidents.".to_owned();
     }
     let history = Vec::from_iter(page.items.into_iter().map(|listed| listed.record));
-    let settings = &status.steering.page_settings;
+    let settings = &PageSetting::in_force(&status.steering.page_settings, view.now);
     let Some(mut tuning) = Tuning::propose(&record, wish.is_needed, settings, &history) else {
         return Ok(Json(PageTuning {
             sentence: Tuning::IMPOSSIBLE.to_owned(),

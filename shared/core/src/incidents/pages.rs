@@ -105,6 +105,9 @@ pub struct PageContext {
     /// fault of the workload nor are hidden by one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_security: bool,
+    /// True while a setting of the workload's team keeps it from all but the security team.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_for_security: bool,
 }
 
 /// Metrics and the cluster's API date one fault up to this far apart.

@@ -2,7 +2,7 @@
 //! beside the policy, and no decision about an action reads them. The state machine stores their ids
 //! and sentences, so changing those needs a new rule level.
 
-use super::IncidentRef;
+use super::{IncidentRef, MUTE_DAYS_MAX};
 use crate::access::{Access, Permission};
 use crate::action::Digest;
 use crate::config::Span;
@@ -16,6 +16,8 @@ use std::fmt;
 
 /// The kind of the audit record that marks a page as not needed. Its subject is the incident's id.
 pub const PAGE_NOT_NEEDED: &str = "page_not_needed";
+
+const DAY_MS: i64 = 86_400_000;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -38,7 +40,6 @@ impl PageRule {
     /// Returns false if it would match nothing, or hold back an outage.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        const DAY_MS: i64 = 86_400_000;
         let may_hold = self.stake < Stake::Outage;
         !self.signs.is_empty()
             && match self.pages {
@@ -46,6 +47,11 @@ impl PageRule {
                 PageTiming::AfterMs(ms) => may_hold && (1000..=DAY_MS).contains(&ms),
                 PageTiming::Never => may_hold,
             }
+    }
+
+    #[must_use]
+    pub fn holds_back_security_events(&self) -> bool {
+        self.pages != PageTiming::AtOnce && self.signs.iter().any(Sign::is_security)
     }
 
     #[must_use]
@@ -112,6 +118,31 @@ impl PageSetting {
             by: by.to_owned(),
             why: why.to_owned(),
             since: now,
+        }
+    }
+
+    /// Returns when it expires, if it does. An intruder sets off the same rules as the harmless
+    /// activity that someone once judged, so such a setting lasts no longer than a mute.
+    #[must_use]
+    pub fn until(&self) -> Option<Timestamp> {
+        let expires = self.rule.holds_back_security_events();
+        expires.then(|| self.since.plus_ms(MUTE_DAYS_MAX * DAY_MS))
+    }
+
+    /// Returns the settings that have not expired.
+    #[must_use]
+    pub fn in_force<'a>(settings: impl IntoIterator<Item = &'a Self>, now: Timestamp) -> Vec<Self> {
+        let lasts = |setting: &&Self| setting.until().is_none_or(|until| now < until);
+        settings.into_iter().filter(lasts).cloned().collect()
+    }
+
+    /// Returns its sentence with its expiry.
+    #[must_use]
+    pub fn title(&self, now: Timestamp) -> String {
+        match self.until() {
+            Some(until) if now < until => format!("{self} (until {})", until.to_rfc3339()),
+            Some(until) => format!("{self} (expired at {})", until.to_rfc3339()),
+            None => self.to_string(),
         }
     }
 

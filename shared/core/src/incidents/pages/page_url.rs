@@ -182,7 +182,7 @@ impl PageUrlSender {
         let of_author = |author: &Author| {
             let to = Recipient {
                 medium: Medium::PageUrl(*author),
-                is_routed: &|_, _| true,
+                is_routed: &|need, _| !need.page.context.is_only_for_security,
             };
             due_steps(&needs, mutes, to, &told)
         };

@@ -22,6 +22,9 @@ pub enum Quiet {
     Tuned {
         setting: String,
         until: Option<Timestamp>,
+        /// True for security events, whose page the security team still gets.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_security: bool,
     },
     Informational,
     Harmless,
@@ -45,7 +48,11 @@ impl Quiet {
     /// Returns true if the incident's author publishes no page for this reason.
     #[must_use]
     pub const fn holds_for_all_receivers(&self) -> bool {
-        !matches!(self, Self::Muted { .. } | Self::SharesPage { .. })
+        match self {
+            Self::Muted { .. } | Self::SharesPage { .. } => false,
+            Self::Tuned { is_security, .. } => !*is_security,
+            _ => true,
+        }
     }
 }
 

@@ -39,6 +39,14 @@ impl Sign {
     }
 
     #[must_use]
+    pub const fn is_security(&self) -> bool {
+        matches!(
+            self,
+            Self::SecurityRule(_) | Self::Symptom(Symptom::SecurityFinding)
+        )
+    }
+
+    #[must_use]
     pub fn list(signs: &BTreeSet<Self>) -> String {
         Vec::from_iter(signs.iter().map(ToString::to_string)).join(" and ")
     }
@@ -181,21 +189,28 @@ impl Trouble {
         let usual = why_quiet(situation, now);
         let is_due = pages(usual.as_ref());
         self.has_asked |= is_due && situation.effort == Effort::Asking;
-        let quiet = match self.setting(incident, settings) {
+        let own = settings.iter().filter(|setting| setting.is_for(incident));
+        let in_force = PageSetting::in_force(own, now);
+        let quiet = match self.setting(incident, &in_force) {
             Some(setting) if setting.rule.pages == PageTiming::AtOnce => match situation.effort {
                 _ if is_due => usual,
                 // The page should name the cause.
                 Effort::FirstLook { until } if now < until => Some(Quiet::TooEarly { until }),
                 _ => None,
             },
-            Some(setting) if is_due && now < self.held_until(setting) => Some(Quiet::Tuned {
-                setting: setting.id.clone(),
-                until: (setting.rule.pages != PageTiming::Never).then(|| self.held_until(setting)),
-            }),
+            Some(setting) if is_due && now < self.held_until(setting) => {
+                let waits = setting.rule.pages != PageTiming::Never;
+                let wait_ends_at = waits.then(|| self.held_until(setting));
+                Some(Quiet::Tuned {
+                    setting: setting.id.clone(),
+                    until: wait_ends_at.into_iter().chain(setting.until()).min(),
+                    is_security: self.signs.iter().any(Sign::is_security),
+                })
+            }
             _ => usual,
         };
         self.is_due |= is_due;
-        self.has_paged |= pages(quiet.as_ref());
+        self.has_paged |= pages(quiet.as_ref()) && !matches!(quiet, Some(Quiet::Tuned { .. }));
         quiet
     }
 }

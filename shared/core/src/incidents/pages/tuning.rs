@@ -5,7 +5,9 @@ use super::{Sign, Stake, Trouble};
 use crate::ids::IncidentId;
 use crate::incident::{Incident, IncidentStatus};
 use crate::incident_record::IncidentRecord;
-use crate::steering::{IncidentRef, PageRule, PageSetting, PageTiming, SettingChange};
+use crate::steering::{
+    IncidentRef, MUTE_DAYS_MAX, PageRule, PageSetting, PageTiming, SettingChange,
+};
 use crate::time::Timestamp;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -44,7 +46,8 @@ impl Tuning {
         "This record does not tell why it paged or not. Use a newer incident of the workload.";
 
     /// `is_needed` says whether the person wants a page for `record`. Returns `None` if that record
-    /// does not tell why it paged. `history` may hold other workloads, and later versions go last.
+    /// does not tell why it paged. `settings` are those in force. `history` may hold other workloads,
+    /// and later versions go last.
     #[must_use]
     pub fn propose(
         record: &IncidentRecord,
@@ -66,6 +69,10 @@ impl Tuning {
             }
         };
         let sentence = match &change {
+            SettingChange::Save(rule) if rule.holds_back_security_events() => format!(
+                "{}. This expires after {MUTE_DAYS_MAX} days, and receivers whose route has `agents: [secops]` still get such pages.",
+                rule.sentence(&incident.service)
+            ),
             SettingChange::Save(rule) => format!("{}.", rule.sentence(&incident.service)),
             SettingChange::End(id) => {
                 let ended = settings.iter().find(|setting| setting.id == *id)?;

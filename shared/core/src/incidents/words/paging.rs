@@ -75,7 +75,18 @@ impl Quiet {
                 "muted",
                 because(&format!("it is muted until {}", until.to_rfc3339())),
             ),
-            Self::Tuned { setting, until } => {
+            Self::Tuned {
+                setting,
+                until: Some(until),
+                is_security: true,
+            } => (
+                "page setting",
+                format!(
+                    "The page setting {setting} holds it back until {}. Only receivers whose route has `agents: [secops]` get it.",
+                    until.to_rfc3339()
+                ),
+            ),
+            Self::Tuned { setting, until, .. } => {
                 let why = format!("the page setting {setting} holds it back");
                 let text = until.map_or_else(|| because(&why), |until| waits(&why, &until));
                 ("page setting", text)

@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::Planner;
-use picket_core::pages::ProblemPage;
+use picket_core::pages::{ProblemPage, Quiet, Tuning};
 use picket_core::quarantine::LABEL;
 use picket_core::signal::SecurityEvent;
+use picket_core::steering::{IncidentRef, PageSetting, SettingChange};
 use picket_inventory::Kind;
 use picket_inventory::published::{self, InventoryIndex, KindCoverage};
 use serde_json::{Value, json};
@@ -228,4 +229,29 @@ async fn accepted_intrusion_stays_ended_until_the_next_event() {
         let record = cluster.run_for(200).await;
         assert_eq!(record.incident.status, IncidentStatus::Resolved);
     }
+}
+
+#[tokio::test]
+async fn page_that_a_team_does_not_need_is_published_for_the_security_team() {
+    let (first, second) = (observing(), observing());
+    let mut cluster = Cluster::new(&first);
+    cluster.report("api-0").await;
+    let paged = cluster.run_for(60).await;
+    let change = Tuning::propose(&paged, false, &[], &[]).unwrap().change;
+    let Some(SettingChange::Save(rule)) = change else {
+        panic!("{change:?} for {:?}", paged.trouble);
+    };
+    let expires_at = CHANGED_AT.plus_ms(300_000);
+    let saved_at = expires_at.plus_ms(-30 * 86_400_000);
+    let setting = PageSetting::new(&IncidentRef::from(&paged.incident), &rule, "", "", saved_at);
+    second.coordinator.lock().status.steering.page_settings = vec![setting];
+
+    let mut cluster = Cluster::new(&second);
+    cluster.report("api-0").await;
+    let held = cluster.run_for(290).await;
+    assert!(matches!(held.quiet, Some(Quiet::Tuned { .. })), "{held:?}");
+    assert!(cluster.page().await.context.is_only_for_security);
+    assert_eq!(second.pages.lock().unwrap().len(), 0);
+    cluster.run_for(20).await;
+    assert_eq!(second.pages.lock().unwrap().len(), 1);
 }

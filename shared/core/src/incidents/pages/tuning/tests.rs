@@ -123,3 +123,22 @@ fn the_opposite_wish_takes_a_setting_back() {
     let settings = tune(&harm, false, &settings);
     assert!(live(&harm, Effort::Exhausted, &settings, 1).is_some());
 }
+
+#[test]
+fn a_setting_about_a_security_rule_expires_and_spares_the_security_team() {
+    const EXPIRY_MIN: i64 = 30 * 24 * 60;
+    let (mut shell, slow) = (
+        slow("shell", Stake::Fault, 90),
+        slow("slow", Stake::Fault, 90),
+    );
+    let rule = Sign::SecurityRule("Terminal shell in container".into());
+    shell.trouble.as_mut().unwrap().signs = [rule].into();
+    let settings = tune(&slow, false, &tune(&shell, false, &[]));
+    let quiet = |record, at_min| live(record, Effort::Exhausted, &settings, at_min);
+    let held = quiet(&shell, EXPIRY_MIN - 1).unwrap();
+    let expiry = Some(Timestamp(EXPIRY_MIN * MINUTE_MS));
+    assert!(matches!(held, Quiet::Tuned { until, .. } if until == expiry));
+    assert!(!held.holds_for_all_receivers());
+    assert_eq!(quiet(&shell, EXPIRY_MIN), None);
+    assert!(quiet(&slow, EXPIRY_MIN).unwrap().holds_for_all_receivers());
+}
