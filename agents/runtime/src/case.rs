@@ -36,6 +36,7 @@ use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Outcome;
+use picket_core::pages::Sign;
 use picket_core::playbook::PLAYBOOK;
 use picket_core::ports::Readings;
 use picket_core::severity::{Severity, has_impact};
@@ -113,6 +114,8 @@ pub struct IncidentCase {
     least_severity: Severity,
     /// When the incident last opened again, if it had paged before.
     flapped_at: Option<Timestamp>,
+    /// What it had paged about by then.
+    paged_signs: BTreeSet<Sign>,
     pub(super) has_recovered: bool,
     pub(super) is_accepted: bool,
     /// Whether the latest proposal is one that the agent leaves to a person in every phase.
@@ -188,6 +191,7 @@ impl IncidentCase {
             paging: paging::PageState::default(),
             worsened_at: None,
             flapped_at: None,
+            paged_signs: BTreeSet::new(),
             has_recovered: false,
             is_accepted: false,
             is_offer: false,

@@ -2,6 +2,8 @@
 
 use super::{CaseStage, IncidentCase};
 use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::harm::PAGE_WAIT_MAX_MS;
+use picket_core::pages::Stake;
 use picket_core::time::Timestamp;
 
 /// A symptom counts as a relapse if it is seen at least this many milliseconds, and this many
@@ -19,6 +21,9 @@ impl IncidentCase {
         self.since = now;
         self.undiagnosed_since = Some(now);
         self.flapped_at = (self.paged || self.flapped_at.is_some()).then_some(now);
+        if self.paged {
+            self.paged_signs = self.trouble(Stake::Fault).signs;
+        }
         if let Some(trouble) = &mut self.paging.trouble {
             trouble.since = now;
         }
@@ -30,6 +35,19 @@ impl IncidentCase {
         }
         self.needs_person_since = None;
         self.paged = false;
+    }
+
+    /// Returns until when a fault that has paged, ended and returned must last to page again. An
+    /// outage, a graver or different fault, and an action that went wrong do not wait.
+    pub(super) fn flapping_ends_at(&self, stake: Stake) -> Option<Timestamp> {
+        let flapped_at = self.flapped_at?;
+        let last_page = self.paging.published.as_ref();
+        let is_repetition = stake == Stake::Fault
+            && self.incident.outage().is_none()
+            && !self.has_action_gone_wrong()
+            && last_page.is_none_or(|page| self.severity() <= page.severity)
+            && self.trouble(stake).signs.is_subset(&self.paged_signs);
+        is_repetition.then(|| flapped_at.plus_ms(PAGE_WAIT_MAX_MS))
     }
 
     pub(super) fn have_symptoms_returned(&self, interval_ms: i64) -> bool {

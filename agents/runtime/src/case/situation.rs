@@ -60,6 +60,14 @@ impl IncidentCase {
             if !matches!(effort, Effort::FirstLook { .. } | Effort::Asking) {
                 effort = Effort::Exhausted;
             }
+        } else if let Some(until) = self.flapping_ends_at(stake).filter(|until| now < *until)
+            && !matches!(
+                effort,
+                Effort::Asking | Effort::AwaitingApproval | Effort::Repairing
+            )
+        {
+            effort = Effort::Searching { until };
+            rule = "fault_has_just_returned";
         }
         // The playbook's owner must hear of it, whatever has become of the fault.
         if self.playbooks.matches.suspension.is_some() {

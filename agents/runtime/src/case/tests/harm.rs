@@ -94,6 +94,39 @@ fn harm_that_flaps_pages_again_only_if_it_stays() {
 }
 
 #[test]
+fn alert_that_flaps_pages_again_only_if_it_stays_or_is_another() {
+    let alert = |name: &str, level: Level| Anomaly {
+        detector: DetectorKind::Alert,
+        alert: Some(name.into()),
+        score: level.score(),
+        ..anomaly(Symptom::AlertFiring, 0)
+    };
+    let (warning, critical) = (
+        alert("Slow", Level::Warning),
+        alert("Slow", Level::Critical),
+    );
+    let other = alert("Full", Level::Warning);
+    for (first, second, waits) in [
+        (&critical, &critical, true),
+        (&warning, &warning, true),
+        (&warning, &critical, false),
+        (&warning, &other, false),
+    ] {
+        let mut case = sample_case();
+        case.incident.anomalies = vec![first.clone()];
+        assert!(pages(&case, 65));
+        case.paged = true;
+        for at in [120, 240] {
+            case.reopen(Timestamp(at * 1000), Timestamp(at * 1000));
+            case.incident.anomalies = vec![second.clone()];
+            assert_ne!(pages(&case, at + 65), waits, "{second:?}");
+            assert_ne!(pages(&case, at + 205), waits, "{second:?}");
+            assert!(pages(&case, at + 210));
+        }
+    }
+}
+
+#[test]
 fn page_leaves_out_the_harm_that_has_ended() {
     let mut case = failing(Urgency::Page, false);
     case.incident
