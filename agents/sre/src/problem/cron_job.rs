@@ -89,8 +89,8 @@ impl<'a> Runs<'a> {
             }
             None => late.or_else(|| keeps_failing.then(|| self.vanished_runs()))?,
         };
-        let is_expected = (self.success.is_some() || is_tier_one) && !self.cron_job.suspended;
-        problem.impact = match (is_expected && (keeps_failing || is_overdue), is_tier_one) {
+        let is_urgent = keeps_failing || (is_overdue && !self.cron_job.suspended);
+        problem.impact = match (is_urgent, is_tier_one) {
             (false, _) => Impact::AtRisk,
             (true, false) => Impact::Degraded,
             (true, true) => Impact::Down,
@@ -116,11 +116,21 @@ impl<'a> Runs<'a> {
     /// Returns the longest pause between two runs, if runs are due and Picket can see them.
     fn pause_ms(&self) -> Option<i64> {
         let is_due = !self.cron_job.suspended && self.context.inventory.has_read(Kind::Job);
-        self.cron_job.pause_ms_max.filter(|_| is_due)
+        self.pause_ms_max().filter(|_| is_due)
+    }
+
+    fn pause_ms_max(&self) -> Option<i64> {
+        Some(self.cron_job.schedule.as_ref()?.pause_ms_max)
+    }
+
+    /// Returns the time without due runs that the start of summer time has added between two times.
+    fn skipped_ms(&self, from: Timestamp, until: Timestamp) -> i64 {
+        let schedule = self.cron_job.schedule.as_ref();
+        schedule.map_or(0, |schedule| schedule.skipped_ms(from, until))
     }
 
     fn overdue_ms(&self) -> i64 {
-        let pause_ms = self.cron_job.pause_ms_max.unwrap_or(OVERDUE_MS_MAX);
+        let pause_ms = self.pause_ms_max().unwrap_or(OVERDUE_MS_MAX);
         pause_ms.clamp(OVERDUE_MS_MIN, OVERDUE_MS_MAX)
     }
 
@@ -147,8 +157,10 @@ impl<'a> Runs<'a> {
         // A long run may hold back later ones, so those are not taken from the schedule.
         let oldest = failed.iter().map(|job| job.created).min();
         let oldest = oldest.filter(|_| !self.cron_job.replaces_runs);
-        let span_ms = oldest.unwrap_or(last_start).since_ms(since);
-        let earlier = (span_ms - (pause_ms / 4).min(CLOCK_CHANGE_MS)).max(0) / pause_ms;
+        let until = oldest.unwrap_or(last_start);
+        let span_ms = until.since_ms(since);
+        let slack_ms = (pause_ms / 4).min(CLOCK_CHANGE_MS) + self.skipped_ms(since, until);
+        let earlier = (span_ms - slack_ms).max(0) / pause_ms;
         let active = self.jobs.iter().filter(|(_, job)| job.is_unfinished());
         let (count, unseen) = if let Some(oldest) = oldest {
             let older = active.filter(|(_, job)| job.created < oldest).count();
@@ -218,14 +230,16 @@ impl<'a> Runs<'a> {
         let last_end = jobs.values().filter_map(|job| job.failed_at()).max();
         let last_start = self.last_start()?;
         let idle_since = last_end.max(self.success).max(self.cron_job.edited);
-        let due = idle_since.map_or(last_start, |at| at.max(last_start));
+        let idle_since = idle_since.map_or(last_start, |at| at.max(last_start));
+        let due = idle_since.plus_ms(self.pause_ms()?);
+        let due = due.plus_ms(self.skipped_ms(idle_since, due));
         let summary = format!(
             "It has not been started for {}, although a run was due",
             format_duration_ms(self.context.now.since_ms(last_start))
         );
         let advice = "See its events, and check startingDeadlineSeconds";
         let reason = ProblemReason::JobNotFinishing;
-        let problem = self.problem(reason, summary, advice, due.plus_ms(self.pause_ms()?));
+        let problem = self.problem(reason, summary, advice, due);
         (!is_active && self.is_overdue(&problem)).then_some(problem)
     }
 

@@ -3,7 +3,7 @@
 use super::{FieldWrite, Owner, Record, creation_time};
 use crate::Kind;
 use crate::fields::{Condition, array_at, bool_at, status_condition, str_at, timestamp_at, u32_at};
-use crate::schedule::longest_pause_ms;
+use crate::schedule::Schedule;
 use crate::wiring::TemplateWiring;
 use picket_core::time::Timestamp;
 use serde_json::Value;
@@ -87,8 +87,8 @@ pub struct CronJob {
     pub suspended_by: Option<FieldWrite>,
     /// When its schedule or suspension may last have changed, if that was after its creation.
     pub edited: Option<Timestamp>,
-    /// The longest time between two runs; `None` if Picket cannot read the schedule.
-    pub pause_ms_max: Option<i64>,
+    /// `None` if Picket cannot read it.
+    pub schedule: Option<Schedule>,
     /// Whether a new run deletes one that has not ended.
     pub replaces_runs: bool,
     pub is_tier_one: bool,
@@ -109,7 +109,8 @@ impl Record for CronJob {
             suspended_by: FieldWrite::read(object, "suspend"),
             // Both times are rounded to seconds.
             edited: edited.filter(|edited| edited.since_ms(created) > 1000),
-            pause_ms_max: str_at(object, "/spec/schedule").and_then(longest_pause_ms),
+            schedule: str_at(object, "/spec/schedule")
+                .and_then(|text| Schedule::parse(text, str_at(object, "/spec/timeZone"))),
             replaces_runs: str_at(object, "/spec/concurrencyPolicy") == Some("Replace"),
             is_tier_one: is_tier_one(object),
             active: array_at(object, "/status/active").len(),

@@ -82,7 +82,7 @@ fn two_failures_in_a_row_are_urgent_until_the_next_success() {
         (&usual, &["succeed", "fail"], Some(Impact::AtRisk)),
         (&usual, &["succeed", "fail", "run"], Some(Impact::AtRisk)),
         (&usual, &["fail", "succeed", "fail"], Some(Impact::AtRisk)),
-        (&usual, &["fail", "fail", "fail"], Some(Impact::AtRisk)),
+        (&usual, &["fail", "fail", "fail"], Some(Impact::Degraded)),
         (&usual, &["succeed", "fail", "fail"], Some(Impact::Degraded)),
         (
             &usual,
@@ -101,6 +101,41 @@ fn two_failures_in_a_row_are_urgent_until_the_next_success() {
                 assert!(problem.summary.ends_with("exit code 3"), "{problem:?}");
             }
         }
+    }
+}
+
+#[test]
+fn a_cron_job_that_has_never_succeeded_is_urgent_after_two_failures_or_if_it_is_stuck() {
+    for (ends, impact) in [
+        (&["run"][..], None),
+        (&["fail"], Some(Impact::AtRisk)),
+        (&["fail", "fail"], Some(Impact::Degraded)),
+        (&["stuck"], Some(Impact::AtRisk)),
+        (&["stuck", "stuck"], Some(Impact::Degraded)),
+    ] {
+        let mut new = hourly("sync");
+        new["metadata"]["creationTimestamp"] = json!(ago(ends.len() as i64 * HOUR_S - 600));
+        assert_eq!(after(&new, ends, true).impact(), impact, "{ends:?}");
+    }
+}
+
+#[test]
+fn a_run_in_the_hour_that_summer_time_skips_is_neither_overdue_nor_a_failure() {
+    for (started, active, now, is_urgent) in [
+        ("28T01:30", 0, "29T12:00", false),
+        ("30T00:30", 1, "30T00:31", false),
+        ("28T01:30", 0, "30T04:00", true),
+    ] {
+        let time = |text: &str| format!("2026-03-{text}:00Z");
+        let mut nightly = hourly("sync");
+        nightly["metadata"]["labels"] = json!({"picket.dev/tier": "1"});
+        nightly["spec"] = json!({"schedule": "30 2 * * *", "timeZone": "Europe/Berlin"});
+        nightly["status"] = json!({"lastScheduleTime": time(started),
+            "lastSuccessfulTime": time("28T01:31"), "active": vec![json!({}); active]});
+        let now: jiff::Timestamp = time(now).parse().unwrap();
+        let now = picket_core::time::Timestamp(now.as_millisecond());
+        let problems = crate::problem::find_all_problems(&after(&nightly, &[], true).0, now);
+        assert_eq!(!problems.is_empty(), is_urgent, "{problems:?}");
     }
 }
 
