@@ -382,7 +382,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn publish_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
         let is_scan_due = mark_if_due(&mut self.problems_at, now, PROBLEM_SCAN_INTERVAL_MS);
         if is_scan_due {
-            self.listed_problems = self.spare_unused_routes(self.reader.problems(now).await);
+            self.listed_problems = self.spare_routes(self.reader.problems(now).await, now);
             self.search_suspects(now).await;
             self.read_page_settings(now).await;
         }

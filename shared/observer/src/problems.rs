@@ -10,6 +10,7 @@ use super::first_scan::FirstScan;
 use super::outbox::Outbox;
 use super::paging::OpenOnCallPages;
 use super::to_json_bytes;
+use super::unused_routes::LostTraffic;
 use agents::AgentIncidents;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::blind_spot::BlindSpot;
@@ -72,6 +73,7 @@ pub(super) struct ProblemIncidents {
     succeeded: BTreeSet<ServiceId>,
     /// As the coordinator last gave them.
     pub page_settings: Vec<PageSetting>,
+    pub lost_traffic: LostTraffic,
 }
 
 impl ProblemIncidents {

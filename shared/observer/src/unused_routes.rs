@@ -1,5 +1,9 @@
 //! A broken route is no outage if metrics show that it had no requests. Without metrics it is one.
 
+mod served;
+
+pub(crate) use served::LostTraffic;
+
 use super::Observer;
 use picket_core::anomaly::Symptom;
 use picket_core::cluster_problem::{ClusterProblem, Impact};
@@ -15,18 +19,21 @@ const GAP_MS_MAX: i64 = 2 * 60_000;
 const REMARK: &str = "Metrics show no requests before it broke, so it counts as unused";
 
 impl<B, C, R> Observer<B, C, R> {
-    /// Lowers the problems of unused routes to risks.
-    pub(super) fn spare_unused_routes(
-        &self,
+    /// Lowers the problems of unused routes, and of Gateways that still serve, to risks.
+    pub(super) fn spare_routes(
+        &mut self,
         found: Option<Vec<ClusterProblem>>,
+        now: Timestamp,
     ) -> Option<Vec<ClusterProblem>> {
+        let (mut found, lost) = (found?, &mut self.problems.lost_traffic);
+        lost.spare_served(&mut found, &self.detector, now);
         // The problem of a route may stand for one of the pods too.
         let has_its_pods = |workload: &ServiceId| {
             let pods = self.published.readings(workload).and_then(|own| own.pods);
             pods.is_some_and(|pods| pods.lacking() == 0)
         };
         let known = self.listed_problems.as_deref().unwrap_or_default();
-        Some(spare_unused(found?, known, &self.detector, has_its_pods))
+        Some(spare_unused(found, known, &self.detector, has_its_pods))
     }
 }
 
@@ -58,15 +65,19 @@ fn spare_unused(
                 && (was_unused || had_no_requests(detector, workload, problem.since))
         });
         if is_unused {
-            problem.impact = Impact::AtRisk;
-            problem.evidence.push(REMARK.to_owned());
-            if let Some(facts) = &mut problem.facts {
-                facts.remarks.push(REMARK.to_owned());
-            }
+            lower_to_risk(problem, REMARK);
         }
     }
     problems.sort_by_key(|problem| problem.impact);
     problems
+}
+
+fn lower_to_risk(problem: &mut ClusterProblem, remark: &str) {
+    problem.impact = Impact::AtRisk;
+    problem.evidence.push(remark.to_owned());
+    if let Some(facts) = &mut problem.facts {
+        facts.remarks.push(remark.to_owned());
+    }
 }
 
 fn had_no_requests(detector: &Detector, workload: &ServiceId, until: Timestamp) -> bool {
@@ -92,7 +103,7 @@ mod tests {
 
     const BROKE_AT: Timestamp = Timestamp(1_800_000_000_000);
 
-    fn id(name: &str) -> ServiceId {
+    pub(super) fn id(name: &str) -> ServiceId {
         ServiceId::new("east", "shop", name)
     }
 
@@ -125,7 +136,7 @@ mod tests {
         detector
     }
 
-    fn broken_gateway(affected: &[&str]) -> Vec<ClusterProblem> {
+    pub(super) fn broken_gateway(affected: &[&str]) -> Vec<ClusterProblem> {
         vec![ClusterProblem {
             workload: id("Gateway/public"),
             affected: affected.iter().map(|name| id(name)).collect(),

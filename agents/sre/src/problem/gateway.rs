@@ -33,6 +33,8 @@ struct Cause {
     impact: Option<Impact>,
     since: Timestamp,
     what: String,
+    /// True if only the Gateway's conditions show it.
+    is_condition: bool,
 }
 
 #[derive(Default)]
@@ -82,6 +84,7 @@ impl GatewayFaults {
         let symptom = |(key, broken): (NamespacedName, BrokenGateway)| {
             let gateway = ProblemSubject::new(Kind::Gateway.as_str(), &key);
             let routes = pluralise(broken.causes.len(), "route");
+            let is_condition = broken.causes.iter().all(|cause| cause.is_condition);
             let cause = broken.causes.into_iter().min()?;
             let what = format!("Gateway {} does not serve {routes}: {}", key.1, cause.what);
             let advice = "Correct its listeners, or move the routes to another Gateway";
@@ -98,7 +101,9 @@ impl GatewayFaults {
                 Impact::AtRisk if relations.object(&gateway).is_some() => relations.risk(fault)?,
                 impact => fault.of(gateway, impact, cause.since),
             };
-            symptom.alone.as_mut()?.affected = Vec::from_iter(broken.workloads);
+            let problem = symptom.alone.as_mut()?;
+            problem.affected = Vec::from_iter(broken.workloads);
+            problem.facts.is_gateway_condition = is_condition;
             Some(symptom)
         };
         self.0.into_iter().filter_map(symptom).collect()
@@ -193,6 +198,7 @@ impl<'a> Link<'a> {
             impact: is_settled.then_some(Impact::Down),
             since: at,
             what,
+            is_condition: false,
         })
     }
 
@@ -222,6 +228,7 @@ impl<'a> Link<'a> {
                     impact: is_lasting(self.relations, refusal).then_some(impact),
                     since: refusal.since,
                     what: format!("its listener {name} does not work: {}", refusal.text),
+                    is_condition: true,
                 })
         });
         causes.min_by_key(|cause| (cause.impact.is_none(), cause.impact))

@@ -81,6 +81,9 @@ pub struct ApiFacts {
     /// The last messages of a container that ended, oldest first. They end with its error.
     pub output: Vec<Redacted>,
     pub next: Option<Advice>,
+    /// True if only the conditions of a Gateway show the problem. Its proxy may still serve.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_gateway_condition: bool,
     /// False in the records of earlier releases, whose sentences are masked on reading.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_masked: bool,

@@ -114,6 +114,8 @@ fn a_broken_gateway_is_one_problem_and_the_suspect_of_its_victims() {
             format!("Gateway public does not serve {summary}")
         );
         assert_eq!(problem.since, NOW.plus_ms(-30_000));
+        let is_condition = summary.contains("does not work");
+        assert_eq!(problem.to_facts(&[]).is_gateway_condition, is_condition);
         assert_eq!(json!(problem.affected), json!(["shop/StatefulSet/server"]));
         let victim = FailingWorkload {
             workload: ServiceId::new("east", "shop", "StatefulSet/server"),
