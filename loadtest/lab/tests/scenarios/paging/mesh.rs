@@ -5,6 +5,7 @@ use super::cluster::{self, at};
 use super::night::{CLUSTER, END_AT, Kind, Night, STEP_S, STORM_AT};
 use super::ports::{LosableCoordinator, Planted, PlantedBus};
 use super::receivers::{Channels, Receiver};
+use super::security;
 use crate::actions::mesh::{api_client, build_actuator, signing_key};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_agent_runtime::{AgentPolicyCheck, AgentPorts};
@@ -126,10 +127,10 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
     );
     let mut actuator = build_actuator(&config, &coordinator, &cluster, &folder);
     let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
-    let ports = AgentPorts {
+    let ports = |kind| AgentPorts {
         bus: bus.clone(),
-        coordinator: client(Principal::Agent(AgentKind::Sre)),
-        engine: picket_assembly::built_in_engine(&config, retriever),
+        coordinator: client(Principal::Agent(kind)),
+        engine: picket_assembly::built_in_engine(&config, retriever.clone()),
         policy: AgentPolicyCheck {
             rules: config.limit_rules(),
         },
@@ -144,8 +145,8 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         stopwatch: Arc::new(move || looks.fetch_add(LOOK_MS, Relaxed) as f64),
         check_acceptance: Arc::new(|_, _| None),
     };
-    let mut agents =
-        picket_assembly::agents(&config, process, [(agent_profile(AgentKind::Sre), ports)]);
+    let members = security::agents(night).map(|kind| (agent_profile(kind), ports(kind)));
+    let mut agents = picket_assembly::agents(&config, process, members);
     let receivers = night
         .receivers
         .clone()
@@ -169,7 +170,8 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         is_lost.store(!has_coordinator, Relaxed);
         cluster::advance(&mut cluster.lock().unwrap().store, night, now, &mut repairs);
         changes.send_new_changes(&cluster.lock().unwrap().store);
-        for (index, batch) in cluster::telemetry(night, now).into_iter().enumerate() {
+        let batches = security::events(night, now).chain(cluster::telemetry(night, now));
+        for (index, batch) in batches.enumerate() {
             let key = Digest::of(format!("{now} {index}").as_bytes());
             bus.0.publish_owned(batch, &key).unwrap();
         }

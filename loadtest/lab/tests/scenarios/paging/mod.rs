@@ -6,6 +6,7 @@ mod mesh;
 mod night;
 mod ports;
 mod receivers;
+mod security;
 
 use night::{Fault, Kind, Night, Storm};
 use picket_core::ids::ServiceId;

@@ -25,6 +25,7 @@ pub enum Kind {
     FailingRequests,
     FailingCronJob,
     BrokenRoute,
+    Intrusion,
     LostMetrics,
     OldCrash,
     CrashInMaintenance,
