@@ -43,7 +43,10 @@ impl Record for Controller {
             .is_some();
         let is_ordered = (has_budget
             || str_at(object, "/spec/podManagementPolicy") != Some("Parallel"))
-            && str_at(object, "/spec/updateStrategy/type") != Some("OnDelete")
+            && !matches!(
+                str_at(object, "/spec/updateStrategy/type"),
+                Some("OnDelete" | "Recreate")
+            )
             && u32_at(object, "/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0) == 0;
         let paused = bool_at(object, "/spec/paused");
         let switch = (desired == Some(0))

@@ -10,11 +10,13 @@ use serde_json::Value;
 /// `None` if it does not wait for them.
 pub(crate) fn ready_pods_needed(workload: &Value) -> Option<u32> {
     match workload::kind(workload) {
-        Kind::StatefulSet => {
+        Kind::StatefulSet if !strategy::recreates_pods(workload) => {
             (text_at(workload, "/spec/podManagementPolicy") != Some("Parallel")).then_some(u32::MAX)
         }
         // Unready pods use up `maxUnavailable` (argoproj/argo-rollouts, rollout/restart.go).
-        Kind::Rollout => Some(strategy::min_ready_during_rollout(workload)? + 1),
+        Kind::Rollout => {
+            Some(strategy::desired_replicas(workload) - strategy::max_unavailable(workload)? + 1)
+        }
         _ => None,
     }
 }
@@ -38,4 +40,19 @@ pub(crate) fn deletes_volumes(before: &Value, after: &Value) -> bool {
     let policy = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
     text_at(before, policy) == Some("Delete")
         && strategy::desired_replicas(after) < strategy::desired_replicas(before)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn stateful_set_that_recreates_its_pods_waits_for_none() {
+        for (strategy, waits) in [("RollingUpdate", true), ("Recreate", false)] {
+            let spec = json!({"updateStrategy": {"type": strategy}});
+            let set = json!({"kind": "StatefulSet", "spec": spec});
+            assert_eq!(ready_pods_needed(&set).is_some(), waits, "{strategy}");
+        }
+    }
 }

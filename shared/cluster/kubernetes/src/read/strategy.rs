@@ -20,11 +20,20 @@ pub(crate) fn desired_replicas(workload: &Value) -> u32 {
     desired.min(PODS_MAX)
 }
 
+fn update_type(workload: &Value) -> Option<&str> {
+    text_at(workload, "/spec/updateStrategy/type")
+}
+
+/// Returns true if a StatefulSet deletes all its pods, ready or not, before it starts a new one.
+pub(crate) fn recreates_pods(workload: &Value) -> bool {
+    update_type(workload) == Some("Recreate")
+}
+
 pub(crate) fn paused_rollout_reason(workload: &Value) -> Option<UpdateHold> {
     if workload["spec"]["paused"] == true {
         return Some(UpdateHold::Paused);
     }
-    if text_at(workload, "/spec/updateStrategy/type") == Some("OnDelete") {
+    if update_type(workload) == Some("OnDelete") {
         return Some(UpdateHold::OnDelete);
     }
     count_at(workload, "/spec/updateStrategy/rollingUpdate/partition")
@@ -39,6 +48,15 @@ pub(crate) fn max_unavailable(workload: &Value) -> Option<u32> {
     let (replicas, spec) = (desired_replicas(workload), &workload["spec"]);
     let rolling = &spec["updateStrategy"]["rollingUpdate"];
     let pods = match workload::kind(workload) {
+        Kind::StatefulSet | Kind::DaemonSet if recreates_pods(workload) => replicas,
+        Kind::StatefulSet | Kind::DaemonSet
+            if !matches!(
+                update_type(workload),
+                None | Some("RollingUpdate" | "OnDelete")
+            ) =>
+        {
+            return None;
+        }
         // A StatefulSet's `maxUnavailable` depends on a feature gate. Round up, so that the result
         // is never too low.
         Kind::StatefulSet => {
@@ -93,10 +111,10 @@ fn deployment_max_unavailable(workload: &Value, replicas: u32) -> Option<u32> {
     Some(unavailable)
 }
 
-/// Returns the minimum number of pods that stay ready during a rollout if all are ready before, or
-/// `None` if it is unknown.
-pub(crate) fn min_ready_during_rollout(workload: &Value) -> Option<u32> {
-    Some(desired_replicas(workload) - max_unavailable(workload)?)
+/// Returns the minimum number of pods that stay ready during a rollout if all are ready before. A
+/// strategy that Picket does not know may stop them all.
+pub(crate) fn min_ready_during_rollout(workload: &Value) -> u32 {
+    max_unavailable(workload).map_or(0, |pods| desired_replicas(workload) - pods)
 }
 
 /// A number of pods, or a percentage of the desired number.
@@ -144,7 +162,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn min_ready_for(replicas: u32, strategy: &Value) -> Option<u32> {
+    fn min_ready_for(replicas: u32, strategy: &Value) -> u32 {
         min_ready_during_rollout(&json!({"spec": {"replicas": replicas, "strategy": strategy}}))
     }
 
@@ -168,7 +186,7 @@ mod tests {
         ] {
             assert_eq!(
                 min_ready_for(replicas, &strategy),
-                Some(keeps),
+                keeps,
                 "{replicas} replicas, {strategy}"
             );
         }
@@ -198,21 +216,39 @@ mod tests {
             });
             assert_eq!(
                 min_ready_during_rollout(&workload),
-                Some(keeps),
+                keeps,
                 "{kind} {limits}"
             );
         }
     }
 
     #[test]
-    fn invalid_strategy_is_unknown() {
+    fn stateful_set_keeps_no_pod_if_its_strategy_is_recreate_or_unknown() {
+        for (kind, strategy, keeps) in [
+            ("StatefulSet", "RollingUpdate", 2),
+            ("StatefulSet", "Recreate", 0),
+            ("StatefulSet", "InPlace", 0),
+            ("DaemonSet", "InPlace", 0),
+        ] {
+            let workload = json!({
+                "kind": kind,
+                "spec": {"replicas": 3, "updateStrategy": {"type": strategy}},
+                "status": {"desiredNumberScheduled": 3},
+            });
+            let kept = min_ready_during_rollout(&workload);
+            assert_eq!(kept, keeps, "{kind} {strategy}");
+        }
+    }
+
+    #[test]
+    fn invalid_strategy_may_stop_all_pods() {
         for strategy in [
             json!({"type": "Canary"}),
             json!({"type": 1}),
             json!({"rollingUpdate": {"maxUnavailable": "some"}}),
             json!({"rollingUpdate": {"maxUnavailable": -1}}),
         ] {
-            assert_eq!(min_ready_for(3, &strategy), None, "{strategy}");
+            assert_eq!(min_ready_for(3, &strategy), 0, "{strategy}");
         }
     }
 }
