@@ -17,7 +17,9 @@ use picket_core::quantity::{format_bytes, format_millicores};
 use serde_json::Value;
 
 /// The ends of the JSON pointers in a receipt, and their names.
-const FIELDS: [(&str, &str); 8] = [
+const FIELDS: [(&str, &str); 10] = [
+    ("/spec/resources/limits/memory", "pod's memory limit"),
+    ("/spec/resources/requests/memory", "pod's memory request"),
     ("/limits/memory", "memory limit"),
     ("/requests/memory", "memory request"),
     ("/requests/cpu", "CPU request"),
@@ -195,7 +197,7 @@ pub fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
         bytes(listed.or(of_main(container, now.memory_limit_bytes)))
     };
     match remediation {
-        Remediation::RolloutRestart => state("pods", "running", "replaced, a few at a time"),
+        Remediation::RolloutRestart => state("pods", "running", "replaced by a rollout"),
         Remediation::Rollback { to_revision } => {
             if let Some(fields) = now.circumstances.history.rollback_changes(*to_revision) {
                 return fields.iter().map(describe_field).collect();

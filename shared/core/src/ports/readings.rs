@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct Readings {
-    /// Memory limit of its container.
+    /// Memory limit of its container, or else of its pod.
     pub memory_limit_bytes: Option<f64>,
     /// Highest working set seen in the window.
     pub memory_working_set_max_bytes: Option<f64>,

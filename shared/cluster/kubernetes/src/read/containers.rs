@@ -1,8 +1,8 @@
 //! Finds the main container of a workload.
 
 use super::footprint::{is_sidecar, items_under};
+use picket_core::kinds::pod_level::limit_in_force;
 use picket_core::ports::{ContainerReading, ContainerRole};
-use picket_core::quantity;
 use picket_core::requests::{ContainerRequest, requests_of};
 use picket_core::workload::KNOWN_SIDECARS;
 use serde_json::Value;
@@ -61,13 +61,10 @@ pub(crate) fn container_settings_if_multiple(workload: &Value) -> Vec<ContainerR
         )
     });
     let reading = |(container, role): (&Value, ContainerRole)| {
-        let memory_limit_bytes = container
-            .pointer("/resources/limits/memory")
-            .and_then(quantity::parse_json_field);
         Some(ContainerReading {
             name: container["name"].as_str()?.to_owned(),
             role,
-            memory_limit_bytes,
+            memory_limit_bytes: limit_in_force(workload, container, "memory"),
         })
     };
     let all: Vec<_> = main.chain(before).filter_map(reading).collect();

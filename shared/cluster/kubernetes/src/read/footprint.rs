@@ -1,6 +1,7 @@
 //! Computes the resources of one pod as the API server does (Kubernetes documentation, "Sidecar
 //! Containers", "Resource sharing within containers").
 
+use picket_core::kinds::pod_level::amount_of_containers;
 use picket_core::quantity;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -47,40 +48,17 @@ pub(crate) fn pod_resources(workload: &Value) -> ResourceAmounts {
     amounts.chain([("pods", 1.0)]).collect()
 }
 
-/// Returns a pod's effective request or limit for one resource. Init containers run one after
-/// another, each beside the sidecars that were started before it.
+/// Returns a pod's effective request or limit for one resource.
 fn pod_resource_amount(spec: &Value, part: &str, resource: &str) -> f64 {
-    let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
-    for container in items_under(spec, "initContainers") {
-        let asked = container_resource_amount(container, part, resource);
-        if is_sidecar(container) {
-            sidecars += asked;
-            most_at_start = most_at_start.max(sidecars);
-        } else {
-            most_at_start = most_at_start.max(sidecars + asked);
-        }
-    }
-    let running: f64 = items_under(spec, "containers")
-        .map(|container| container_resource_amount(container, part, resource))
-        .sum();
     let overhead = spec
         .get("overhead")
         .and_then(|overhead| quantity::parse_json_field(overhead.get(resource)?))
         .unwrap_or(0.0);
-    let of_containers = (running + sidecars).max(most_at_start);
+    let of_containers = amount_of_containers(spec, part, resource);
     // The pod's own amount goes first. Its limit becomes its request only if no container has one.
     let own = |part: &str| quantity::parse_json_field(&spec["resources"][part][resource]);
     let of_pod = own(part).or_else(|| own("limits").filter(|_| of_containers == 0.0));
     of_pod.unwrap_or(of_containers) + overhead
-}
-
-/// Returns a container's request or limit for one resource. A missing request defaults to the
-/// limit.
-fn container_resource_amount(container: &Value, part: &str, resource: &str) -> f64 {
-    let declared = |part: &str| {
-        quantity::parse_json_field(container.get("resources")?.get(part)?.get(resource)?)
-    };
-    declared(part).or_else(|| declared("limits")).unwrap_or(0.0)
 }
 
 #[cfg(test)]

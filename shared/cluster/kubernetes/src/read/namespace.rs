@@ -327,7 +327,12 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
             keep(
                 &mut object,
                 "/spec/template/spec",
-                &["containers", "initContainers", "priorityClassName"],
+                &[
+                    "containers",
+                    "initContainers",
+                    "priorityClassName",
+                    "resources",
+                ],
             );
             for containers in [
                 "/spec/template/spec/containers",

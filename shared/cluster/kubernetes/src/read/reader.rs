@@ -19,6 +19,7 @@ use picket_core::facts::{LABELS_MAX, SCALE_TO_ZERO_LABEL, ServiceFacts};
 use picket_core::foreign::LastWrites;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::kept_data::KeptData;
+use picket_core::kinds::pod_level::limit_in_force;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::owner::ManagingTool;
 use picket_core::pod_inspection::PodInspection;
@@ -188,7 +189,7 @@ impl<O: VersionedStore> ObjectReader<O> {
                     namespace.objects_of_kind(Kind::PodDisruptionBudget),
                 ),
                 guard: guards.guard_for_workload(workload, &self.protected),
-                kept_ready: strategy::min_ready_during_rollout(workload),
+                kept_ready: Some(strategy::min_ready_during_rollout(workload)),
                 revision: revisions::current_revision_number(workload, &sets),
                 data: KeptData::deserialize(&workload[KEPT_DATA_FIELD]).unwrap_or_default(),
                 ..service_facts(workload, pods, reserved)
@@ -388,11 +389,12 @@ fn autoscaler_of<'a>(
 fn workload_settings(workload: &Value, sets: &[&Value]) -> Readings {
     let main = containers::main_container(workload);
     let resource = |pointer: &str| quantity::parse_json_field(main?.pointer(pointer)?);
+    let limit = |resource: &str| limit_in_force(workload, main?, resource);
     Readings {
-        memory_limit_bytes: resource("/resources/limits/memory"),
+        memory_limit_bytes: limit("memory"),
         memory_request_bytes: resource("/resources/requests/memory"),
         cpu_request_cores: resource("/resources/requests/cpu"),
-        cpu_limit_cores: resource("/resources/limits/cpu"),
+        cpu_limit_cores: limit("cpu"),
         replicas_desired: count_at(workload, "/spec/replicas"),
         replicas_before_zero: replicas_before_zero(workload)
             .or_else(|| writers::replicas_before_zero(workload)),

@@ -7,7 +7,7 @@ use crate::read::{
     autoscalers, limit_ranges, quota, reader, revisions, rollout, stateful, strategy, workload,
 };
 use picket_core::action::{Action, Remediation};
-use picket_core::kinds::{container_pointer, volume::STORAGE_POINTER};
+use picket_core::kinds::{container_pointer, pod_level, volume::STORAGE_POINTER};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::precondition::{GROWTH_FACTOR_MAX, Precondition, largest_step};
 use picket_core::quantity;
@@ -124,6 +124,7 @@ fn describe_excessive_growth(action: &Action, target: &Value, planned: &Value) -
             (leaps("requests/cpu").then_some("CPU request"))
                 .or(leaps("requests/memory").then_some("memory request"))
                 .or(leaps("limits/memory").then_some("memory limit"))
+                .or(leaps_at(pod_level::MEMORY_LIMIT_POINTER).then_some("pod's memory limit"))
         }
     };
     figure.map(|figure| {

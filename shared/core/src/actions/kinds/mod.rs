@@ -2,6 +2,7 @@
 
 mod certificate;
 pub mod hardening;
+pub mod pod_level;
 pub mod quarantine;
 pub mod requests;
 mod resources;

@@ -1,6 +1,6 @@
 //! Changes of containers' requests, and what Picket remembers about them.
 
-use super::{Fields, Style, Target};
+use super::{Fields, Style, Target, pod_level};
 use crate::action::{Digest, RemediationKind};
 use crate::advice::WorkloadAdvice;
 use crate::cause::Cause;
@@ -42,7 +42,7 @@ pub(super) fn fields(target: Target<'_>, changes: &[RequestChange]) -> Result<Fi
         let pointer = format!("{at}/resources/requests/{}", change.resource.key());
         target.set_quantity(pointer, &change.resource.format(change.to), &mut fields);
     }
-    Ok(fields)
+    pod_level::check(target, fields)
 }
 
 /// Returns a built-in manifest as it is from rule level 10 on. `set_requests` does less than

@@ -1,6 +1,6 @@
 //! The remedies `set_memory_limit` and `set_resources`.
 
-use super::{Fields, Properties, Style, Target};
+use super::{Fields, Properties, Style, Target, pod_level};
 use crate::action::Reversibility;
 use crate::precondition::{MEMORY_MIN_BYTES, Precondition};
 use crate::quantity::{format_bytes, format_millicores, parse_json_field};
@@ -38,8 +38,19 @@ pub(super) fn describe_limit(style: Style<'_>, bytes: u64) -> String {
     }
 }
 
+/// Sets the limit that is in force for the container: its own, or else the pod's.
 pub(super) fn limit_fields(target: Target<'_>, name: &str, bytes: u64) -> Result<Fields, String> {
-    let (at, fields) = with_limit(target, name, bytes)?;
+    let (at, mut fields) = with_limit(target, name, bytes)?;
+    let own_pointer = format!("{at}/limits/memory");
+    if let Some(old) = parse_json_field(target.value(&own_pointer)) {
+        pod_level::make_room(target, bytes.saturating_sub(old as u64), &mut fields);
+    } else if target.value(pod_level::MEMORY_LIMIT_POINTER).is_null() {
+        pod_level::make_room(target, 0, &mut fields);
+    } else {
+        fields.remove(&own_pointer);
+        let pointer = pod_level::MEMORY_LIMIT_POINTER.to_owned();
+        target.set_quantity(pointer, &format_bytes(bytes), &mut fields);
+    }
     // The API server makes this check in its dry run.
     let request = target.value(&format!("{at}/requests/memory"));
     if target.is_manifest && parse_json_field(request) > Some(bytes as f64) {
@@ -47,7 +58,7 @@ pub(super) fn limit_fields(target: Target<'_>, name: &str, bytes: u64) -> Result
             "the limit would be below the container's request of {request}"
         ));
     }
-    Ok(fields)
+    pod_level::check(target, fields)
 }
 
 pub(super) fn describe(style: Style<'_>, millicores: u64, bytes: u64) -> String {
@@ -71,7 +82,7 @@ pub(super) fn fields(
     let (cpu, memory) = (format_millicores(millicores), format_bytes(bytes));
     target.set_quantity(format!("{at}/requests/cpu"), &cpu, &mut fields);
     target.set_quantity(format!("{at}/requests/memory"), &memory, &mut fields);
-    Ok(fields)
+    pod_level::check(target, fields)
 }
 
 /// Returns the pointer of a container's `resources`, and the fields that set its memory limit.
