@@ -266,7 +266,11 @@ fn add_repairs(sheet: &mut Sheet<'_>, history: &History) -> usize {
     for grade in GRADES {
         sheet.count(grade, &those(&|it| grade_of(it) == grade));
     }
-    let undone = those(&|it| it.state == EntryState::RolledBack);
+    // An action that is undone after its grade stays settled, and only its undo shows that.
+    let undos = history.actions.iter();
+    let undos = undos.filter(|undo| undo.state != EntryState::Indeterminate);
+    let undone_late: HashSet<_> = undos.filter_map(|undo| undo.undoes.as_ref()).collect();
+    let undone = those(&|it| it.state == EntryState::RolledBack || undone_late.contains(&it.id));
     sheet.count(("undone", "Undone afterwards"), &undone);
     repairs.len()
 }

@@ -105,7 +105,7 @@ fn records_of_two_teams() -> RecordBatch {
         decision.state = EntryState::Settled;
         decision.outcome = Some(Outcome::Recovered { why: why() });
         decision.proposal.monthly_saving_usd = (n == 3).then_some(9.0);
-        decision.undoes = (n == 4).then(|| "act-0".into());
+        decision.undoes = (n == 4).then(|| "act-0001-00000001".into());
         decision.proposal.action.service = if n == 5 { vault() } else { cart.clone() };
     }
     batch.decisions[2].state = EntryState::RolledBack;
@@ -225,7 +225,7 @@ async fn counts_what_a_team_sees(owner: &StoreService<impl Store>) {
         "workloads:east/shop/cart pages=4 pages_at_night=1 incidents=2 not_needed=1",
         "incidents: incidents=2 acknowledged=1 not_acknowledged=1 acknowledge_p50_s=180 \
          acknowledge_max_s=180 recovered=2 recover_p50_s=420 recover_max_s=600",
-        "repairs: repairs=2 recovered=1 regressed=1 undone=1",
+        "repairs: repairs=2 recovered=1 regressed=1 undone=2",
         "risks: new=1 gone=1",
         "savings: new=1 gone=1",
         "savings:USD found_monthly=1.5",
