@@ -4,7 +4,7 @@
 use super::case::IncidentCase;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::EntryId;
+use picket_core::ids::{EntryId, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
 use picket_core::ports::{Bus, PortResult};
@@ -25,9 +25,40 @@ pub(super) struct PostMortemStore {
     revision: u64,
     /// Entries that already have a post-mortem. The ledger may report an entry more than once.
     written: BTreeSet<EntryId>,
+    /// The last hardening of each workload that was undone, and when. They come from the ledger,
+    /// because an undo can follow long after the action's incident has ended.
+    undone_hardenings: BTreeMap<ServiceId, (Timestamp, EntryId)>,
 }
 
 impl PostMortemStore {
+    /// Records the entry if it has undone a hardening.
+    pub(super) fn note_undo(&mut self, entry: &LedgerEntry) {
+        let action = entry.work.action();
+        let (Some(hardening), Some((at, _))) = (&entry.parent, entry.history.first()) else {
+            return;
+        };
+        if action.kind() != RemediationKind::Harden || !entry.was_applied() {
+            return;
+        }
+        let (all, undo) = (&mut self.undone_hardenings, (*at, hardening.clone()));
+        if all.get(&action.service).is_none_or(|known| *known < undo) {
+            all.insert(action.service.clone(), undo);
+        }
+        if all.len() > POST_MORTEMS_MAX {
+            let oldest = all.values().min().cloned();
+            all.retain(|_, undo| Some(&*undo) != oldest.as_ref());
+        }
+    }
+
+    /// Returns what the approver must know if a hardening of the workload was undone before.
+    pub(super) fn describe_undone_hardening(&self, service: &ServiceId) -> Option<String> {
+        let (at, entry) = self.undone_hardenings.get(service)?;
+        Some(format!(
+            "An earlier hardening of this workload was undone at {}; see {entry} before you approve.",
+            at.to_rfc3339()
+        ))
+    }
+
     pub(super) fn all(&self) -> Arc<Vec<PostMortem>> {
         self.all.clone()
     }
@@ -126,7 +157,6 @@ mod tests {
     use super::*;
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::cause::Cause;
-    use picket_core::ids::ServiceId;
 
     fn sample_post_mortem(at: i64, recovered: bool) -> PostMortem {
         PostMortem {

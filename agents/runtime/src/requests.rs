@@ -1,6 +1,10 @@
 //! Remembers the requests that Picket has changed in one cluster, and watches them for harm. The
 //! records are on the bus, so they survive a restart.
 
+mod other_causes;
+
+use other_causes::Inquiry;
+pub(crate) use other_causes::Needs;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -64,28 +68,48 @@ impl RequestRecords {
         self.unwritten.insert(action.service.clone());
     }
 
-    /// Looks for harm. `memory_of` returns the bytes that a workload's container uses now.
+    /// Looks for harm that nobody else's change explains. `memory_of` returns the bytes that a
+    /// workload's container uses now.
     pub fn watch(
         &mut self,
         known: &BTreeMap<ServiceId, Readings>,
         anomalies: &[Anomaly],
         memory_of: impl Fn(&ServiceId, &str) -> Option<f64>,
+        needs_of: impl Fn(&ServiceId) -> Needs,
         now: Timestamp,
     ) {
         for (service, record) in &mut self.records {
             let is_watched = record.is_watched(now) && now >= record.changed_at;
-            let Some(known) = known.get(service).filter(|_| is_watched) else {
+            let Some(own) = known.get(service).filter(|_| is_watched) else {
                 continue;
             };
-            let lowered = record.still_lowered(&known.requests);
+            let lowered = record.still_lowered(&own.requests);
             if lowered.is_empty() {
                 continue;
             }
+            let step = &*record;
+            let inquire = |onset| Inquiry {
+                record: step,
+                known,
+                needs: needs_of(service),
+                onset,
+            };
             let outgrown = lowered.iter().find_map(|change| {
                 let used = memory_of(service, &change.container)?;
                 describe_outgrown(change, used)
             });
-            record.harm = outgrown.or_else(|| describe_symptom(record, known, anomalies));
+            if outgrown.is_some()
+                && let Some(cause) = inquire(now).own_change()
+            {
+                // The use stays high after its cause, so the watch of the memory ends here.
+                tracing::info!(%service, %cause, "Not blaming lowered requests for the use of memory");
+                record
+                    .changes
+                    .retain(|change| change.resource != Requested::Memory);
+                self.unwritten.insert(service.clone());
+                continue;
+            }
+            record.harm = outgrown.or_else(|| describe_symptom(step, own, anomalies, inquire));
             if record.harm.is_some() {
                 record.raise_floors(&lowered);
                 self.unwritten.insert(service.clone());
@@ -150,16 +174,25 @@ fn describe_outgrown(change: &RequestChange, used_bytes: f64) -> Option<String> 
     })
 }
 
-fn describe_symptom(
+fn describe_symptom<'a>(
     record: &RequestRecord,
     known: &Readings,
     anomalies: &[Anomaly],
+    inquire: impl Fn(Timestamp) -> Inquiry<'a>,
 ) -> Option<String> {
+    let is_unexplained = |cause: Option<String>| {
+        if let Some(cause) = &cause {
+            tracing::debug!(service = %record.service, %cause, "Not blaming lowered requests");
+        }
+        cause.is_none()
+    };
     let is_slow = |a: &Anomaly| {
         (&a.service, a.symptom) == (&record.service, Symptom::LatencyHigh)
             && a.last_seen.since_ms(a.onset.max(record.changed_at)) >= SLOW_MS_MIN
+            && is_unexplained(inquire(a.onset).cause_of_delay(anomalies))
     };
-    if known.evicted_at.is_some_and(|at| at >= record.changed_at) {
+    let evicted_at = known.evicted_at.filter(|at| *at >= record.changed_at);
+    if evicted_at.is_some_and(|at| is_unexplained(inquire(at).own_change())) {
         Some("a node evicted one of its pods".to_owned())
     } else if anomalies.iter().any(is_slow) {
         Some("it became slower".to_owned())
@@ -175,6 +208,7 @@ mod tests {
     use picket_adapters::in_memory::InMemoryBus;
     use picket_core::finding::FindingSeverity;
     use picket_core::requests::ContainerRequest;
+    use picket_core::revisions::{Revision, TemplateId};
     use picket_inventory::ProblemSubject;
 
     const OLD: u64 = 256 << 20;
@@ -247,9 +281,104 @@ mod tests {
             ("a blip", fine.clone(), slow_for(30_000), 0, LATER, false),
         ] {
             let mut records = lowered();
-            records.watch(&known, anomaly.as_slice(), |_, _| Some(used as f64), now);
+            records.watch(
+                &known,
+                anomaly.as_slice(),
+                |_, _| Some(used as f64),
+                |_| Needs::default(),
+                now,
+            );
             let record = records.get(&cart()).unwrap();
             assert_eq!(record.harm.is_some(), is_harm, "{case}");
+        }
+    }
+
+    /// Gives the workload an old revision, and one more for each of these times.
+    fn release(
+        known: &mut BTreeMap<ServiceId, Readings>,
+        workload: ServiceId,
+        times: &[Timestamp],
+    ) {
+        let all = [Timestamp(-86_400_000)]
+            .into_iter()
+            .chain(times.iter().copied());
+        let revisions = (1_i64..).zip(all).map(|(number, at)| Revision {
+            number,
+            template: TemplateId::from_template(&number.to_string()),
+            created: Some(at),
+            ready_since: None,
+        });
+        let history = &mut known.entry(workload).or_default().circumstances.history;
+        history.revisions = revisions.collect();
+        history.revisions.reverse();
+    }
+
+    #[test]
+    fn harm_that_follows_a_release_does_not_count() {
+        let (through_git, recent) = (CHANGED_AT.plus_ms(120_000), LATER.plus_ms(-600_000));
+        for (case, evicted_at, anomaly, used) in [
+            ("outgrown", None, None, OLD),
+            ("evicted", Some(LATER), None, 0),
+            ("slow", None, slow_for(SLOW_MS_MIN), 0),
+        ] {
+            for (times, is_harm) in [(&[through_git][..], true), (&[through_git, recent], false)] {
+                let (mut records, mut known) = (lowered(), known(NEW, evicted_at));
+                release(&mut known, cart(), times);
+                for now in [LATER, LATER.plus_ms(86_400_000)] {
+                    records.watch(
+                        &known,
+                        anomaly.as_slice(),
+                        |_, _| Some(used as f64),
+                        |_| Needs::default(),
+                        now,
+                    );
+                }
+                let record = records.get(&cart()).unwrap();
+                assert_eq!(record.harm.is_some(), is_harm, "{case} {times:?}");
+                assert_eq!(record.floors.is_empty(), !is_harm, "{case} {times:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn release_of_long_ago_excuses_no_peak() {
+        let (mut records, mut known) = (lowered(), known(NEW, None));
+        release(&mut known, cart(), &[CHANGED_AT, LATER]);
+        let peak = LATER.plus_ms(86_400_000);
+        records.watch(
+            &known,
+            &[],
+            |_, _| Some(OLD as f64),
+            |_| Needs::default(),
+            peak,
+        );
+        assert!(records.get(&cart()).unwrap().harm.is_some());
+    }
+
+    #[test]
+    fn delay_does_not_count_after_a_change_of_a_secret_or_a_dependency() {
+        let (db, recent) = (
+            ServiceId::new("east", "shop", "db"),
+            LATER.plus_ms(-600_000),
+        );
+        for case in ["nothing", "secret", "released", "slow"] {
+            let (mut records, mut known) = (lowered(), known(NEW, None));
+            let mut anomalies = vec![slow_for(SLOW_MS_MIN).unwrap()];
+            match case {
+                "released" => release(&mut known, db.clone(), &[recent]),
+                "slow" => anomalies.push(Anomaly {
+                    service: db.clone(),
+                    ..anomalies[0].clone()
+                }),
+                _ => {}
+            }
+            let needs_of = |_: &ServiceId| Needs {
+                dependencies: vec![db.clone()],
+                last_secret_change: (case == "secret").then(|| ("password".to_owned(), recent)),
+            };
+            records.watch(&known, &anomalies, |_, _| None, needs_of, LATER);
+            let record = records.get(&cart()).unwrap();
+            assert_eq!(record.harm.is_some(), case == "nothing", "{case}");
         }
     }
 
@@ -257,8 +386,14 @@ mod tests {
     async fn harm_and_floor_outlast_the_peak_and_a_restart() {
         let (bus, now) = (InMemoryBus::default(), known(NEW, None));
         let mut before = lowered();
-        before.watch(&now, &[], |_, _| Some(OLD as f64), LATER);
-        before.watch(&now, &[], |_, _| Some(0.0), LATER);
+        before.watch(
+            &now,
+            &[],
+            |_, _| Some(OLD as f64),
+            |_| Needs::default(),
+            LATER,
+        );
+        before.watch(&now, &[], |_, _| Some(0.0), |_| Needs::default(), LATER);
         before.publish(&bus, &now, LATER).await.unwrap();
         let mut after = RequestRecords::default();
         after.load(&bus, &cart().cluster).await.unwrap();

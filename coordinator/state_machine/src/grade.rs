@@ -70,8 +70,9 @@ pub(crate) fn record_grade(
 }
 
 /// Processes a regression of an action that was already graded as recovered or as having no effect.
-/// If an undo is not possible yet, the observer sends the grade again. The regression does not
-/// lower the agent's accuracy, because after a recovery it may come from another fault.
+/// The action is undone, or else it pages. If an undo is not possible yet, the observer sends the
+/// grade again. The regression does not lower the agent's accuracy, because after a recovery it may
+/// come from another fault.
 fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
@@ -87,20 +88,27 @@ fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) ->
             state.wording().cannot_be_graded_again(id),
         );
     }
-    let can_be_undone = entry.undo_receipt().is_some();
-    if let Err(violation) = undo::check_can_undo_completed_action(state, id)
-        .or_else(|why| if can_be_undone { Err(why) } else { Ok(()) })
-    {
+    let is_left_to_a_person =
+        state.rule_level() >= RuleLevel::OFFERED_UNDOS && entry.view.outlasts_late_harm();
+    // A person has asked for the undo already, and is paged if it fails.
+    if is_left_to_a_person && entry.view.child.is_some() {
+        return Reply::refused(
+            LimitRule::NotAllowed,
+            state.wording().cannot_be_graded_again(id),
+        );
+    }
+    let undoes = entry.undo_receipt().is_some() && !is_left_to_a_person;
+    if undoes && let Err(violation) = undo::check_can_undo_completed_action(state, id) {
         return Reply::Refused {
             violations: vec![violation],
         };
     }
-    let pages = !can_be_undone && state.rule_level() >= RuleLevel::LATE_PAGES;
+    let pages = !undoes && state.rule_level() >= RuleLevel::LATE_PAGES;
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.outcome = Some(outcome.clone());
         entry.view.paging |= pages;
     }
-    if can_be_undone {
+    if undoes {
         undo::begin_undo_of_completed_action(state, id);
     } else {
         ledger::append_to_change_log(state, id);

@@ -88,13 +88,14 @@ switches! {
     28 LASTING_STOP_RECORD "STOP keeps the record of what an earlier one took."
     29 ASSUMED_ABILITIES "Observers and actuators need not declare that they support suggestions."
     29 PLAIN_SAVES "`set_policy` can replace a policy that has selectors."
+    30 OFFERED_UNDOS "After a good grade, only a person undoes a hardening or a requested action."
 }
 
 impl RuleLevel {
     /// The level at which every log begins.
     pub const FIRST: Self = Self(1);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self(29);
+    pub const NEWEST: Self = Self(30);
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.

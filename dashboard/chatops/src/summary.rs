@@ -420,6 +420,15 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     };
     let next_step = if entry.state == EntryState::AwaitingApproval {
         step_to_approve(entry)
+    } else if entry.state == EntryState::Settled
+        && entry.was_applied()
+        && entry.child.is_none()
+        && entry.work.action().kind().reversibility() != picket_core::action::Reversibility::None
+    {
+        let id = &entry.id;
+        format!(
+            "The change stays. If it caused the harm, run `picket undo {id}`; otherwise `picket resolve {id} --as settled`"
+        )
     } else {
         format!("Check the workload, and open {} on the dashboard", entry.id)
     };

@@ -1,9 +1,9 @@
 //! What recently happened in a namespace: log patterns, events and changes. The observer keeps and
 //! publishes a bounded number of them, so that the read-only tools need no access to a cluster.
 
-use crate::Inventory;
+use crate::{Inventory, Kind};
 use picket_core::change::ObjectChange;
-use picket_core::ids::ClusterName;
+use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::shorten::shorten_middle;
 use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
@@ -119,9 +119,25 @@ pub trait ActivitySource: Send + Sync {
     fn activity_since(&self, since: Timestamp) -> Vec<Occurrence>;
     /// Returns the oldest first. MUST NOT wait for the cluster.
     fn changes_since(&self, namespace: &str, since: Timestamp) -> Vec<ObjectChange>;
+    /// Returns the names of the ConfigMaps that a workload's pod template reads.
+    fn config_maps_of(&self, workload: &ServiceId) -> BTreeSet<String>;
 }
 
 impl Inventory {
+    #[must_use]
+    pub fn config_maps_of(&self, workload: &ServiceId) -> BTreeSet<String> {
+        let key = (
+            workload.namespace.clone(),
+            workload.workload_name().to_owned(),
+        );
+        let wanted = workload.kind().unwrap_or(Kind::Deployment.as_str());
+        let mut kinds = self.controllers().into_iter();
+        let own = kinds.find(|(kind, _)| kind.as_str() == wanted);
+        own.and_then(|(_, controllers)| controllers.get(&key))
+            .map(|controller| controller.config.config_maps.clone())
+            .unwrap_or_default()
+    }
+
     #[must_use]
     pub fn activity_since(&self, since: Timestamp) -> Vec<Occurrence> {
         let mut found = Vec::new();

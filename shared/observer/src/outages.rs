@@ -23,6 +23,19 @@ fn reachable(
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Follows both the calls and the hints, because a workload that is down makes no calls.
+    fn callees_of(&self, caller: &ServiceId) -> Vec<ServiceId> {
+        let mut all = self.graph.callees(caller);
+        all.extend(self.hinted_callees(caller).into_iter().flatten().cloned());
+        all
+    }
+
+    /// Returns the workloads that the target calls, directly or through others.
+    pub(super) fn dependencies_of(&self, target: &ServiceId) -> BTreeSet<ServiceId> {
+        let mut all = reachable([target.clone()], |of| self.callees_of(of));
+        all.remove(target);
+        all
+    }
+
     pub(super) fn outages_around(&self, target: &ServiceId, watch: &WatchedAction) -> Outages {
         let workloads = || self.known.iter().flat_map(|all| all.services.keys());
         let hinted = |caller: &ServiceId| self.hinted_callees(caller).into_iter().flatten();
@@ -32,18 +45,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 hinted_callers.entry(callee).or_default().push(caller);
             }
         }
-        let callees = |of: &ServiceId| {
-            let mut all = self.graph.callees(of);
-            all.extend(hinted(of).cloned());
-            all
-        };
+        let callees = |of: &ServiceId| self.callees_of(of);
         let callers = |of: &ServiceId| {
             let mut all = self.graph.callers(of);
             let hinted = hinted_callers.get(of).into_iter().flatten();
             all.extend(hinted.map(|&caller| caller.clone()));
             all
         };
-        let dependencies = reachable([target.clone()], callees);
+        let dependencies = self.dependencies_of(target);
         let mut nearby = reachable(reachable([target.clone()], callers), callees);
         // Without known calls, any workload of the namespace may be a caller.
         if nearby.len() == 1 {

@@ -15,7 +15,7 @@ use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The API dates a write in whole seconds, and by its own clock.
-const OWN_WRITE_MS: i64 = 2_000;
+pub(super) const OWN_WRITE_MS: i64 = 2_000;
 /// A change this shortly before a restart has not shown its effect yet.
 const UNDECIDED_MS: i64 = 60_000;
 /// It scales for autoscalers, which follow the fault or the repair.

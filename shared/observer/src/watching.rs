@@ -1,8 +1,12 @@
 //! Watches the actions in the ledger and sends their grades.
 
+mod other_causes;
+
 use super::foreign_changes::PROPOSALS_MAX;
 use super::{Observer, latency_and_error_ratio};
-use crate::grading::{ApiHealth, HealthSample, Outages, ServiceHealth, WatchedAction};
+use crate::grading::{
+    ApiHealth, HealthSample, Outages, ServiceHealth, WatchedAction, left_to_a_person,
+};
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::{Command, LedgerEntry};
@@ -214,6 +218,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.watches
             .retain(|id, (_, watch)| !(settled.contains(id) && is_over(watch)));
         self.settled.retain(|id| self.watches.contains_key(id));
+        let mut excused = Vec::new();
         for (id, (service, watch)) in &self.watches {
             if self.grades.iter().any(|(known, _)| known == id) {
                 continue;
@@ -227,10 +232,16 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 repeated.or_else(|| watch.grade(seen, window_ms))
             };
             if let Some(grade) = grade {
-                let grade = if is_settled {
-                    grade
-                } else {
-                    self.explain(service, watch, grade).await
+                let other_cause = self.other_cause_of(&grade, service, watch, is_settled);
+                let grade = match other_cause {
+                    Some(cause) if is_settled => {
+                        tracing::info!(entry = %id, harm = grade.why(), %cause, "Not blaming the action for later harm");
+                        excused.push(id.clone());
+                        continue;
+                    }
+                    Some(cause) => left_to_a_person(grade.why(), &cause),
+                    None if is_settled => grade,
+                    None => self.explain(service, watch, grade).await,
                 };
                 self.grades.push((id.clone(), grade));
             } else if !is_settled && self.pods_read_at == now && watch.is_rolling_out() {
@@ -239,6 +250,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 self.grades.extend(grade.map(|grade| (id.clone(), grade)));
             }
         }
+        // Crashes and bad samples outlast their cause, so no later comparison would be fair.
+        self.watches.retain(|id, _| !excused.contains(id));
         self.close_unclear_actions(seen);
         for (id, outcome) in &self.grades {
             let is_good = matches!(

@@ -53,7 +53,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         }
         self.acts
             .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
-        entries.iter().for_each(|entry| self.denials.record(entry));
+        for entry in entries {
+            self.denials.record(entry);
+            self.experience.note_undo(entry);
+        }
         let kind = self.profile.kind;
         for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
             if entry.proposal.is_requested() {

@@ -6,7 +6,7 @@ use crate::cluster::ClusterView;
 use crate::intrusion::is_security_event;
 use crate::plan::{Plan, PlanInputs};
 use crate::suspects::{add_to_context, failure_of};
-use picket_core::action::RemediationKind;
+use picket_core::action::{Remediation, RemediationKind};
 use picket_core::agent_notes::{AgentNotes, as_facts};
 use picket_core::approval::ApprovalReason;
 use picket_core::diagnosis::Diagnosis;
@@ -134,12 +134,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
         };
         let services: BTreeSet<_> = incident.anomalies.iter().map(|a| &a.service).collect();
         let plan = |service: &ServiceId| {
-            let plan = (planner.run)(&PlanInputs {
+            let mut plan = (planner.run)(&PlanInputs {
                 cluster: view.findings.inputs(self.profile.kind, now),
                 incident,
                 service,
                 finished: &case.finished_steps,
             })?;
+            if matches!(plan.next, Ok(Remediation::Harden { .. }))
+                && let Some(undone) = self.experience.describe_undone_hardening(service)
+            {
+                plan.note = format!("{undone} {}", plan.note);
+            }
             Some((service.clone(), plan))
         };
         services.into_iter().filter_map(plan).collect()

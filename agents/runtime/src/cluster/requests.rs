@@ -1,6 +1,7 @@
 //! What the view of a cluster knows about changes of requests.
 
 use super::ClusterView;
+use crate::requests::Needs;
 use picket_core::action::Action;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::ServiceId;
@@ -31,7 +32,18 @@ impl ClusterView {
         let (detector, known) = (&self.detector, &self.facts_cache.readings);
         let memory_of =
             |service: &ServiceId, name: &str| detector.memory_in_use(service, name, now);
-        self.requests.watch(known, anomalies, memory_of, now);
+        let needs_of = |service: &ServiceId| {
+            let wiring = known.get(service).and_then(|own| own.wiring.as_ref());
+            let hinted = wiring.into_iter().flat_map(|wiring| &wiring.hinted_callees);
+            let called = self.graph.dependencies(service).into_keys();
+            let all = called.chain(hinted.cloned());
+            Needs {
+                dependencies: all.filter(|other| other != service).collect(),
+                last_secret_change: detector.last_secret_change(service),
+            }
+        };
+        self.requests
+            .watch(known, anomalies, memory_of, needs_of, now);
     }
 
     /// Gives the checks the records of harm, and stores all records.

@@ -5,7 +5,7 @@ use super::workload_kinds::world_at_rule_level;
 use super::world::*;
 use crate::{Reply, RuleLevel, Settings, UnsignedDecision};
 use picket_core::action::Remediation;
-use picket_core::coordination::Command;
+use picket_core::coordination::{Command, Resolution};
 use picket_core::facts::ServiceFacts;
 use picket_core::hold::QUARANTINE_HOLD_MS;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
@@ -193,6 +193,49 @@ fn hardening_always_needs_a_person_and_gives_way_to_a_repair() {
     w.advance_and_post_facts();
     let states = [&repair, &entry].map(|id| w.entry_state(id));
     assert_eq!(states, [EntryState::Permitted, EntryState::Queued]);
+}
+
+fn apply_hardening(w: &mut World) -> EntryId {
+    let (id, _) = expect_asked(w, harden_proposal(cart()));
+    approve(w, &id);
+    w.claim(&id);
+    w.report(&id, applied_report());
+    id
+}
+
+#[test]
+fn harmful_hardening_is_undone_at_once_before_its_grade() {
+    let mut w = World::new();
+    let id = apply_hardening(&mut w);
+    w.grade(&id, regressed_outcome());
+    assert_eq!(w.entry_state(&id), EntryState::Undoing);
+}
+
+#[test]
+fn harm_after_a_good_grade_leaves_the_undo_of_a_hardening_to_a_person() {
+    let harmed_later = |mut w: World| {
+        let id = apply_hardening(&mut w);
+        w.grade(&id, recovered_outcome());
+        w.advance_and_post_facts();
+        assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
+        (w, id)
+    };
+    let (old, id) = harmed_later(world_at_rule_level(RuleLevel::PLAIN_SAVES));
+    assert!(old.entry(&id).child.is_some() && !old.entry(&id).paging);
+
+    let (mut kept, id) = harmed_later(World::new());
+    assert!(kept.entry(&id).child.is_none() && kept.entry(&id).paging);
+    assert_eq!(kept.resolve(&id, Resolution::Settled), Reply::Done);
+    let again = kept.grade(&id, regressed_outcome());
+    assert_eq!(refusal_rules(again), [L::NotAllowed]);
+    assert!(kept.entry(&id).child.is_none() && !kept.entry(&id).paging);
+
+    let (mut undone, id) = harmed_later(World::new());
+    assert_eq!(undone.undo(&id), Reply::Done);
+    let undo = undone.entry(&id).child.unwrap();
+    undone.claim(&undo);
+    undone.report(&undo, applied_report());
+    assert!(!undone.entry(&id).paging);
 }
 
 #[test]

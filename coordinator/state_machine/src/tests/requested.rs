@@ -92,6 +92,19 @@ fn request_runs_beside_an_offer_and_its_harm_is_undone_but_not_the_agents() {
 }
 
 #[test]
+fn harm_after_the_grade_of_a_request_pages_and_undoes_nothing() {
+    let mut w = world(json!({}));
+    let id = ask(&mut w);
+    w.claim(&id);
+    w.report(&id, applied_report());
+    w.grade(&id, recovered_outcome());
+    w.advance_and_post_facts();
+    assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
+    let entry = w.entry(&id);
+    assert_eq!((entry.child, entry.paging), (None, true));
+}
+
+#[test]
 fn request_obeys_the_policy_the_phase_and_the_label() {
     for (keys, rule) in [
         (json!({ "allow_requests": false }), L::UserPolicy),

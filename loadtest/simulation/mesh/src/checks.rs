@@ -401,7 +401,9 @@ fn check_regression(
             entry.state,
             S::Undoing | S::Inconclusive | S::UndoFailed | S::Indeterminate
         );
-    let by_person = !reversible && matches!(entry.state, S::Settled | S::Failed | S::RolledBack);
+    let is_offered = entry.state == S::Settled && entry.outlasts_late_harm();
+    let by_person = is_offered
+        || (!reversible && matches!(entry.state, S::Settled | S::Failed | S::RolledBack));
     (entry.parent.is_none() && !answered && !by_person).then(|| {
         violation(
             Invariant::I10,

@@ -48,6 +48,19 @@ pub struct ObjectChange {
     pub fields: Vec<FieldChange>,
 }
 
+impl ObjectChange {
+    /// Returns true if someone other than Picket made the change after `since`, and it is more than
+    /// an edit of the object's labels or annotations.
+    #[must_use]
+    pub fn is_by_others_after(&self, since: Timestamp) -> bool {
+        let metadata = PathStep::Key("metadata".to_owned());
+        let is_metadata = |field: &FieldChange| field.path.0.first() == Some(&metadata);
+        self.at > since
+            && self.manager.as_deref() != Some("picket")
+            && (self.fields.is_empty() || !self.fields.iter().all(is_metadata))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FieldChange {
     pub path: FieldPath,

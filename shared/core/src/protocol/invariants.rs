@@ -81,10 +81,7 @@ impl Invariant {
                 "a permit is claimed at most once, before expiry, under the current stop epoch, \
                  for exactly its action"
             }
-            Self::I10 => {
-                "every applied action is graded; a regression of a reversible action is undone, \
-                 any other pages"
-            }
+            Self::I10 => "every applied action is graded; a regression is undone, or else it pages",
             Self::I11 => "stale evidence or facts lead to no claim",
             Self::I12 => {
                 "no model's value is used unvalidated; an action for an unknown cause is a \

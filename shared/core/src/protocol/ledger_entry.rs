@@ -231,6 +231,14 @@ impl LedgerEntry {
             && !(kind.is_containment() || is_preventive || awaits_undo)
     }
 
+    /// Returns true if only a person takes the action back once it has a good grade. They wanted the
+    /// change for its own sake, and harm that appears later may have another cause.
+    #[must_use]
+    pub fn outlasts_late_harm(&self) -> bool {
+        let kind = self.work.action().kind();
+        kind == RemediationKind::Harden || kind.is_containment() || self.proposal.is_requested()
+    }
+
     /// Returns true if the actuator has reported that the change was made.
     #[must_use]
     pub const fn was_applied(&self) -> bool {

@@ -45,11 +45,17 @@ impl Detector {
 
     fn changed_secret(&self, names: &WorkloadNames) -> Option<(String, Timestamp)> {
         let oldest = names.pods.values().filter_map(|pod| pod.created).min()?;
-        let changed = names.secrets.iter().filter_map(|name| {
-            let at = self
-                .secrets
-                .get(&(names.workload.namespace.clone(), name.clone()))?;
-            (*at > oldest).then(|| (name.clone(), *at))
+        let newest = self.last_secret_change(&names.workload);
+        newest.filter(|(_, at)| *at > oldest)
+    }
+
+    /// Returns the Secret that changed last among those that a workload reads, and when.
+    #[must_use]
+    pub fn last_secret_change(&self, service: &ServiceId) -> Option<(String, Timestamp)> {
+        let secrets = self.directory.names(service)?.secrets.iter();
+        let changed = secrets.filter_map(|name| {
+            let key = (service.namespace.clone(), name.clone());
+            Some((name.clone(), *self.secrets.get(&key)?))
         });
         changed.max_by_key(|(_, at)| *at)
     }

@@ -25,6 +25,7 @@ pub use revert::ApiHealth;
 pub use sample::{HealthSample, ServiceHealth};
 pub use sufferers::Sufferers;
 pub use trigger::WatchedTrigger;
+pub use undoing::left_to_a_person;
 
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
@@ -231,8 +232,8 @@ impl WatchedAction {
     }
 
     /// Detects harm from a preventive action that was already graded `Recovered` or `NoEffect`.
-    /// Returns `None` for other actions, which are not undone this late: the undo would bring back
-    /// the fault that they fixed, and the harm may come from a new fault.
+    /// Returns `None` for other actions: their undo would bring back the fault that they fixed, and
+    /// the harm may come from a new fault.
     #[must_use]
     pub fn detect_late_harm(&self, window_ms: i64) -> Option<Outcome> {
         if !self.is_preventive() {
@@ -381,7 +382,7 @@ impl WatchedAction {
 
     /// Returns whether the action only saves costs or hardens. Nothing was broken before it, so
     /// "healthy" means "no harm". The same is assumed if the observer cannot measure any of the symptoms.
-    fn is_preventive(&self) -> bool {
+    pub fn is_preventive(&self) -> bool {
         if self.revert_for.is_some() {
             return false;
         }

@@ -69,7 +69,8 @@ impl WatchedAction {
         if failed.is_some_and(|share| share >= 1.0 - HARMFUL_ERROR_RATIO_INCREASE) {
             return Some("nearly all requests failed before the action too".to_owned());
         }
-        // The undo of a preventive action brings no fault back, whatever has caused the harm.
+        // The undo of a preventive action brings no fault back. The observer looks for other causes
+        // of its harm itself.
         let now = self.after.last().filter(|_| !self.is_preventive())?;
         let dependency = now.outages.dependency.as_ref()?;
         // The earlier pods kept running through the same outage.
@@ -78,7 +79,7 @@ impl WatchedAction {
     }
 }
 
-fn left_to_a_person(harm: &str, objection: &str) -> Outcome {
+pub fn left_to_a_person(harm: &str, objection: &str) -> Outcome {
     Outcome::Inconclusive {
         why: format!(
             "{harm}. The change stays, because {objection}; undo it if the earlier state was better"

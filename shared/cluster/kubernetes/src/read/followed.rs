@@ -130,6 +130,10 @@ impl ActivitySource for SharedHistory {
         let changes = mirror.history().changes_in(namespace).iter();
         changes.filter(|one| one.at >= since).cloned().collect()
     }
+
+    fn config_maps_of(&self, workload: &ServiceId) -> BTreeSet<String> {
+        lock_mirror(&self.0).inventory().config_maps_of(workload)
+    }
 }
 
 #[derive(Default)]
