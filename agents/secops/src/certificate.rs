@@ -73,7 +73,7 @@ pub fn find_certificate_problems(
                 namespace,
                 &certificate.secret,
             ));
-            Some(Problem {
+            let mut problem = Problem {
                 evidence,
                 ..Problem::new(
                     ProblemSubject::new(Kind::Certificate.as_str(), key),
@@ -83,7 +83,9 @@ pub fn find_certificate_problems(
                     next_step,
                     since,
                 )
-            })
+            };
+            problem.facts.has_expired = matches!(left_ms, Some(..=0));
+            Some(problem)
         })
 }
 

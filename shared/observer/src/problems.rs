@@ -303,7 +303,9 @@ impl ProblemIncidents {
         let most_critical = suffering.min_by_key(|facts| facts.tier);
         // A node or a Gateway is down if a workload is down with it.
         let carries_others = !problem.affected.is_empty() || workload.kind() == Some("Node");
-        let has_served = self.served.contains(workload) || (carries_others && !was_there_before);
+        let has_expired = problem.facts.as_ref().is_some_and(|own| own.has_expired);
+        let has_served = self.served.contains(workload)
+            || ((carries_others || has_expired) && !was_there_before);
         let is_outage = problem.impact == Impact::Down && (has_served || problem.is_lost_metrics());
         let severity = severity_of(problem, most_critical, is_outage);
         let mut record = incident_for_problem(problem, was_there_before, known, severity, now);

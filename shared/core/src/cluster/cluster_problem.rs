@@ -84,6 +84,10 @@ pub struct ApiFacts {
     /// True if only the conditions of a Gateway show the problem. Its proxy may still serve.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_gateway_condition: bool,
+    /// True for a certificate that was valid and has expired. Unlike one that was never issued, it
+    /// is an outage.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_expired: bool,
     /// False in the records of earlier releases, whose sentences are masked on reading.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_masked: bool,

@@ -71,6 +71,9 @@ impl Detector {
                 return false;
             }
             let state = self.services.get(&anomaly.service);
+            if state.is_some_and(|state| state.is_still_exhausted(anomaly)) {
+                return false;
+            }
             !needs_evidence_of_recovery(anomaly)
                 || state.is_none_or(|state| state.has_recovered(anomaly, now, &self.settings))
         })

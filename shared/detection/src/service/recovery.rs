@@ -7,6 +7,7 @@ use crate::harm::{HarmMeter, Kind};
 use crate::methods::series::Series;
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
 impl ServiceState {
@@ -48,6 +49,23 @@ impl ServiceState {
                 .map_or(reports, |pods| pods.ready() > 0 && pods.lacking() == 0),
             _ => reports && !self.is_still_undone(anomaly),
         }
+    }
+
+    /// Returns true for a full volume or an expiring certificate whose last reading is no better than
+    /// the anomaly's. Its readings have only stopped, as when the full volume has crashed its pod.
+    pub fn is_still_exhausted(&self, anomaly: &Anomaly) -> bool {
+        let object = anomaly.object.as_deref().unwrap_or_default();
+        let last = match anomaly.symptom {
+            Symptom::DiskFilling => self
+                .volumes
+                .get(object)
+                .and_then(|own| own.available.back()),
+            Symptom::CertificateExpiring => self.certificates.get(object),
+            _ => None,
+        };
+        !self.workload.is_deleted
+            && anomaly.least_severity() == Severity::Two
+            && last.is_some_and(|(_, left)| *left <= anomaly.value)
     }
 
     /// Returns the series that raised an anomaly, and the other one about the same calls.

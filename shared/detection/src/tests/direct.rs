@@ -168,6 +168,22 @@ fn certificates_name_their_secret() {
 }
 
 #[test]
+fn expired_certificate_recovers_only_by_a_better_reading() {
+    let mut detector = Detector::new(DetectionSettings::default());
+    let reading = |step, left_s| {
+        let point = gauge("web", "p0", "tlscheck.time_left", at_step(step), left_s);
+        with_attribute(point, "k8s.secret.name", "web-tls")
+    };
+    detector.observe(&reading(0, -60.0));
+    detector.tick(at_step(0));
+    let raised = detector.tick(at_step(1));
+    assert_eq!(detector.tick(at_step(100)), []);
+    assert!(!detector.has_recovered(&raised, at_step(100)));
+    detector.observe(&reading(101, 80.0 * 86_400.0));
+    assert!(detector.has_recovered(&raised, at_step(101)));
+}
+
+#[test]
 fn forecasts_filling_volume_but_not_steady_one() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut found = None;

@@ -1,3 +1,4 @@
+mod certificates;
 mod page_settings;
 
 use super::*;
