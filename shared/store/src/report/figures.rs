@@ -125,7 +125,8 @@ fn tally<'a>(
             agent: page.agent,
             ..Target::service(&page.place)
         };
-        if !period.times.contains(&delivery.at)
+        if marks_gap(delivery)
+            || !period.times.contains(&delivery.at)
             || !query.selects(&target)
             || page.key.as_ref().is_some_and(|key| !keys.insert(key))
         {
@@ -333,6 +334,11 @@ fn local_time(period: &Period, at: Timestamp) -> String {
     time.strftime("%Y-%m-%d %H:%M").to_string()
 }
 
+/// A notifier writes a record without a channel when it finds that its predecessor was killed.
+const fn marks_gap(delivery: &PageDelivery) -> bool {
+    delivery.page.channel.is_empty()
+}
+
 fn find_gaps(query: &ReportQuery, period: &Period, history: &History) -> Vec<String> {
     let (from, mut gaps) = (*period.times.start(), Vec::new());
     if history.is_behind {
@@ -363,6 +369,12 @@ fn find_gaps(query: &ReportQuery, period: &Period, history: &History) -> Vec<Str
     };
     if all.iter().any(follows_loss) {
         gaps.push("The records of some pages were lost, so there may have been more.".to_owned());
+    }
+    if let Some(mark) = all.iter().rfind(|delivery| marks_gap(delivery)) {
+        let at = local_time(period, mark.at);
+        gaps.push(format!(
+            "A notifier was interrupted before {at}, so its last pages may be missing."
+        ));
     }
     for namespace in &query.namespaces {
         let mut scopes = query

@@ -276,7 +276,11 @@ async fn says_what_is_missing(owner: &StoreService<impl Store>, place: &str) {
         previous_at: Some(minute(n - 1)),
         ..delivery(n, "bank", vault(), "")
     });
-    let batch = RecordBatch::from_deliveries(&Vec::from_iter(many));
+    let after_kill = PageDelivery {
+        page: SentPage::default(),
+        ..delivery(60, "", vault(), "")
+    };
+    let batch = RecordBatch::from_deliveries(&Vec::from_iter(many.chain([after_kill])));
     owner.write(batch).await.unwrap();
     let upgrade = format!(
         "UPDATE versions SET at = {} WHERE version = 10",
@@ -297,6 +301,7 @@ async fn says_what_is_missing(owner: &StoreService<impl Store>, place: &str) {
         "The store's records begin at 2026-01-05 08:00.",
         "Pages have been recorded only since 2026-01-05 08:05.",
         "The records of some pages were lost, so there may have been more.",
+        "A notifier was interrupted before 2026-01-05 09:00, so its last pages may be missing.",
     ];
     assert_eq!(report.gaps, expected);
     assert!(report.to_csv().contains("period,,gap,Pages have been"));

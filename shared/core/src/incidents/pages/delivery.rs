@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub struct SentPage {
     pub receiver: String,
+    /// Empty in the record with which a notifier marks that its predecessor was interrupted.
     pub channel: String,
     pub is_approval_request: bool,
     /// The workload that the message names to this receiver. A whole cluster has no namespace and
