@@ -54,7 +54,7 @@ pub fn run(command: &ConfigCommand, options: &GlobalOptions) -> anyhow::Result<E
 fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
     let parsed = config_file::parse(file)?;
     let problems = config_file::find_value_problems(&parsed);
-    let beside: Vec<_> = parsed
+    let mut beside: Vec<_> = parsed
         .value
         .iter()
         .flat_map(side_files::find_problems)
@@ -63,6 +63,16 @@ fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
     let unset = parsed.value.iter();
     let unset =
         Vec::from_iter(unset.flat_map(|config| config_file::find_unset_variables(file, config)));
+    let mut warnings = Vec::new();
+    if let Some(config) = &parsed.value {
+        for missing in side_files::find_missing_channels(config, &unset) {
+            if missing.is_mistake {
+                beside.push(missing.text);
+            } else {
+                warnings.push(missing.text);
+            }
+        }
+    }
     let valid = parsed.mistakes.is_empty() && problems.is_empty() && beside.is_empty();
     if json {
         let rows: Vec<_> = (parsed.mistakes.iter().chain(&problems))
@@ -76,6 +86,7 @@ fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
             "problems": rows,
             "side_files": beside,
             "unset_variables": Vec::from_iter(unset),
+            "warnings": warnings,
         }))?;
     } else {
         for mistake in &parsed.mistakes {
@@ -90,6 +101,9 @@ fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
         }
         for (file, variable) in &unset {
             eprintln!("{file}: warning: {variable}");
+        }
+        for warning in &warnings {
+            eprintln!("warning: {warning}");
         }
         if valid && unset.is_empty() {
             println!("{}: valid", file.display());

@@ -149,11 +149,10 @@ pub async fn run(wiring: &Wiring, options: &RouteOptions) -> anyhow::Result<()> 
     {
         warnings.push(format!("Picket knows no workload {workload}"));
     }
-    for one in receivers.iter().filter(|one| one.channels().is_empty()) {
+    for gap in Routes::of(&settings).gaps() {
+        let what = gap.blind_spot(!wiring.config.mesh.page_url.is_empty()).what;
         warnings.push(format!(
-            "the receiver {} has no channel here; if its URL comes from a variable, run this where \
-             the notifier runs",
-            one.name
+            "{what} If its URL comes from a variable, run this where the notifier runs."
         ));
     }
     let clocks = ServiceClocks {
@@ -226,7 +225,7 @@ fn choose_receivers(
         );
     }
     if let Some(workload) = &options.workload {
-        let routes = Routes::new(&settings.routes);
+        let routes = Routes::of(settings);
         let names = routes.receivers(&Event {
             place: workload.clone(),
             agent: Some(options.agent),

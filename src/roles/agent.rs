@@ -3,7 +3,7 @@
 
 mod clusters;
 mod duty;
-mod heartbeat;
+pub mod heartbeat;
 pub mod history;
 mod investigations;
 mod lag;
@@ -332,7 +332,7 @@ async fn run_together(
         () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, step) => {}
         () = duty::renew(&lease, &coordinator, &fleet_changed, speed), if !replay => {}
         () = duty::meet_peers(&lease, &bus, first, speed), if !replay => {}
-        () = cap_pages::forward(client.clone(), pager, record_delivery), if !replay => {}
+        () = cap_pages::forward(client.clone(), pager, record_delivery, &*reporter), if !replay => {}
         () = Box::pin(beating) => {}
         _ = futures::future::join_all(rule_updates) => {}
     }

@@ -5,6 +5,8 @@
 use crate::setup::config_file;
 use crate::setup::variables::UnsetVariable;
 use anyhow::bail;
+use picket_chatops::routing::routes::Routes;
+use picket_chatops::routing::settings::DEFAULT_RECEIVER;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_clouds::CloudSettings;
 use picket_core::config::{Cluster, Config, GitOps, SeparableRole};
@@ -252,9 +254,76 @@ pub fn find_problems(config: &Config) -> Vec<String> {
     found
 }
 
+/// A receiver of the channels file that should get pages, and has no channel here.
+pub struct MissingChannel {
+    pub text: String,
+    /// True if pages would reach nobody, whatever the variables are.
+    pub is_mistake: bool,
+}
+
+/// Returns the receivers without a channel. `unset` are the unset variables of all files.
+#[must_use]
+pub fn find_missing_channels(
+    config: &Config,
+    unset: &[(String, UnsetVariable)],
+) -> Vec<MissingChannel> {
+    // Without receivers and routes, a file need not be meant for pages.
+    let settings = read_chat_settings(config).unwrap_or_default();
+    if settings.receivers.is_empty() && settings.routes.is_empty() {
+        return Vec::new();
+    }
+    let mut receivers = settings.receivers.iter();
+    let default = receivers.position(|receiver| receiver.name == DEFAULT_RECEIVER);
+    let of_default = default.map(|index| format!("receivers.{index}."));
+    let may_help = unset.iter().any(|(_, variable)| {
+        let is_in = |section: &str| variable.key.starts_with(section);
+        let is_apart = ["receivers.", "answers.", "mesh.heartbeat_url"];
+        variable.is_channel
+            && (!is_apart.into_iter().any(is_in) || of_default.as_deref().is_some_and(is_in))
+    });
+    let file = &config.orchestration.chatops.channels_file;
+    let has_page_url = !config.mesh.page_url.is_empty();
+    let gaps = Routes::of(&settings).gaps().into_iter();
+    gaps.map(|gap| {
+        let spot = gap.blind_spot(has_page_url);
+        MissingChannel {
+            text: format!("{file}: {} {}", spot.what, spot.fix),
+            is_mistake: gap.receiver == DEFAULT_RECEIVER && !has_page_url && !may_help,
+        }
+    })
+    .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn routes_need_a_default_channel_unless_it_is_declared_empty_or_may_be_a_variable() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("channels.yaml");
+        let mut config = Config::default();
+        config.orchestration.chatops.channels_file = file.display().to_string();
+        let (set, unset) = ("{url: 'http://a.example'}", "{url: '${PICKET_TEST_UNSET}'}");
+        for (shop, top, more, expected) in [
+            (set, "{}", "", vec![true]),
+            (unset, "{}", "", vec![true, false]),
+            (unset, set, "", vec![false]),
+            (set, unset, "", vec![false]),
+            (set, "{}", ", {name: default}", vec![]),
+            (set, set, "", vec![]),
+        ] {
+            let text = format!(
+                "webhook: {top}\nreceivers: [{{name: shop, webhook: {shop}}}{more}]\n\
+                 routes: [{{receiver: shop, namespaces: [shop]}}]"
+            );
+            std::fs::write(&file, &text).unwrap();
+            let variables = config_file::find_unset_variables(Path::new(""), &config);
+            let missing = find_missing_channels(&config, &variables).into_iter();
+            let mistakes: Vec<_> = missing.map(|channel| channel.is_mistake).collect();
+            assert_eq!(mistakes, expected, "{text}");
+        }
+    }
 
     #[test]
     fn gitops_fallback_without_repositories_has_no_effect() {

@@ -64,6 +64,12 @@ async fn pages_survive_failover_and_loss_of_quorum() {
     run.sigkill(FOLDER, "first");
     page(&run, "catalogue").await;
     wait_for_text(&run, "logs/second.log", "is elected").await;
+    run.wait_until("the report shows a gap", async || {
+        let csv = run.command(HUB, &["report", "--csv"]).output().ok()?.stdout;
+        let csv = String::from_utf8(csv).ok()?;
+        csv.contains("A notifier was interrupted").then_some(())
+    })
+    .await;
 
     start_notifier(&mut run, "third", "standing by").await;
     run.sigkill(HUB, "coordinator");

@@ -13,10 +13,12 @@ use crate::answers::silence::{
 use crate::answers::silence_requests::{SignatureVerifier, SilenceRequestListener};
 use crate::answers::thread::SlackThreadReplier;
 use crate::approver::Approver;
+use crate::bridge::changes::{CHANGES_FILE, ChangeLog};
 use crate::bridge::conclusions::ConclusionNotifier;
 use crate::bridge::decide::NotificationChannel;
 use crate::bridge::entry_cache::EntryCache;
 use crate::bridge::follow::LedgerFollower;
+use crate::bridge::health::{ChannelHealth, follow_ledger, name_receiver};
 use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
 use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
@@ -25,7 +27,6 @@ use crate::bridge::stop::announce_stops_and_suspensions;
 use crate::bridge::worker::{ChannelWorker, RetryDelays};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::RetryingHttpClient;
-use crate::retry::RetryLimits;
 use crate::routing::channel::ChannelOpener;
 pub use crate::routing::channel::{RecordDelivery, ServiceClocks};
 use crate::routing::routes::Routes;
@@ -42,7 +43,6 @@ use crate::slack::press::{
 use crate::slack::press_log::ButtonClickLog;
 use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
-use picket_core::blind_spot::BlindSpot;
 use picket_core::ids::ClusterName;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult};
@@ -60,12 +60,6 @@ use tokio::task::JoinSet;
 const CONCURRENT_CLICKS_MAX: u32 = 64;
 /// How long a shutdown waits for button clicks in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pauses after failed attempts to follow the ledger. Longer ones would count as silence.
-const LEDGER_POLL_BACKOFF: RetryLimits = RetryLimits {
-    base_ms: 500,
-    cap_ms: 5_000,
-    attempts: u32::MAX,
-};
 
 /// The files that record the messages about ledger entries, and those about components and
 /// workloads.
@@ -75,6 +69,10 @@ pub const SENT_LOG_FILES: [&str; 2] = ["told.json", "told-of-parts.json"];
 pub struct ChatOps<A> {
     store: Arc<SentMessageLogFile>,
     parts_store: Arc<SentMessageLogFile>,
+    changes: Arc<ChangeLog>,
+    /// Why channels could not be opened.
+    unopened: Vec<PortError>,
+    has_page_url: bool,
     entry_cache: Arc<EntryCache>,
     queues: Vec<Arc<ChannelQueue>>,
     workers: JoinSet<()>,
@@ -110,17 +108,16 @@ impl AlertReplyClients {
         http: &RetryingHttpClient,
         dashboard: &DashboardLinks,
         wall: &Clock,
+        unopened: &mut Vec<PortError>,
     ) -> PortResult<Self> {
         let mut servers = BTreeMap::new();
         for one in &settings.silences {
-            servers.insert(
-                ClusterName::from(one.cluster.as_str()),
-                AlertmanagerClient::new(http.clone(), one)?,
-            );
+            let client = opened(AlertmanagerClient::new(http.clone(), one), unopened);
+            servers.extend(client.map(|client| (ClusterName::from(one.cluster.as_str()), client)));
         }
         let grafana = (!settings.grafana.url.is_empty())
             .then(|| GrafanaAnnotations::new(http.clone(), &settings.grafana))
-            .transpose()?;
+            .and_then(|grafana| opened(grafana, unopened));
         Ok(Self {
             answer_log: Arc::new(AlertReplyLog::open(folder.join("answered.json"))?),
             grafana,
@@ -160,8 +157,8 @@ impl<A: Approver> ChatOps<A> {
     /// for buttons. Needs a Tokio runtime.
     ///
     /// # Errors
-    /// Returns an error if the settings are invalid, a secret or the folder cannot be read, or the
-    /// address cannot be bound. It names the key or file.
+    /// Returns an error if the settings are invalid, the folder cannot be read, or the address cannot
+    /// be bound. It names the key or file. A secret that cannot be read only stops what needs it.
     pub async fn start(
         settings: &ChatOpsSettings,
         folder: &Path,
@@ -178,6 +175,7 @@ impl<A: Approver> ChatOps<A> {
             opener.button_key = Some(key);
         }
         let [of_entries, of_parts] = SENT_LOG_FILES.map(|name| folder.join(name));
+        let (receivers, mut unopened) = (settings.all_receivers(), Vec::new());
         let mut chat = Self {
             store: Arc::new(SentMessageLogFile::open(of_entries)?),
             parts_store: Arc::new(SentMessageLogFile::open(of_parts)?),
@@ -196,33 +194,41 @@ impl<A: Approver> ChatOps<A> {
                 &opener.http,
                 &opener.dashboard,
                 &clocks.wall,
+                &mut unopened,
             )?,
+            unopened,
+            changes: Arc::new(ChangeLog::open(folder.join(CHANGES_FILE), &receivers)),
+            has_page_url: false,
             routes: opener.routes.clone(),
             surroundings: opener.surroundings.clone(),
             record_delivery: opener.record_delivery.clone(),
         };
-        let receivers = settings.all_receivers();
         for receiver in &receivers {
-            let (name, channels) = (receiver.name.as_str(), receiver.channels());
-            if channels.is_empty() && !settings.routes.is_empty() {
-                tracing::warn!(
-                    receiver = name,
-                    "this receiver has no channel, so nobody gets its messages"
-                );
+            let (name, mut channels) = (receiver.name.as_str(), Vec::new());
+            for kind in receiver.channels() {
+                let channel = opener.open(receiver, kind);
+                let channel = channel.map_err(|error| name_receiver(name, error));
+                let Some(channel) = opened(channel, &mut chat.unopened) else {
+                    continue;
+                };
+                chat.add_channel(name, channel);
+                channels.push(kind);
+                if kind != NotificationChannel::PagerDuty {
+                    let (changes, own) = (chat.changes.clone(), opener.open(receiver, kind)?);
+                    chat.workers.spawn(changes.announce(name.to_owned(), own));
+                }
             }
             if name == DEFAULT_RECEIVER && channels.contains(&NotificationChannel::Slack) {
                 let client = opener.slack_client(&receiver.slack)?;
                 chat.answers.slack = Some((client, opener.button_key.clone()));
             }
-            for channel in channels {
-                let opened = opener.open(receiver, channel);
-                chat.add_channel(name, opened.map_err(|error| name_receiver(name, error))?);
-            }
+            chat.routes.set_channels(receiver, &channels);
         }
         chat.listen_for_buttons(settings, &opener, approver).await?;
-        if !settings.answers.thread_in.is_empty() {
-            let channel = &settings.answers.thread_in;
-            let client = opener.slack_client(&SlackDestination::default())?;
+        let (channel, bot) = (&settings.answers.thread_in, SlackDestination::default());
+        if !channel.is_empty()
+            && let Some(client) = opened(opener.slack_client(&bot), &mut chat.unopened)
+        {
             let replier = SlackThreadReplier::new(client, channel, opener.dashboard.clone());
             let mut owners = receivers.iter().filter(|to| to.slack.channel == *channel);
             // A channel that several receivers share is read by all their teams.
@@ -252,6 +258,19 @@ impl<A: Approver> ChatOps<A> {
     #[must_use]
     pub fn has_routes(&self) -> bool {
         !self.routes.is_empty()
+    }
+
+    /// Returns false if a channel could not be opened.
+    #[must_use]
+    pub const fn is_complete(&self) -> bool {
+        self.unopened.is_empty()
+    }
+
+    /// Says whether `mesh.page_url` gets the pages that reach no channel.
+    #[must_use]
+    pub fn with_page_url(mut self, has_page_url: bool) -> Self {
+        self.has_page_url = has_page_url;
+        self
     }
 
     /// Also reports components of the mesh that have had a problem for `grace_period`.
@@ -371,16 +390,20 @@ impl<A: Approver> ChatOps<A> {
         let in_slack = receivers
             .iter()
             .find(|one| one.channels().contains(&NotificationChannel::Slack));
-        if let (Some(key), Some(receiver)) = (&opener.button_key, in_slack) {
+        let signing_file = Path::new(&slack.signing_secret_file);
+        if let (Some(key), Some(receiver)) = (&opener.button_key, in_slack)
+            && let Some(signing) = opened(read_secret(signing_file), &mut self.unopened)
+            && let Some(client) = opened(opener.slack_client(&receiver.slack), &mut self.unopened)
+        {
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
             let origin = ResponseOrigin::new(&slack.response_origin)
                 .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
             let handler = ButtonClickHandler {
-                signing: read_secret(Path::new(&slack.signing_secret_file))?,
+                signing,
                 key: key.clone(),
                 directory: slack.people_directory(),
                 approver,
-                client: opener.slack_client(&receiver.slack)?,
+                client,
                 entry_cache: self.entry_cache.clone(),
                 expected: AllowedSource {
                     team: some(&slack.team),
@@ -449,6 +472,9 @@ impl<A: Approver> ChatOps<A> {
         let Self {
             store,
             parts_store,
+            changes,
+            unopened,
+            has_page_url,
             entry_cache,
             queues,
             mut workers,
@@ -494,7 +520,16 @@ impl<A: Approver> ChatOps<A> {
         };
         let follower = LedgerFollower::new(coordinator, entry_cache, store, queues.clone(), clock);
         let coordinator = follower.coordinator();
-        let followed = follow_ledger(follower.with_routes(routes.clone()), &queues, &*reporter);
+        let health = ChannelHealth {
+            queues: queues.clone(),
+            routes: routes.clone(),
+            has_page_url,
+            unopened,
+        };
+        let follower = follower
+            .with_routes(routes.clone())
+            .with_changes(changes.clone());
+        let followed = follow_ledger(follower, &health, &changes, &*reporter);
         let broken = |what: &str, why: String| PortError::Unavailable {
             what: what.to_owned(),
             why,
@@ -528,46 +563,13 @@ pub fn create_folder(folder: &Path) -> PortResult<()> {
     }
 }
 
-async fn follow_ledger<C: Coordinator>(
-    mut follower: LedgerFollower<C>,
-    queues: &[Arc<ChannelQueue>],
-    reporter: &dyn HealthReporter,
-) {
-    let mut failures = 0_u32;
-    loop {
-        let followed = follower.step().await;
-        // Report the step as failed if a channel cannot send its messages.
-        let last_error = queues
-            .iter()
-            .find_map(|queue| Some(name_receiver(queue.receiver(), queue.last_error()?)));
-        // Pages do not need the coordinator.
-        let outage = followed.as_ref().err().filter(|error| error.is_outage());
-        let spot = outage.map(BlindSpot::without_coordinator);
-        reporter.set_blind_spots("ledger", Vec::from_iter(spot));
-        let refusal = followed.as_ref().err().filter(|_| outage.is_none());
-        reporter.record_step(refusal.or(last_error.as_ref()).map_or(Ok(()), Err));
-        let Err(error) = followed else {
-            failures = 0;
-            continue;
-        };
-        failures = failures.saturating_add(1);
-        metrics::counter!("picket_chatops_rounds_failed_total").increment(1);
-        tracing::warn!(%error, failures, "cannot follow the ledger; retrying from the same revision");
-        let wait_ms = LEDGER_POLL_BACKOFF
-            .wait_ms(failures, None, rand::random())
-            .unwrap_or(LEDGER_POLL_BACKOFF.cap_ms);
-        tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-    }
-}
-
-fn name_receiver(receiver: &str, error: PortError) -> PortError {
-    match receiver {
-        DEFAULT_RECEIVER => error,
-        _ => PortError::Unavailable {
-            what: format!("the receiver {receiver}"),
-            why: error.to_string(),
-        },
-    }
+/// Notes a failure to open something, so that it keeps nothing else from starting.
+fn opened<T>(result: PortResult<T>, unopened: &mut Vec<PortError>) -> Option<T> {
+    let note = |error: PortError| {
+        tracing::error!(%error, "cannot open a channel; starting without it");
+        unopened.push(error);
+    };
+    result.map_err(note).ok()
 }
 
 /// Waits until a worker ends, which should never happen.

@@ -35,6 +35,9 @@ pub struct ChatOpsSettings {
     /// The dashboard's URL, for links in messages. Empty disables links. Required with Teams, whose
     /// only button is this link.
     pub dashboard_url: String,
+    /// Tells this installation's alerts from those of others. The notifier sets it, not the file.
+    #[serde(skip)]
+    pub installation: String,
 }
 
 /// Settings for Slack messages and buttons.

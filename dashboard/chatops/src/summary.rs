@@ -1,6 +1,7 @@
 //! The content of a message about an entry, independent of the chat. All texts are
 //! shortened and contain no markup.
 
+mod change;
 mod fields;
 
 use crate::bridge::conclusion_update::Advice;
@@ -126,6 +127,7 @@ impl MessageContent {
                 decided_request_summary(entry)
             }
             MessageKind::Gone => Self::for_removed_entry(&entry.id),
+            MessageKind::Change => change::summarise(entry),
         }
     }
 

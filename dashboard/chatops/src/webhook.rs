@@ -1,5 +1,6 @@
 //! Posts each message as JSON with typed fields, for paging systems and scripts.
 
+use crate::bridge::changes::announced_at;
 use crate::bridge::conclusion_update::Advice;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::pending::MessageSubject;
@@ -180,6 +181,21 @@ impl WebhookDelivery {
             body["follows"] = dedup_key(update.page.id()).into();
             body["text"] = update.advice.words().text().into();
             body["conclusion"] = conclusion_fields(&update.advice, &update.advice.run);
+        }
+        if let (MessageKind::Change, Some(entry)) = (kind, subject.entry()) {
+            body["kind"] = "change".into();
+            body["status"] = "info".into();
+            body["key"] = dedup_key(&format!("change-{}", entry.id).into()).into();
+            // A script that alerts by severity must not take this for a page.
+            body["severity"] = Value::Null;
+            body["resolution"] = Value::Null;
+            body["change"] = json!({
+                "id": entry.id,
+                "action": describe_action(entry),
+                "undoes": entry.parent,
+                "playbook": entry.playbook.as_ref().map(|playbook| &playbook.name),
+                "applied_at": announced_at(entry).map(|at| at.to_rfc3339()),
+            });
         }
         body
     }

@@ -43,7 +43,14 @@ pub async fn run(
     options: &DoctorOptions,
 ) -> anyhow::Result<ExitCode> {
     let mut checks = check_all(wiring).await;
-    for (file, variable) in find_unset_variables(file, &wiring.config) {
+    let unset = find_unset_variables(file, &wiring.config);
+    // The notifier reports those that depend on its variables.
+    let missing = crate::setup::side_files::find_missing_channels(&wiring.config, &unset);
+    for missing in missing.into_iter().filter(|missing| missing.is_mistake) {
+        let advice = "correct the file, and restart the notifier (docs/guides/routes.md)";
+        checks.push(CheckResult::failed("routes", missing.text, advice));
+    }
+    for (file, variable) in unset {
         checks.push(CheckResult::warning(
             "variables",
             format!("{file}: {variable}"),

@@ -6,6 +6,7 @@ use crate::commands::current_user;
 use crate::process::parts;
 use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
+use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
 use picket_core::parts::{
     HealthTracker, Part, PartHealth, PartReport, PartState, format_duration_ms,
 };
@@ -32,7 +33,20 @@ pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Che
         parts::without_removed_clusters(roll.states(now), &wiring.config, status.as_ref().ok())
             .into_iter()
             .filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
-    roles.map(|state| check_role(&state, now)).collect()
+    let has_page_url = !wiring.config.mesh.page_url.is_empty();
+    let check = |state: PartState| {
+        let lost = check_lost_pages(&state).filter(|_| !has_page_url);
+        lost.unwrap_or_else(|| check_role(&state, now))
+    };
+    roles.map(check).collect()
+}
+
+/// A notifier can work, and still have no channel for some pages.
+fn check_lost_pages(state: &PartState) -> Option<CheckResult> {
+    let mut spots = state.blind_spots.iter();
+    let spot = spots.find(|spot| spot.kind == PAGES_REACH_NOBODY)?;
+    (state.standing == PartHealth::Working)
+        .then(|| CheckResult::failed(state.part.title(), &spot.what, &spot.fix))
 }
 
 fn check_role(state: &PartState, now: Timestamp) -> CheckResult {

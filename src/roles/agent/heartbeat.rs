@@ -5,6 +5,7 @@ use crate::process::parts::{expected_components, without_removed_clusters};
 use crate::roles::notifier::pager::SecretUrl;
 use crate::roles::notifier::pages::PAGER_FAILS;
 use picket_adapters::clock::wall_clock;
+use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::config::Config;
 use picket_core::ids::AgentKind;
@@ -75,7 +76,8 @@ pub async fn keep_calling(
 }
 
 /// Returns why an incident might not reach a person now.
-fn obstacle(states: &[PartState], has_page_url: bool) -> Option<String> {
+#[must_use]
+pub fn obstacle(states: &[PartState], has_page_url: bool) -> Option<String> {
     if !has_page_url && !states.iter().any(|state| state.part == Part::Chat) {
         return Some("no receiver of pages is configured".to_owned());
     }
@@ -84,7 +86,10 @@ fn obstacle(states: &[PartState], has_page_url: bool) -> Option<String> {
         return Some(format!("{} is not working", state.part));
     }
     let mut spots = states.iter().flat_map(|state| &state.blind_spots);
-    let spot = spots.find(|spot| !spot.is_notice && FATAL_SPOTS.contains(&spot.kind.as_str()))?;
+    let spot = spots.find(|spot| match spot.kind.as_str() {
+        PAGES_REACH_NOBODY => !has_page_url,
+        kind => !spot.is_notice && FATAL_SPOTS.contains(&kind),
+    })?;
     Some(spot.what.trim_end_matches('.').to_owned())
 }
 
@@ -150,5 +155,22 @@ mod tests {
         }
         working[0].blind_spots = vec![BlindSpot::new(PAGER_FAILS, "page_url is down.", "")];
         assert!(obstacle(&working, true).unwrap().contains("page_url"));
+    }
+
+    #[test]
+    fn receiver_without_a_channel_stops_it_only_if_its_pages_reach_nobody() {
+        for (is_covered, has_page_url, beats) in [
+            (false, false, false),
+            (false, true, true),
+            (true, false, true),
+        ] {
+            let gap = picket_chatops::routing::gaps::Gap {
+                receiver: "shop".to_owned(),
+                is_covered,
+            };
+            let mut chat = state(Part::Chat, PartHealth::Working);
+            chat.blind_spots = vec![gap.blind_spot(has_page_url)];
+            assert_eq!(obstacle(&[chat], has_page_url).is_none(), beats);
+        }
     }
 }

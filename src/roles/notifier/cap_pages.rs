@@ -2,13 +2,14 @@
 //! from the coordinator's status and not from the bus, where a cluster could end them.
 
 use super::deliveries::RecordDelivery;
+use super::pages::pager_fails;
 use picket_chatops::bridge::problems::{ProblemsView, cap_page};
 use picket_chatops::bridge::stop::{announcement, last_ended_epoch};
 use picket_core::coordination::StopView;
 use picket_core::fleet::Fleet;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::pages::{Need, SentPage};
-use picket_core::ports::{Coordinator, Notifier, PortResult};
+use picket_core::ports::{Coordinator, HealthReporter, Notifier, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,16 +52,22 @@ pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) ->
 
 /// Sends each page to the pager until the future is dropped. Receivers treat the pages of several
 /// processes as one, because they have the same key.
-pub async fn forward(coordinator: impl Coordinator, pager: impl Notifier, record: RecordDelivery) {
+pub async fn forward(
+    coordinator: impl Coordinator,
+    pager: impl Notifier,
+    record: RecordDelivery,
+    reporter: &impl HealthReporter,
+) {
     let (mut sent, mut stop_epoch) = (BTreeMap::new(), None);
     loop {
         if let Ok(status) = coordinator.status().await {
-            if let Err(error) = send_unsent(&status.fleet, &mut sent, &pager, &record).await {
-                tracing::warn!(%error, "failed to page about a capped cluster; retrying");
+            let of_caps = send_unsent(&status.fleet, &mut sent, &pager, &record).await;
+            let of_stop = send_stop(&status.stop, &mut stop_epoch, &pager, &record).await;
+            let failure = of_caps.and(of_stop).err();
+            if let Some(error) = &failure {
+                tracing::warn!(%error, "failed to page about a capped cluster or a STOP; retrying");
             }
-            if let Err(error) = send_stop(&status.stop, &mut stop_epoch, &pager, &record).await {
-                tracing::warn!(%error, "failed to page about the STOP; retrying");
-            }
+            reporter.set_blind_spots("cap_pages", failure.iter().map(pager_fails).collect());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -114,8 +121,12 @@ async fn send_unsent(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::roles::notifier::pager::Pager;
+    use crate::roles::notifier::pages::PAGER_FAILS;
+    use picket_core::blind_spot::BlindSpot;
     use picket_core::fleet::ClusterCap;
     use picket_core::phase::Phase;
+    use picket_core::ports::PortError;
     use std::sync::Mutex;
 
     #[derive(Default)]
@@ -142,6 +153,28 @@ mod tests {
                 send_stop(&stop, &mut sent, &pager, &record).await.unwrap();
             }
             assert_eq!(pager.0.lock().unwrap().len(), count, "{set} {epoch}");
+        }
+    }
+
+    struct Spots(watch::Sender<Vec<BlindSpot>>);
+
+    impl HealthReporter for Spots {
+        fn record_step(&self, _: Result<(), &PortError>) {}
+
+        fn set_blind_spots(&self, _: &'static str, spots: Vec<BlindSpot>) {
+            self.0.send_replace(spots);
+        }
+    }
+
+    #[tokio::test]
+    async fn stop_that_does_not_reach_the_pager_is_a_blind_spot() {
+        let coordinator = picket_test_kit::ScriptedCoordinator::default();
+        coordinator.set_stop(true, 1);
+        let (sender, mut spots) = watch::channel(Vec::new());
+        let (pager, reporter) = (Pager::new("no address"), Spots(sender));
+        tokio::select! {
+            () = forward(coordinator, pager, Arc::new(|_| {}), &reporter) => unreachable!(),
+            _ = spots.changed() => assert_eq!(spots.borrow()[0].kind, PAGER_FAILS),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Chat and paging, as the notifier starts them.
 
 use crate::process::parts;
-use crate::roles::notifier::{cap_pages, deliveries, pages};
+use crate::roles::notifier::deliveries::RecordDelivery;
+use crate::roles::notifier::{cap_pages, pages};
 use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::NotifierIntervals;
@@ -38,7 +39,7 @@ pub(super) fn folder(wiring: &Wiring) -> PortResult<PathBuf> {
 /// Opens the channels.
 ///
 /// # Errors
-/// Returns an error if a secret or the folder cannot be read, or the address cannot be bound.
+/// Returns an error if the folder cannot be read, or the address cannot be bound.
 pub async fn open(
     wiring: &Wiring,
     settings: &ChatOpsSettings,
@@ -66,6 +67,7 @@ pub fn connect_to_bus(
     chat: ChatService,
     parts: ComponentHealthProvider,
     bus: JetStreamBus,
+    record_delivery: RecordDelivery,
 ) -> anyhow::Result<ChatService> {
     let process = &Principal::Notifier;
     let reporter = parts::health_reporter(wiring, Part::Chat, Some(bus.clone()));
@@ -87,7 +89,6 @@ pub fn connect_to_bus(
         bus.clone(),
         chat.surroundings(),
     ));
-    let record_delivery = deliveries::start(wiring.clock_fn(), bus.clone());
     let pages = pages::watch_pages(
         bus,
         wiring.coordinator_client(process)?,
@@ -96,6 +97,7 @@ pub fn connect_to_bus(
     let problems = cap_pages::add_to(pages, wiring.coordinator_client(process)?);
     let chat = chat
         .with_component_health(parts, FAILURE_GRACE_PERIOD)
+        .with_page_url(!wiring.config.mesh.page_url.is_empty())
         .with_workload_problems(problems)
         .with_delivery_records(record_delivery)
         .with_silence_permission(silence_permission(wiring.coordinator_client(process)?))

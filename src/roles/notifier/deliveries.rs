@@ -10,6 +10,7 @@ use picket_core::time::{Clock, Timestamp};
 use picket_core::topics;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::broadcast::{self, error::RecvError};
+use tokio::task::JoinHandle;
 
 /// While the bus is down, the oldest beyond this many give way, and the report says so.
 const WAITING_MAX: usize = 4096;
@@ -23,20 +24,20 @@ pub fn of_page_url(wiring: &Wiring, bus: impl Bus + 'static) -> RecordDelivery {
     if wiring.config.mesh.page_url.is_empty() {
         return Arc::new(|_| {});
     }
-    start(wiring.clock_fn(), bus)
+    start(wiring.clock_fn(), bus).0
 }
 
-/// Starts a task, which ends once the result is dropped and all records are published.
-pub fn start(clock: Clock, bus: impl Bus + 'static) -> RecordDelivery {
+/// Starts a task, which ends once the function is dropped and all records are published.
+pub fn start(clock: Clock, bus: impl Bus + 'static) -> (RecordDelivery, JoinHandle<()>) {
     let (queue, waiting) = broadcast::channel(WAITING_MAX);
     let backlog = Backlog {
         waiting,
         is_publishing: false,
     };
-    tokio::spawn(publish(bus, backlog));
+    let publishing = tokio::spawn(publish(bus, backlog));
     let sender = format!("{:016x}", rand::random::<u64>());
     let last = Mutex::new(None::<Timestamp>);
-    Arc::new(move |page| {
+    let record: RecordDelivery = Arc::new(move |page| {
         let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
         let at = clock().max(last.unwrap_or_default().plus_ms(1));
         _ = queue.send(Arc::new(PageDelivery {
@@ -45,7 +46,8 @@ pub fn start(clock: Clock, bus: impl Bus + 'static) -> RecordDelivery {
             previous_at: last.replace(at),
             page,
         }));
-    })
+    });
+    (record, publishing)
 }
 
 /// The records that the bus has yet to take.
@@ -100,16 +102,13 @@ mod tests {
     #[tokio::test]
     async fn pages_of_one_moment_stay_apart_and_a_dropped_record_leaves_a_trace() {
         let bus = InMemoryBus::default();
-        let record = start(Arc::new(|| Timestamp(1)), bus.clone());
+        let (record, publishing) = start(Arc::new(|| Timestamp(1)), bus.clone());
         // The task cannot run before this test awaits something.
         for _ in 0..=WAITING_MAX {
             record(SentPage::default());
         }
         drop(record);
-        let metrics = tokio::runtime::Handle::current().metrics();
-        while metrics.num_alive_tasks() > 0 {
-            tokio::task::yield_now().await;
-        }
+        publishing.await.unwrap();
         let all = Vec::from_iter(topics::DELIVERY.all().read(&bus).await.unwrap());
         assert_eq!(all.len(), WAITING_MAX);
         let first = all.iter().min_by_key(|delivery| delivery.at).unwrap();
@@ -124,7 +123,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             let mut builder = tokio::runtime::Builder::new_current_thread();
             builder.build().unwrap().block_on(async {
-                let record = start(Arc::new(|| Timestamp(1)), InMemoryBus::default());
+                let (record, _) = start(Arc::new(|| Timestamp(1)), InMemoryBus::default());
                 record(SentPage::default());
                 tokio::task::yield_now().await;
                 record(SentPage::default());

@@ -3,6 +3,7 @@
 
 use futures::StreamExt as _;
 use picket_adapters::clock::wall_clock;
+use picket_chatops::bridge::changes::CHANGES_FILE;
 use picket_chatops::bridge::sent_log::SentMessageLogFile;
 use picket_chatops::service::SENT_LOG_FILES;
 use picket_core::ports::Bus;
@@ -22,6 +23,10 @@ use tokio::time::timeout;
 /// The address at which the other notifiers reach this one.
 const ADDRESS_VARIABLE: &str = "PICKET_POD_IP";
 const OTHER_FILES: [&str; 2] = ["answered.json", "silences.json"];
+/// It is empty unless a notifier sends, or was killed while it did.
+const TURN_FILE: &str = "turn";
+/// These hold back no page, so a copy of any age is better than none.
+const LASTING_FILES: [&str; 2] = [CHANGES_FILE, TURN_FILE];
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Unchanged records are published again after this time, to show that they are current.
 const REFRESH_MS: i64 = 20_000;
@@ -42,7 +47,22 @@ struct Records {
 }
 
 fn file_names() -> impl Iterator<Item = &'static str> {
-    SENT_LOG_FILES.into_iter().chain(OTHER_FILES)
+    let all = SENT_LOG_FILES.into_iter().chain(OTHER_FILES);
+    all.chain(LASTING_FILES)
+}
+
+/// Returns true if the turn before has not ended, so that the records of its last pages may be lost.
+pub fn begin_turn(folder: &Path) -> bool {
+    let path = folder.join(TURN_FILE);
+    let was_open = std::fs::read(&path).is_ok_and(|text| !text.is_empty());
+    // Chat reports a folder that cannot be written.
+    _ = std::fs::write(path, "open");
+    was_open
+}
+
+/// Notes that the bus has the records of all pages of this turn.
+pub fn end_turn(folder: &Path) {
+    _ = std::fs::write(folder.join(TURN_FILE), "");
 }
 
 /// The open records of sent messages, in the order of [`SENT_LOG_FILES`].
@@ -117,13 +137,12 @@ pub async fn keep_publishing(bus: &impl Bus, folder: &Path, logs: &SentLogs) -> 
 /// take, for [`load_unwritten`].
 pub async fn take_over(bus: &impl Bus, folder: &Path) -> BTreeMap<&'static str, String> {
     let mut unwritten = BTreeMap::new();
-    let records = get::<Records>(bus, records_topic()).await;
-    let is_current = |found: &Records| wall_clock().since_ms(found.read_at) < RECORDS_AGE_MAX_MS;
-    let Some(records) = records.filter(is_current) else {
+    let Some(records) = get::<Records>(bus, records_topic()).await else {
         return unwritten;
     };
+    let is_current = wall_clock().since_ms(records.read_at) < RECORDS_AGE_MAX_MS;
     let read_at = UNIX_EPOCH + Duration::from_millis(records.read_at.0.unsigned_abs());
-    for name in file_names() {
+    for name in file_names().filter(|name| is_current || LASTING_FILES.contains(name)) {
         let path = folder.join(name);
         let changed_at = std::fs::metadata(&path).and_then(|file| file.modified());
         let is_newer = changed_at.is_ok_and(|at| at >= read_at);
@@ -205,6 +224,25 @@ mod tests {
         take_over(&bus, second.path()).await;
         let files = read_records(second.path(), &[]).files;
         assert_eq!([&files[name], &files[other]], ["first", "second"]);
+    }
+
+    #[tokio::test]
+    async fn successor_learns_of_a_killed_notifier_and_of_its_changes_after_any_time() {
+        for is_killed in [false, true] {
+            let bus = InMemoryBus::default();
+            let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+            assert!(!begin_turn(first.path()));
+            std::fs::write(first.path().join(CHANGES_FILE), "{}").unwrap();
+            if !is_killed {
+                end_turn(first.path());
+            }
+            let mut records = read_records(first.path(), &[]);
+            records.read_at = records.read_at.plus_ms(-RECORDS_AGE_MAX_MS);
+            assert!(put(&bus, records_topic(), &records).await);
+            take_over(&bus, second.path()).await;
+            assert_eq!(begin_turn(second.path()), is_killed);
+            assert!(second.path().join(CHANGES_FILE).exists());
+        }
     }
 
     #[tokio::test]

@@ -6,7 +6,7 @@ use picket_chatops::bridge::problems::ProblemsView;
 use picket_chatops::routing::surroundings::Surroundings;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::pages::{Mutes, PageUrlSender, PublishedPages};
-use picket_core::ports::{Bus, Coordinator, Notifier, PortResult};
+use picket_core::ports::{Bus, Coordinator, Notifier, PortError, PortResult};
 use picket_core::steering::Steering;
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -24,6 +24,14 @@ const NAMES_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// The kind of blind spot with which a role reports that `mesh.page_url` lacks its pages.
 pub const PAGER_FAILS: &str = "page_url_fails";
+
+pub(super) fn pager_fails(error: &PortError) -> BlindSpot {
+    BlindSpot::new(
+        PAGER_FAILS,
+        format!("Pages do not reach mesh.page_url: {error}."),
+        "Check that address and its receiver. Picket keeps trying.",
+    )
+}
 
 /// Sends pages to the pager until the future is dropped. It runs beside the steps of their author, so
 /// that a slow pager holds up none of them. `report` gets the sender's blind spots when they change.
@@ -56,11 +64,7 @@ pub async fn forward_pages(
         if sent.is_err() != std::mem::replace(&mut is_failing, sent.is_err()) {
             report(Vec::from_iter(sent.as_ref().err().map(|error| {
                 tracing::warn!(%error, "failed to send a page; retrying");
-                BlindSpot::new(
-                    PAGER_FAILS,
-                    format!("Pages do not reach mesh.page_url: {error}."),
-                    "Check that address and its receiver. Picket keeps trying.",
-                )
+                pager_fails(error)
             })));
         }
         if sent != Ok(true) {

@@ -173,13 +173,10 @@ impl Heard {
         let (told, need) = pairs
             .filter(|(told, need)| stands_for(told, need))
             .max_by_key(|(told, need)| (told.is_of(&need.page), !need.is_observers))?;
-        let mut page = need.page.clone();
-        // Another severity could change the alert's urgency.
-        page.severity = told.severity;
         let step = Step {
             kind: StepKind::Record,
             key: told.key,
-            page,
+            page: need.page.clone(),
             told: told.clone(),
         };
         Some(ProblemUpdate::new(step, Some(told.clone())))

@@ -56,8 +56,10 @@ pub enum MessageKind {
     Resolve,
     /// Say what a model has found, in a message that follows the page.
     Conclusion,
-    /// Add what a model has found to an open card or alert.
+    /// Add what a model has found to an open card, or put it beside an open alert.
     Amend,
+    /// Report an action that no person has approved, or an undo. It needs no answer.
+    Change,
 }
 
 impl MessageKind {
@@ -75,7 +77,12 @@ impl MessageKind {
             Self::Resolve => "resolve",
             Self::Conclusion => "conclusion",
             Self::Amend => "amend",
+            Self::Change => "change",
         }
+    }
+
+    pub(super) fn count(self, receiver: &str, channel: NotificationChannel, result: &'static str) {
+        metrics::counter!("picket_chatops_sent_total", "channel" => channel.as_str(), "say" => self.as_str(), "result" => result, "receiver" => receiver.to_owned()).increment(1);
     }
 }
 

@@ -1,5 +1,6 @@
 //! Follows the ledger and queues entries on the channels that may need a message.
 
+use super::changes::ChangeLog;
 use super::entry_cache::EntryCache;
 use super::pending::MessageSubject;
 use super::queue::ChannelQueue;
@@ -9,6 +10,7 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::ports::{Coordinator, PortError, PortResult};
+use picket_core::severity::Severity;
 use picket_core::time::Clock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +27,7 @@ const CALL_DEADLINE: Duration = Duration::from_secs(10);
 pub struct LedgerFollower<C> {
     coordinator: Arc<C>,
     routes: Routes,
+    changes: Option<Arc<ChangeLog>>,
     entry_cache: Arc<EntryCache>,
     store: Arc<SentMessageLogFile>,
     queues: Vec<Arc<ChannelQueue>>,
@@ -49,6 +52,7 @@ impl<C: Coordinator> LedgerFollower<C> {
         Self {
             coordinator: Arc::new(coordinator),
             routes: Routes::default(),
+            changes: None,
             entry_cache,
             store,
             queues,
@@ -63,6 +67,13 @@ impl<C: Coordinator> LedgerFollower<C> {
     #[must_use]
     pub fn with_routes(self, routes: Routes) -> Self {
         Self { routes, ..self }
+    }
+
+    /// Also passes unattended actions and undos on to `changes`.
+    #[must_use]
+    pub fn with_changes(self, changes: Arc<ChangeLog>) -> Self {
+        let changes = Some(changes);
+        Self { changes, ..self }
     }
 
     pub(crate) fn coordinator(&self) -> Arc<C> {
@@ -81,6 +92,10 @@ impl<C: Coordinator> LedgerFollower<C> {
     /// # Errors
     /// Returns an error if the coordinator is unavailable.
     pub async fn step(&mut self) -> PortResult<()> {
+        if let Some(changes) = self.changes.as_ref().filter(|log| !log.has_begun()) {
+            let status = with_timeout(0, "status", self.coordinator.status()).await?;
+            changes.begin(status.now);
+        }
         // Do not wait the first time, because open entries may need messages now.
         let wait_ms = if self.has_followed { self.watch_ms } else { 0 };
         let page = with_timeout(
@@ -138,10 +153,12 @@ impl<C: Coordinator> LedgerFollower<C> {
             .filter(|id| !entries.iter().any(|entry| entry.id == *id))
             .collect();
         let mut held_back = false;
-        for entry in crate::summary::with_reasons_of_undos(entries) {
-            if !self.entry_cache.record(&entry) {
-                continue;
-            }
+        let mut entries = crate::summary::with_reasons_of_undos(entries);
+        entries.retain(|entry| self.entry_cache.record(entry));
+        if let Some(changes) = &self.changes {
+            changes.add(&entries, &self.entry_cache, &self.routes);
+        }
+        for entry in entries {
             // The emergency stop is about to cancel the entry. If it still awaits approval
             // afterwards, the next full read of the ledger queues it with the new stop epoch.
             if is_stopped && entry.state == EntryState::AwaitingApproval {
@@ -158,10 +175,16 @@ impl<C: Coordinator> LedgerFollower<C> {
     }
 
     fn enqueue(&self, subject: MessageSubject, stop_epoch: u64) {
-        let event = subject.entry().map(Event::of_entry);
-        let receivers = event
-            .map(|one| self.routes.receivers(&one))
-            .unwrap_or_default();
+        let route = |entry: &LedgerEntry| {
+            let event = Event::of_entry(entry);
+            // PagerDuty gets only the requests of severity 1 and 2.
+            if entry.state == EntryState::AwaitingApproval && event.severity < Severity::Two {
+                self.routes.chat_receivers(&event)
+            } else {
+                self.routes.receivers(&event)
+            }
+        };
+        let receivers = subject.entry().map(route).unwrap_or_default();
         for queue in &self.queues {
             let is_routed = receivers.contains(queue.receiver());
             queue.offer(&subject, is_routed, &self.store, (self.clock)(), stop_epoch);

@@ -1,10 +1,12 @@
 //! Follows the ledger and sends each necessary message once per channel.
 
+pub mod changes;
 pub mod conclusion_update;
 pub mod conclusions;
 pub mod decide;
 pub mod entry_cache;
 pub mod follow;
+pub mod health;
 pub mod notice;
 pub mod parts;
 pub mod pending;

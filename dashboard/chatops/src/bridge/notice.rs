@@ -1,5 +1,6 @@
 //! A message that is about no incident or action, and already has its words.
 
+use super::pending::{MessageSubject, QueueItem};
 use crate::routing::routes::Event;
 use picket_core::ids::EntryId;
 
@@ -11,6 +12,8 @@ pub enum NoticeKind {
     Playbook,
     /// The end of a page whose workload the receiver may not know.
     Incident,
+    /// It goes to a channel that has failed, until the channel takes it.
+    ChannelCheck,
 }
 
 impl NoticeKind {
@@ -21,6 +24,7 @@ impl NoticeKind {
             Self::Test => "test",
             Self::Playbook => "playbook",
             Self::Incident => "incident",
+            Self::ChannelCheck => "component",
         }
     }
 }
@@ -35,4 +39,25 @@ pub struct Notice {
     pub title: String,
     pub body: String,
     pub is_over: bool,
+}
+
+impl Notice {
+    /// It has the form of a resolution, so it wakes nobody.
+    pub(super) fn channel_check() -> QueueItem {
+        let notice = Self {
+            id: "channel-check".into(),
+            kind: NoticeKind::ChannelCheck,
+            event: None,
+            title: "Picket: this channel works again".to_owned(),
+            body: "It has missed a message that is no longer current. The dashboard lists the \
+                   recent incidents and actions."
+                .to_owned(),
+            is_over: true,
+        };
+        QueueItem {
+            subject: MessageSubject::Notice(Box::new(notice)),
+            stop_epoch: 0,
+            due: None,
+        }
+    }
 }

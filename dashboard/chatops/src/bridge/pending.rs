@@ -5,7 +5,7 @@ use super::conclusion_update::ConclusionUpdate;
 use super::decide::{
     OutgoingMessage, due_entry_messages, due_messages_for_removed_entry, needs_operator,
 };
-use super::notice::Notice;
+use super::notice::{Notice, NoticeKind};
 use super::parts::{ComponentHealthUpdate, due_component_messages, due_health_messages};
 use super::problems::ProblemUpdate;
 use super::sent_log::SentMessageLog;
@@ -79,6 +79,10 @@ impl MessageSubject {
                 due_health_messages(sent_log, &notice.id, Some(!notice.is_over))
             }
         }
+    }
+
+    pub(super) fn is_channel_check(&self) -> bool {
+        matches!(self, Self::Notice(notice) if notice.kind == NoticeKind::ChannelCheck)
     }
 
     fn needs_operator(&self) -> bool {

@@ -11,6 +11,7 @@ use crate::slack::client::PostedMessageRef;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -51,8 +52,10 @@ struct QueueState {
     in_flight: Option<EntryId>,
     /// True if an item was dropped since the last full read of the ledger.
     overflowed: bool,
-    /// Why the worker could not send its last item.
+    /// Why the channel did not take the last message.
     last_error: Option<PortError>,
+    /// The pages that the channel has refused. It may take other messages meanwhile.
+    refused: BTreeMap<EntryId, PortError>,
 }
 
 impl ChannelQueue {
@@ -64,6 +67,7 @@ impl ChannelQueue {
             in_flight: None,
             overflowed: false,
             last_error: None,
+            refused: BTreeMap::new(),
         };
         Self {
             receiver: DEFAULT_RECEIVER.to_owned(),
@@ -164,15 +168,34 @@ impl ChannelQueue {
         inner.pending.is_empty() && inner.in_flight.is_none()
     }
 
-    /// Returns why the channel did not accept the last item, or `None` if it did.
+    /// Returns why the channel did not take its last message, or a page that still waits.
     #[must_use]
-    pub fn last_error(&self) -> Option<PortError> {
-        self.lock().last_error.clone()
+    pub fn failure(&self) -> Option<PortError> {
+        let inner = &mut *self.lock();
+        inner
+            .refused
+            .retain(|id, _| inner.pending.contains(id) || inner.in_flight.as_ref() == Some(id));
+        let refusal = inner.refused.values().next();
+        inner.last_error.as_ref().or(refusal).cloned()
     }
 
-    /// Records the result of the last item.
-    pub fn set_last_error(&self, last_error: Option<PortError>) {
-        self.lock().last_error = last_error;
+    pub(super) fn has_missed_last(&self) -> bool {
+        self.lock().last_error.is_some()
+    }
+
+    pub(super) fn record_acceptance(&self, id: &EntryId) {
+        let mut inner = self.lock();
+        inner.last_error = None;
+        inner.refused.remove(id);
+    }
+
+    /// `refused` is the page that the channel has rejected, if the fault may lie in that page.
+    pub(super) fn record_failure(&self, error: PortError, refused: Option<&EntryId>) {
+        let mut inner = self.lock();
+        inner
+            .refused
+            .extend(refused.map(|id| (id.clone(), error.clone())));
+        inner.last_error = Some(error);
     }
 
     /// Queues an item. If the queue is full, an item is dropped and counted, and the next full read

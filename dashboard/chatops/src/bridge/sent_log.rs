@@ -78,6 +78,16 @@ impl EntryMessages {
         self.chats.get(&channel)
     }
 
+    /// Returns what the channel has answered to the open message or alert. An alert without a
+    /// reference is from a release whose keys named no installation.
+    pub(super) fn post(&self, channel: NotificationChannel) -> Option<PostedMessageRef> {
+        let post = self.chats.get(&channel).and_then(|last| last.post.clone());
+        match channel {
+            NotificationChannel::PagerDuty => self.alarm.map(|_| post.unwrap_or_default()),
+            _ => post,
+        }
+    }
+
     fn is_empty(&self) -> bool {
         self.chats.is_empty() && self.alarm.is_none()
     }
@@ -197,23 +207,26 @@ impl SentMessageLog {
         let step = sent.step;
         let stage = match sent.kind {
             MessageKind::Ask => Some(ChatMessageStage::Asked),
-            MessageKind::Page | MessageKind::Conclusion | MessageKind::Amend => {
-                Some(ChatMessageStage::Paged)
-            }
+            MessageKind::Page
+            | MessageKind::Raise
+            | MessageKind::Conclusion
+            | MessageKind::Amend => Some(ChatMessageStage::Paged),
             MessageKind::Answered | MessageKind::AskedAgain => Some(ChatMessageStage::Answered),
-            MessageKind::Over | MessageKind::Gone | MessageKind::Raise | MessageKind::Resolve => {
+            MessageKind::Over | MessageKind::Gone | MessageKind::Resolve | MessageKind::Change => {
                 None
             }
         };
-        match (stage, sent.kind) {
-            (Some(stage), _) => drop(
-                sent_log
-                    .chats
-                    .insert(sent.channel, LastMessage { stage, step, post }),
-            ),
-            (None, MessageKind::Raise) => sent_log.alarm = Some(OpenAlert { looks, step }),
-            (None, MessageKind::Resolve) => sent_log.alarm = None,
-            (None, _) => drop(sent_log.chats.remove(&sent.channel)),
+        match stage {
+            Some(stage) => {
+                let last = LastMessage { stage, step, post };
+                sent_log.chats.insert(sent.channel, last)
+            }
+            None => sent_log.chats.remove(&sent.channel),
+        };
+        match sent.kind {
+            MessageKind::Raise => sent_log.alarm = Some(OpenAlert { looks, step }),
+            MessageKind::Resolve => sent_log.alarm = None,
+            _ => {}
         }
         if sent_log.is_empty() {
             self.entries.remove(&sent.entry);

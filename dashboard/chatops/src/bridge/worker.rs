@@ -1,7 +1,7 @@
 //! Processes the queue of one channel: sends messages, records them, and backs off
 //! while the channel is down.
 
-use super::decide::{MessageKind, OutgoingMessage};
+use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use super::pending::{MessageSubject, QueueItem};
 use super::queue::{ChannelQueue, ChannelSender};
 use super::sent_log::SentMessageLogFile;
@@ -49,6 +49,28 @@ impl Default for RetryDelays {
     }
 }
 
+impl RetryDelays {
+    /// Returns false if the channel has answered, and has rejected the message.
+    pub(super) const fn is_down(error: &PortError) -> bool {
+        matches!(
+            error,
+            PortError::Unavailable { .. } | PortError::Full { .. } | PortError::Timeout { .. }
+        )
+    }
+
+    /// Returns the pause after so many failures in a row.
+    pub(super) fn after(&self, error: &PortError, failures: u32) -> Duration {
+        let own_ms = self.down.wait_ms(failures, None, rand::random());
+        let own_ms = own_ms.unwrap_or(self.down.cap_ms);
+        Duration::from_millis(match error {
+            PortError::Full { retry_after_ms, .. } => {
+                own_ms.max((*retry_after_ms).min(RETRY_AFTER_MAX_MS))
+            }
+            _ => own_ms,
+        })
+    }
+}
+
 /// Upper limit for the delay that a channel can request with `Retry-After`.
 const RETRY_AFTER_MAX_MS: u64 = 10 * 60_000;
 /// Maximum number of messages sent for one queue item, which guards against an endless loop. Two
@@ -77,7 +99,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
             let item = self.queue.take().await;
             if let Err(error) = self.process(item).await {
                 failures = failures.saturating_add(1);
-                tokio::time::sleep(Duration::from_millis(self.pause_ms(&error, failures))).await;
+                tokio::time::sleep(self.pauses.after(&error, failures)).await;
             } else {
                 failures = 0;
             }
@@ -96,13 +118,11 @@ impl<D: ChannelSender> ChannelWorker<D> {
         let channel = self.queue.channel().as_str();
         let receiver = self.queue.receiver();
         match self.send_due(&item).await {
-            Ok(()) => {
-                self.queue.set_last_error(None);
-                self.queue.finish_current_item(None);
-            }
+            Ok(()) => self.queue.finish_current_item(None),
             Err(SendError::Refused(error)) => {
                 tracing::error!(receiver, channel, entry = %item.subject.id(), %error, "channel rejected an approval request or page; retrying");
-                self.queue.set_last_error(Some(error));
+                let page = (!item.subject.is_channel_check()).then(|| item.subject.id());
+                self.queue.record_failure(error, page);
                 self.queue.finish_current_item(Some(QueueItem {
                     due: Some(Instant::now() + self.pauses.refused),
                     ..item
@@ -110,7 +130,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
             }
             Err(SendError::Down(error)) => {
                 tracing::warn!(receiver, channel, entry = %item.subject.id(), %error, "channel is down; retrying");
-                self.queue.set_last_error(Some(error.clone()));
+                self.queue.record_failure(error.clone(), None);
                 self.queue.finish_current_item(Some(item));
                 return Err(error);
             }
@@ -123,32 +143,18 @@ impl<D: ChannelSender> ChannelWorker<D> {
             tokio::time::sleep(CONCLUSION_GRACE).await;
             self.queue.wait_for_page().await;
         };
-        let pause_ms = tokio::select! {
+        let pause = tokio::select! {
             sent = self.send_due(&item) => sent.err().map(|(SendError::Down(error) | SendError::Refused(error))| {
                 tracing::warn!(receiver = self.queue.receiver(), entry = %item.subject.id(), %error, "cannot send a conclusion; retrying");
-                self.pause_ms(&error, 1)
+                self.pauses.after(&error, 1)
             }),
-            () = page_waits => Some(0),
+            () = page_waits => Some(Duration::ZERO),
         };
-        let again = pause_ms.map(|pause_ms| QueueItem {
-            due: Some(Instant::now() + CONCLUSION_PAUSE.max(Duration::from_millis(pause_ms))),
+        let again = pause.map(|pause| QueueItem {
+            due: Some(Instant::now() + CONCLUSION_PAUSE.max(pause)),
             ..item
         });
         self.queue.finish_current_item(again);
-    }
-
-    fn pause_ms(&self, error: &PortError, failures: u32) -> u64 {
-        let own = self
-            .pauses
-            .down
-            .wait_ms(failures, None, rand::random())
-            .unwrap_or(self.pauses.down.cap_ms);
-        match error {
-            PortError::Full { retry_after_ms, .. } => {
-                own.max((*retry_after_ms).min(RETRY_AFTER_MAX_MS))
-            }
-            _ => own,
-        }
     }
 
     async fn send_due(&self, item: &QueueItem) -> Result<(), SendError> {
@@ -158,22 +164,19 @@ impl<D: ChannelSender> ChannelWorker<D> {
             };
             let page = item.subject.page();
             let post = self.sent_log_for(page).read(|sent_log| {
-                sent_log
-                    .of(self.queue.receiver())
-                    .messages_for(page.id())
-                    .and_then(|s| s.last_message(next.channel)?.post.clone())
+                let messages = sent_log.of(self.queue.receiver()).messages_for(page.id());
+                messages?.post(next.channel)
             });
             let sent = self
                 .deliver
                 .send(next.kind, &item.subject, item.stop_epoch, post.as_ref())
                 .await;
             let (result, post) = match sent {
-                Ok(post) => ("sent", post),
-                Err(
-                    error @ (PortError::Unavailable { .. }
-                    | PortError::Full { .. }
-                    | PortError::Timeout { .. }),
-                ) => {
+                Ok(post) => {
+                    self.queue.record_acceptance(item.subject.id());
+                    ("sent", post)
+                }
+                Err(error) if RetryDelays::is_down(&error) => {
                     self.count_message(next.kind, "down");
                     return Err(SendError::Down(error));
                 }
@@ -181,7 +184,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
                     if matches!(
                         next.kind,
                         MessageKind::Ask | MessageKind::Page | MessageKind::Raise
-                    ) =>
+                    ) || item.subject.is_channel_check() =>
                 {
                     self.count_message(next.kind, "refused");
                     return Err(SendError::Refused(error));
@@ -199,6 +202,18 @@ impl<D: ChannelSender> ChannelWorker<D> {
     }
 
     fn next_due_message(&self, subject: &MessageSubject) -> Option<OutgoingMessage> {
+        if subject.is_channel_check() {
+            let channel = self.queue.channel();
+            return self.queue.has_missed_last().then(|| OutgoingMessage {
+                channel,
+                kind: match channel {
+                    NotificationChannel::PagerDuty => MessageKind::Resolve,
+                    _ => MessageKind::Over,
+                },
+                entry: subject.id().clone(),
+                step: 0,
+            });
+        }
         if let MessageSubject::Conclusion(update) = subject {
             let (receiver, channel) = (self.queue.receiver(), self.queue.channel());
             let pages = self.sent_log_for(&update.page);
@@ -236,7 +251,6 @@ impl<D: ChannelSender> ChannelWorker<D> {
     }
 
     fn count_message(&self, kind: MessageKind, result: &'static str) {
-        let channel = self.queue.channel().as_str();
-        metrics::counter!("picket_chatops_sent_total", "channel" => channel, "say" => kind.as_str(), "result" => result, "receiver" => self.queue.receiver().to_owned()).increment(1);
+        kind.count(self.queue.receiver(), self.queue.channel(), result);
     }
 }

@@ -10,11 +10,13 @@ use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Clock;
 use reqwest::Url;
+use serde_json::Value;
 
 /// Raises and resolves PagerDuty alerts.
 pub struct PagerDutyDelivery {
     http: RetryingHttpClient,
     url: Url,
+    installation: String,
     routing_key: Secret,
     dashboard: DashboardLinks,
     clock: Clock,
@@ -46,10 +48,39 @@ impl PagerDutyDelivery {
         Ok(Self {
             http,
             url,
+            installation: String::new(),
             routing_key,
             dashboard,
             clock,
         })
+    }
+
+    /// Names the installation in the keys of new alerts. PagerDuty merges the alerts of one
+    /// integration that have the same key, and several installations may share an integration.
+    #[must_use]
+    pub fn of_installation(self, installation: &str) -> Self {
+        let installation = installation.to_owned();
+        Self {
+            installation,
+            ..self
+        }
+    }
+
+    /// Returns `…/v2/change/enqueue` for `…/v2/enqueue`.
+    fn change_url(&self) -> Url {
+        let mut url = self.url.clone();
+        if let Ok(mut path) = url.path_segments_mut() {
+            path.pop_if_empty().pop().extend(["change", "enqueue"]);
+        }
+        url
+    }
+
+    async fn post(&self, url: &Url, body: &Value) -> PortResult<()> {
+        let what = "PagerDuty";
+        self.http
+            .post(what, url, None, body, |reply| reply.outcome_by_status(what))
+            .await
+            .map(drop)
     }
 }
 
@@ -63,49 +94,40 @@ impl ChannelSender for PagerDutyDelivery {
         kind: MessageKind,
         subject: &MessageSubject,
         _: u64,
-        _: Option<&PostedMessageRef>,
+        open: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
-        let what = "PagerDuty";
-        // The Events API has no other update than the alert's own event again.
-        let is_update = kind == MessageKind::Amend;
-        let kind = if is_update { MessageKind::Raise } else { kind };
-        let mut body = match (kind, subject.page()) {
-            (MessageKind::Raise, MessageSubject::Entry(entry)) => event::entry_trigger_event(
-                &self.routing_key,
-                entry,
-                &self.dashboard,
-                (self.clock)(),
-            ),
-            (MessageKind::Raise, MessageSubject::Part(update)) => event::component_trigger_event(
-                &self.routing_key,
-                update,
-                &self.dashboard,
-                (self.clock)(),
-            ),
-            (MessageKind::Raise, MessageSubject::Problem(update)) => event::problem_trigger_event(
-                &self.routing_key,
-                update,
-                &self.dashboard,
-                (self.clock)(),
-            ),
-            // The receiver may no longer read the page, so there is no event to repeat.
-            (MessageKind::Raise, MessageSubject::Notice(_)) if is_update => return Ok(None),
-            (MessageKind::Raise, MessageSubject::Notice(notice)) => event::notice_trigger_event(
-                &self.routing_key,
-                notice,
-                self.dashboard.subject_url(subject),
-                (self.clock)(),
-            ),
-            (_, subject) => event::resolve_event(&self.routing_key, subject.id()),
+        let (key, dashboard, now) = (&self.routing_key, &self.dashboard, (self.clock)());
+        let mut body = match (kind, subject) {
+            // The alert's own event would open a new alert if a person has resolved the first.
+            (_, MessageSubject::Conclusion(update)) => {
+                let body = event::conclusion_event(key, &update.advice, dashboard, now);
+                return self.post(&self.change_url(), &body).await.map(|()| None);
+            }
+            (MessageKind::Raise, MessageSubject::Entry(entry)) => {
+                event::entry_trigger_event(key, entry, dashboard, now)
+            }
+            (MessageKind::Raise, MessageSubject::Part(update)) => {
+                event::component_trigger_event(key, update, dashboard, now)
+            }
+            (MessageKind::Raise, MessageSubject::Problem(update)) => {
+                event::problem_trigger_event(key, update, dashboard, now)
+            }
+            (MessageKind::Raise, MessageSubject::Notice(notice)) => {
+                event::notice_trigger_event(key, notice, dashboard.subject_url(subject), now)
+            }
+            _ => event::resolve_event(key),
         };
-        if let MessageSubject::Conclusion(update) = subject {
-            body["payload"]["custom_details"]["Conclusion"] = update.advice.words().text().into();
-        }
-        self.http
-            .post(what, &self.url, None, &body, |reply| {
-                reply.outcome_by_status(what)
-            })
-            .await?;
-        Ok(None)
+        // An open alert keeps the key with which it began.
+        let installation = open.map_or(&self.installation, |alert| &alert.channel);
+        let id = match installation.as_str() {
+            "" => subject.id().clone(),
+            name => format!("{name}-{}", subject.id()).into(),
+        };
+        body["dedup_key"] = event::dedup_key(&id).into();
+        self.post(&self.url, &body).await?;
+        Ok(Some(PostedMessageRef {
+            channel: installation.clone(),
+            ..PostedMessageRef::default()
+        }))
     }
 }

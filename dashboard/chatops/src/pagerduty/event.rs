@@ -1,5 +1,6 @@
-//! Builds events for the Events API v2.
+//! Builds events for the Events API v2. The sender adds the `dedup_key` to those about an alert.
 
+use crate::bridge::conclusion_update::Advice;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::notice::Notice;
 use crate::bridge::parts::ComponentHealthUpdate;
@@ -64,7 +65,6 @@ pub fn entry_trigger_event(
     let mut event = json!({
         "routing_key": routing_key.expose(),
         "event_action": "trigger",
-        "dedup_key": dedup_key(&entry.id),
         "client": "picket",
         "payload": {
             "summary": sanitize_line(&summary.title, SUMMARY_LENGTH_MAX),
@@ -104,7 +104,6 @@ pub fn component_trigger_event(
         .map(|url| (url, "The parts on picket's dashboard"));
     health_trigger_event(
         routing_key,
-        &update.id,
         MessageContent::for_component(&update.state),
         payload,
         link,
@@ -133,7 +132,6 @@ pub fn problem_trigger_event(
         .map(|url| (url, "The incident on picket's dashboard"));
     health_trigger_event(
         routing_key,
-        &update.id,
         MessageContent::for_workload_problem(&update.step.page),
         payload,
         link,
@@ -160,12 +158,11 @@ pub fn notice_trigger_event(
     });
     let content = MessageContent::for_notice(notice);
     let link = link.map(|url| (url, "Picket's dashboard"));
-    health_trigger_event(routing_key, &notice.id, content, payload, link)
+    health_trigger_event(routing_key, content, payload, link)
 }
 
 fn health_trigger_event(
     routing_key: &Secret,
-    id: &EntryId,
     summary: MessageContent,
     mut payload: Value,
     link: Option<(String, &str)>,
@@ -181,7 +178,6 @@ fn health_trigger_event(
     let mut event = json!({
         "routing_key": routing_key.expose(),
         "event_action": "trigger",
-        "dedup_key": dedup_key(id),
         "client": "picket",
         "payload": payload,
     });
@@ -194,8 +190,33 @@ fn health_trigger_event(
 
 /// Builds an event that closes an alert. PagerDuty ignores it if the alert is not open.
 #[must_use]
-pub fn resolve_event(routing_key: &Secret, id: &EntryId) -> Value {
-    json!({ "routing_key": routing_key.expose(), "event_action": "resolve", "dedup_key": dedup_key(id) })
+pub fn resolve_event(routing_key: &Secret) -> Value {
+    json!({ "routing_key": routing_key.expose(), "event_action": "resolve" })
+}
+
+/// Builds a change event with a model's conclusion. PagerDuty lists it beside the service's
+/// incidents, and notifies nobody.
+#[must_use]
+pub fn conclusion_event(
+    routing_key: &Secret,
+    advice: &Advice,
+    dashboard: &DashboardLinks,
+    now: Timestamp,
+) -> Value {
+    let summary = format!("A model has looked into {}", advice.service);
+    let mut event = json!({
+        "routing_key": routing_key.expose(),
+        "payload": {
+            "summary": sanitize_line(&summary, SUMMARY_LENGTH_MAX),
+            "source": "picket",
+            "timestamp": now.to_rfc3339(),
+            "custom_details": { "Conclusion": advice.words().text(), "Incident": advice.incident },
+        },
+    });
+    if let Some(url) = dashboard.incident_url(&advice.incident) {
+        event["links"] = json!([{ "href": url, "text": "The incident on picket's dashboard" }]);
+    }
+    event
 }
 
 #[cfg(test)]

@@ -61,6 +61,7 @@ pub type RecordDelivery = Arc<dyn Fn(SentPage) + Send + Sync>;
 /// What the channels of all receivers share.
 pub struct ChannelOpener {
     slack: SlackSettings,
+    installation: String,
     pub(crate) clocks: ServiceClocks,
     pub(crate) http: RetryingHttpClient,
     pub(crate) dashboard: DashboardLinks,
@@ -76,11 +77,12 @@ impl ChannelOpener {
     pub fn new(settings: &ChatOpsSettings, clocks: ServiceClocks) -> PortResult<Self> {
         Ok(Self {
             slack: settings.slack.clone(),
+            installation: settings.installation.clone(),
             clocks,
             http: RetryingHttpClient::new(POST_DEADLINE, POST_BACKOFF)?,
             dashboard: DashboardLinks::new(&settings.dashboard_url)
                 .map_err(|why| PortError::refused("chatops.dashboard_url", why))?,
-            routes: Routes::new(&settings.routes),
+            routes: Routes::of(settings),
             surroundings: watch::Sender::new(Surroundings::default()),
             button_key: None,
             record_delivery: Arc::default(),
@@ -115,7 +117,8 @@ impl ChannelOpener {
             NotificationChannel::PagerDuty => {
                 let key = read_secret(Path::new(&to.pagerduty.routing_key_file))?;
                 let url = &to.pagerduty.url;
-                Delivery::PagerDuty(PagerDutyDelivery::new(http, url, key, dashboard, wall)?)
+                let pager = PagerDutyDelivery::new(http, url, key, dashboard, wall)?;
+                Delivery::PagerDuty(pager.of_installation(&self.installation))
             }
             NotificationChannel::Webhook => {
                 let webhook = WebhookDelivery::new(http, &to.name, &to.webhook, dashboard, run)?;

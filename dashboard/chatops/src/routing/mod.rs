@@ -2,6 +2,7 @@
 
 pub mod channel;
 pub mod confine;
+pub mod gaps;
 pub mod routes;
 pub mod settings;
 pub mod surroundings;

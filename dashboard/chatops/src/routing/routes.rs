@@ -1,11 +1,14 @@
 //! Decides which receivers get a message. [`Routes::receivers`] is the whole decision.
 
-use super::settings::{DEFAULT_RECEIVER, Route};
+use super::gaps::Gap;
+use super::settings::{DEFAULT_RECEIVER, Receiver, Route};
+use crate::bridge::decide::NotificationChannel;
+use crate::settings::ChatOpsSettings;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What routes know of a message.
@@ -47,30 +50,83 @@ fn covers(selector: &Selector, place: &ServiceId) -> bool {
         && (selector.workloads.is_empty() || !place.name.is_empty())
 }
 
+/// Which messages a receiver's channels can take.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+enum Reach {
+    Everything,
+    /// It has only PagerDuty.
+    Alerts,
+    /// It is declared empty.
+    Silent,
+    /// It should have a channel, and has none.
+    Missing,
+}
+
 /// The routes in their order. Without any, everything goes to the default receiver.
 #[derive(Clone, Debug, Default)]
-pub struct Routes(Arc<Vec<(Selector, Route)>>);
+pub struct Routes {
+    list: Arc<Vec<(Selector, Route)>>,
+    reach: Arc<BTreeMap<String, Reach>>,
+}
 
 impl Routes {
+    /// Assumes that every receiver has a chat.
     #[must_use]
     pub fn new(routes: &[Route]) -> Self {
         let all = routes.iter().map(|one| (one.selector(), one.clone()));
-        Self(Arc::new(all.collect()))
+        Self {
+            list: Arc::new(all.collect()),
+            reach: Arc::default(),
+        }
     }
 
-    /// Returns the receivers of the matching routes up to the first that does not continue, or the
-    /// default receiver if none matches.
+    /// Returns the routes of a channels file, with the channels that each receiver has there.
+    #[must_use]
+    pub fn of(settings: &ChatOpsSettings) -> Self {
+        let mut routes = Self::new(&settings.routes);
+        for receiver in settings.all_receivers() {
+            routes.set_channels(&receiver, &receiver.channels());
+        }
+        routes
+    }
+
+    pub(crate) fn set_channels(&mut self, receiver: &Receiver, channels: &[NotificationChannel]) {
+        let reach = match channels {
+            [] if receiver.is_declared_empty => Reach::Silent,
+            [] => Reach::Missing,
+            [NotificationChannel::PagerDuty] => Reach::Alerts,
+            _ => Reach::Everything,
+        };
+        Arc::make_mut(&mut self.reach).insert(receiver.name.clone(), reach);
+    }
+
+    fn reach_of(&self, receiver: &str) -> Reach {
+        let reach = self.reach.get(receiver);
+        reach.copied().unwrap_or(Reach::Everything)
+    }
+
+    /// Returns the receivers of the matching routes up to the first that does not continue. The
+    /// default receiver stands in if none matches, and for a receiver that lacks its channel.
     #[must_use]
     pub fn receivers(&self, event: &Event) -> BTreeSet<&str> {
+        self.choose(event, |_| true)
+    }
+
+    /// Returns the receivers of a message that PagerDuty does not get. It passes over the routes
+    /// to receivers that have nothing else.
+    #[must_use]
+    pub fn chat_receivers(&self, event: &Event) -> BTreeSet<&str> {
+        self.choose(event, |reach| reach != Reach::Alerts)
+    }
+
+    fn choose(&self, event: &Event, takes_it: impl Fn(Reach) -> bool) -> BTreeSet<&str> {
         let mut receivers = BTreeSet::new();
-        let matching = self.0.iter().filter(|(selector, route)| {
-            covers(selector, &event.place)
-                && (route.agents.is_empty()
-                    || event.agent.is_some_and(|one| route.agents.contains(&one)))
-                && (route.severities.is_empty() || route.severities.contains(&event.severity))
-        });
-        for (_, route) in matching {
-            receivers.insert(route.receiver.as_str());
+        for route in self.matching(event) {
+            match self.reach_of(&route.receiver) {
+                reach if !takes_it(reach) => continue,
+                Reach::Missing => receivers.insert(DEFAULT_RECEIVER),
+                _ => receivers.insert(route.receiver.as_str()),
+            };
             if !route.continues {
                 break;
             }
@@ -79,6 +135,51 @@ impl Routes {
             receivers.insert(DEFAULT_RECEIVER);
         }
         receivers
+    }
+
+    fn matching(&self, event: &Event) -> impl Iterator<Item = &Route> {
+        let matching = self.list.iter().filter(|(selector, route)| {
+            covers(selector, &event.place)
+                && (route.agents.is_empty()
+                    || event.agent.is_some_and(|one| route.agents.contains(&one)))
+                && (route.severities.is_empty() || route.severities.contains(&event.severity))
+        });
+        matching.map(|(_, route)| route)
+    }
+
+    /// Returns the receivers that may get a page and lack a channel.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<Gap> {
+        // A route that matches the hub itself matches every place and agent.
+        let is_unmatched = |severity| {
+            let event = Event {
+                severity,
+                ..Event::of_component(None)
+            };
+            self.matching(&event).next().is_none()
+        };
+        let named = self.list.iter().map(|(_, route)| route.receiver.as_str());
+        let mut used: BTreeSet<_> = named.collect();
+        let severities = [
+            Severity::One,
+            Severity::Two,
+            Severity::Three,
+            Severity::Four,
+        ];
+        if severities.into_iter().any(is_unmatched) {
+            used.insert(DEFAULT_RECEIVER);
+        }
+        let is_covered = matches!(
+            self.reach_of(DEFAULT_RECEIVER),
+            Reach::Everything | Reach::Alerts
+        );
+        used.into_iter()
+            .filter(|name| self.reach_of(name) == Reach::Missing)
+            .map(|name| Gap {
+                receiver: name.to_owned(),
+                is_covered,
+            })
+            .collect()
     }
 
     /// Returns true if nothing is kept from the receiver.
@@ -90,12 +191,12 @@ impl Routes {
     /// Returns true if the receiver may read about a workload.
     #[must_use]
     pub fn shows(&self, receiver: &str, place: &ServiceId) -> bool {
-        let mut own = self.0.iter().filter(|(_, one)| one.receiver == receiver);
+        let mut own = self.list.iter().filter(|(_, one)| one.receiver == receiver);
         receiver == DEFAULT_RECEIVER || own.any(|(selector, _)| covers(selector, place))
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.list.is_empty()
     }
 }

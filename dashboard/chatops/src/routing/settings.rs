@@ -16,16 +16,47 @@ use std::collections::BTreeSet;
 /// The receiver of whatever no route matches.
 pub const DEFAULT_RECEIVER: &str = "default";
 
-/// The channels of one team. A receiver without channels discards its messages.
+/// The channels of one team.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
+#[serde(from = "WrittenReceiver")]
 pub struct Receiver {
-    /// The name that routes use.
     pub name: String,
     pub slack: SlackDestination,
     pub teams: TeamsSettings,
     pub pagerduty: PagerDutySettings,
     pub webhook: WebhookSettings,
+    /// True if the file gives it nothing but a name. A channel with an empty address does not
+    /// count, because a variable or a template may have lost its value.
+    #[serde(skip)]
+    pub is_declared_empty: bool,
+}
+
+/// The channels of one team. A receiver that has only a name discards its messages.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+struct WrittenReceiver {
+    /// The name that routes use.
+    name: String,
+    slack: Option<SlackDestination>,
+    teams: Option<TeamsSettings>,
+    pagerduty: Option<PagerDutySettings>,
+    webhook: Option<WebhookSettings>,
+}
+
+impl From<WrittenReceiver> for Receiver {
+    fn from(written: WrittenReceiver) -> Self {
+        Self {
+            is_declared_empty: written.slack.is_none()
+                && written.teams.is_none()
+                && written.pagerduty.is_none()
+                && written.webhook.is_none(),
+            name: written.name,
+            slack: written.slack.unwrap_or_default(),
+            teams: written.teams.unwrap_or_default(),
+            pagerduty: written.pagerduty.unwrap_or_default(),
+            webhook: written.webhook.unwrap_or_default(),
+        }
+    }
 }
 
 /// Where a receiver's messages go in Slack. All receivers share the app in `slack`.
@@ -146,6 +177,7 @@ impl ChatOpsSettings {
             teams: self.teams.clone(),
             pagerduty: self.pagerduty.clone(),
             webhook: self.webhook.clone(),
+            is_declared_empty: false,
         }
     }
 

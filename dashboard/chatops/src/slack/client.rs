@@ -14,9 +14,9 @@ use serde_json::Value;
 use std::fmt;
 
 /// Identifies a posted message for updates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PostedMessageRef {
-    /// The channel id from Slack's response.
+    /// The channel id from Slack's response, or the installation that an alert's key names.
     pub channel: String,
     /// The message's timestamp, which is its id.
     pub ts: String,

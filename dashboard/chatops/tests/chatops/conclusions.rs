@@ -36,6 +36,7 @@ use tokio::task::JoinHandle;
 const CAUSE: &str = "The database is full";
 const WARNING: &str = "Warning: sage says that it will do harm";
 const POSTS: &str = "/api/chat.postMessage";
+const CHANGE_EVENTS: &str = "/change/enqueue";
 const EDITS: &str = "/api/chat.update";
 /// More than the two seconds after which the notifier looks for due messages again.
 const ROUND: Duration = Duration::from_millis(2500);
@@ -166,10 +167,8 @@ async fn each_run_follows_the_page_once_also_after_a_restart() {
         reply["thread_ts"].is_string() && reply["reply_broadcast"].is_null(),
         "{reply}"
     );
-    let mut update = notifier.nth("/pagerduty", 2).await;
-    let details = update["payload"]["custom_details"].as_object_mut().unwrap();
-    let added = details.remove("Conclusion").unwrap();
-    assert_eq!(update, notifier.nth("/pagerduty", 1).await);
+    let added = notifier.nth(CHANGE_EVENTS, 1).await;
+    assert!(added["event_action"].is_null(), "{added}");
     for message in [reply, added, notifier.nth("/teams", 2).await] {
         let text = all_text(&message);
         assert!(
@@ -208,12 +207,13 @@ async fn each_run_follows_the_page_once_also_after_a_restart() {
     later.investigation.started_at = START_TIME.plus_ms(60_000);
     later.investigation.conclusion.as_mut().unwrap().text = "A job fills it".to_owned();
     notifier.publish(later);
-    for path in [POSTS, "/teams", "/pagerduty", "/hook"] {
+    for (path, n) in [(POSTS, 3), ("/teams", 3), (CHANGE_EVENTS, 2), ("/hook", 3)] {
         assert!(
-            all_text(&notifier.nth(path, 3).await).contains("A job fills it"),
+            all_text(&notifier.nth(path, n).await).contains("A job fills it"),
             "{path}"
         );
     }
+    assert_eq!(notifier.mock.requests_to("/pagerduty").len(), 1);
 }
 
 #[tokio::test]
@@ -247,9 +247,8 @@ async fn the_card_gets_the_warning_above_the_same_buttons() {
     };
     assert_eq!(approval(&amended), approval(&card));
     assert!(all_text(&notifier.nth("/teams", 2).await).contains(WARNING));
-    let update = notifier.nth("/pagerduty", 2).await;
-    assert_eq!(update["dedup_key"], "picket-act-1");
-    assert!(all_text(&update).contains(CAUSE));
+    assert!(all_text(&notifier.nth(CHANGE_EVENTS, 1).await).contains(CAUSE));
+    assert_eq!(notifier.mock.requests_to("/pagerduty").len(), 1);
 }
 
 #[tokio::test]

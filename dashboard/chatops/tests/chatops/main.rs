@@ -4,11 +4,13 @@
 mod alertmanager_route;
 mod answers;
 mod bridge;
+mod changes;
 mod channels;
 mod conclusions;
 mod decide;
 mod entries;
 mod guide;
+mod lost_pages;
 mod message;
 mod mock;
 mod parts;

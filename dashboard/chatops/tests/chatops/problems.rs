@@ -32,6 +32,7 @@ async fn start(
     };
     let mut settings = settings_with_all_channels(folder, mock);
     settings.webhook.url = Secret::new(mock.url("/hook"));
+    settings.installation = "prod".to_owned();
     let state = folder.join("state");
     let chat = ChatOps::start(&settings, &state, approver, clocks);
     let page = page.clone();
@@ -70,7 +71,10 @@ async fn reports_broken_workload_once_then_resolves() {
     let raised = mock.wait_for_requests("/pagerduty", 1).await.remove(0).body;
     assert_eq!(
         (&raised["dedup_key"], &raised["payload"]["severity"]),
-        (&"picket-problem-east/shop/cart".into(), &"critical".into())
+        (
+            &"picket-prod-problem-east/shop/cart".into(),
+            &"critical".into()
+        )
     );
     mock.wait_for_requests("/teams", 1).await;
 
@@ -124,8 +128,8 @@ async fn a_page_is_raised_and_closed_on_every_channel() {
         )
     };
     let (old, new) = (
-        "picket-problem-east/shop/cart",
-        "picket-problem-east/shop/cart|2",
+        "picket-prod-problem-east/shop/cart",
+        "picket-prod-problem-east/shop/cart|2",
     );
     assert_eq!(
         said("/pagerduty", 4, ["event_action", "dedup_key"]).await,
@@ -136,9 +140,10 @@ async fn a_page_is_raised_and_closed_on_every_channel() {
             ["resolve", new]
         ]
     );
+    let key = "picket-problem-east/shop/cart";
     assert_eq!(
         said("/hook", 3, ["status", "key"]).await,
-        [["firing", old], ["firing", old], ["resolved", old]]
+        [["firing", key], ["firing", key], ["resolved", key]]
     );
     let raised = &mock.requests_to("/hook")[1].body;
     assert_eq!(

@@ -28,7 +28,7 @@ use picket_core::selector::Selector;
 use picket_core::severity::Severity;
 use picket_core::steering::{Mute, MuteRequest, MutedPages, Steering};
 use picket_core::words::PageLines;
-use picket_test_kit::ScriptedCoordinator;
+use picket_test_kit::{ScriptedCoordinator, eventually};
 use std::sync::{Arc, Mutex};
 
 const ROUTES: &str = "routes: [{receiver: pay, namespaces: 'pay-*'}, {receiver: shop, clusters: [east], namespaces: [shop]}]";
@@ -93,7 +93,8 @@ fn the_guide_routes_as_it_says() {
     let block = guide.split("```").nth(1).unwrap();
     let settings = parse(block.trim_start_matches("yaml"));
     assert_eq!(settings.find_problems("chatops"), []);
-    let routes = Routes::new(&settings.routes);
+    let routes = Routes::of(&settings);
+    assert_eq!(routes.gaps(), []);
     for (place, agent, severity, expected) in [
         ("prod-1/pay-eu/api", "sre", Severity::One, "pay pay-pager"),
         ("prod-1/pay-eu/api", "sre", Severity::Three, "pay"),
@@ -382,18 +383,50 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
 }
 
 #[tokio::test]
-async fn a_log_from_before_receivers_prevents_a_second_page() {
+async fn an_alert_names_its_installation_and_ends_under_the_key_that_opened_it() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    // From a release without receivers, whose keys named no installation.
     let old = r#"{"entries":{"act-1":{"alarm":{"looks":false,"step":1},"noted":1}},"noted":1}"#;
-    std::fs::create_dir(folder.path().join("state")).unwrap();
-    std::fs::write(folder.path().join("state/told.json"), old).unwrap();
+    let log = folder.path().join("state/told.json");
+    std::fs::create_dir(log.parent().unwrap()).unwrap();
+    std::fs::write(&log, old).unwrap();
     let ledger = ScriptedCoordinator::default();
     ledger.put(entry_awaiting_approval("act-1"));
     ledger.put(entry_awaiting_approval("act-2"));
-    let settings = settings_with_all_channels(folder.path(), &mock);
+    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    settings.installation = "prod".to_owned();
     let run = RunningService::start(&settings, folder.path(), &ledger).await;
-    let sent = mock.wait_for_requests("/pagerduty", 1).await;
-    assert_eq!(sent[0].body["dedup_key"], "picket-act-2");
+    mock.wait_for_requests("/pagerduty", 1).await;
+    ledger.move_entry_to("act-1", EntryState::Indeterminate);
+    eventually("both alerts are recorded", async || {
+        let text = std::fs::read_to_string(&log).unwrap();
+        text.contains(r#""looks":true"#)
+    })
+    .await;
+    run.stop().await;
+
+    // As after a restore under a new CA.
+    settings.installation = "restored".to_owned();
+    ledger.move_entry_to("act-1", EntryState::Failed);
+    ledger.move_entry_to("act-2", EntryState::Denied);
+    ledger.put(entry_awaiting_approval("act-3"));
+    let run = RunningService::start(&settings, folder.path(), &ledger).await;
+    let sent = mock.wait_for_requests("/pagerduty", 5).await;
+    let said = sent
+        .iter()
+        .map(|event| ["event_action", "dedup_key"].map(|key| event.body[key].clone()));
+    let mut said: Vec<_> = said.collect();
+    said[2..].sort_by_key(|[_, key]| key.to_string());
+    assert_eq!(
+        said,
+        [
+            ["trigger", "picket-prod-act-2"],
+            ["trigger", "picket-act-1"],
+            ["resolve", "picket-act-1"],
+            ["resolve", "picket-prod-act-2"],
+            ["trigger", "picket-restored-act-3"],
+        ]
+    );
     run.stop().await;
 }
 
