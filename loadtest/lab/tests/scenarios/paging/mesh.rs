@@ -2,6 +2,7 @@
 
 use super::Outcome;
 use super::cluster::{self, at};
+use super::heartbeat::Installations;
 use super::night::{CLUSTER, END_AT, Kind, Night, STEP_S, STORM_AT};
 use super::ports::{LosableCoordinator, Planted, PlantedBus};
 use super::receivers::{Channels, Receiver};
@@ -153,6 +154,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         .map(|plan| Receiver::new(plan, second.clone()));
     let [of_channels @ .., page_url] = &receivers;
     let mut channels = Channels::new(of_channels, operator.clone(), &clock, folder.path());
+    let mut installations = Installations::new(&operator, &clock, &second, folder.path());
     let mut senders = [
         agents.page_sender(),
         PageUrlSender::new(CLUSTER.into(), Author::Observer),
@@ -203,6 +205,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
             }
         }
         channels.step(&bus, mutes, now).await;
+        installations.step(&channels, now).await;
         for sender in &mut senders {
             for _ in 0..page_url.messages_per_step() {
                 sender.read(&bus).await.unwrap();
@@ -246,6 +249,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         record.quiet = record.quiet_with(record.mute(&steering, at(END_AT)));
     }
     Outcome {
+        unnoticed: installations.violations(),
         receivers: receivers.into(),
         incidents: incidents.into_values().collect(),
         blamed,

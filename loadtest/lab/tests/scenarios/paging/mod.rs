@@ -2,6 +2,7 @@
 //! must reach each receiver of its route, or be repaired, or have an incident with a true reason.
 
 mod cluster;
+mod heartbeat;
 mod mesh;
 mod night;
 mod ports;
@@ -31,6 +32,8 @@ struct Outcome {
     repairs: Vec<(String, i64)>,
     /// Incidents that were silent without a reason, or beyond its deadline.
     unexplained: Vec<String>,
+    /// Pages that were lost while the heartbeat went on, and heartbeats that stopped for nothing.
+    unnoticed: Vec<String>,
 }
 
 /// Returns by when the receiver must have heard of the fault.
@@ -60,6 +63,7 @@ fn due_at(fault: &Fault, receiver: &Receiver, night: &Night) -> i64 {
 
 fn violations(night: &Night, outcome: &Outcome) -> Vec<String> {
     let mut found = outcome.unexplained.clone();
+    found.extend(outcome.unnoticed.iter().cloned());
     for fault in &night.faults {
         let is_about = |record: &&IncidentRecord| record.incident.service == fault.workload;
         let reasons = Vec::from_iter(outcome.incidents.iter().filter(is_about).map(|r| &r.quiet));

@@ -6,6 +6,7 @@ use futures::FutureExt as _;
 use picket::roles::notifier::pages::read_pages;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::follow::LedgerFollower;
+use picket_chatops::bridge::health::ChannelHealth;
 use picket_chatops::bridge::problems::enqueue;
 use picket_chatops::bridge::queue::{
     ChannelQueue, ChannelSender, MessageSubject, QUEUED_ENTRIES_MAX,
@@ -16,8 +17,8 @@ use picket_chatops::routing::routes::Routes;
 use picket_chatops::routing::surroundings::Surroundings;
 use picket_chatops::slack::client::PostedMessageRef;
 use picket_core::ids::ServiceId;
-use picket_core::pages::{Mutes, PublishedPages};
-use picket_core::ports::{Bus, Notifier, PortResult};
+use picket_core::pages::{Mutes, Need, PublishedPages};
+use picket_core::ports::{Bus, HealthReporter, Notifier, PortResult};
 use picket_core::severity::Severity;
 use picket_core::time::Clock;
 use serde_json::json;
@@ -168,6 +169,16 @@ impl Channels {
             {"receiver": "default"},
         ]);
         let routes = Routes::new(&serde_json::from_value::<Vec<_>>(routes).unwrap());
+        Self::with_routes(routes, receivers, coordinator, clock, folder)
+    }
+
+    pub fn with_routes(
+        routes: Routes,
+        receivers: &[Receiver],
+        coordinator: LosableCoordinator,
+        clock: &Clock,
+        folder: &Path,
+    ) -> Self {
         let [store, parts] = ["entries", "pages"]
             .map(|name| Arc::new(SentMessageLogFile::open(folder.join(name)).unwrap()));
         let worker = |receiver: &Receiver| ChannelWorker {
@@ -205,15 +216,32 @@ impl Channels {
             .unwrap();
         self.surroundings
             .send_modify(|all| all.mutes = mutes.map(|(steering, now)| (steering.clone(), now)));
-        let queues = Vec::from_iter(self.workers.iter().map(|(worker, _)| worker.queue.clone()));
+        let surroundings = self.surroundings.subscribe();
+        self.send(self.pages.needs(), &surroundings, now).await;
+    }
+
+    /// Sends what `other` has read from the bus in this step, and reports the channels' health.
+    pub async fn step_beside(&mut self, other: &Self, reporter: &dyn HealthReporter, now: i64) {
+        let followed = self.ledger.step().await;
+        let surroundings = other.surroundings.subscribe();
+        self.send(other.pages.needs(), &surroundings, now).await;
+        let health = ChannelHealth {
+            queues: self.queues(),
+            routes: self.routes.clone(),
+            has_page_url: false,
+            unopened: Vec::new(),
+        };
+        health.report(&followed, reporter);
+    }
+
+    fn queues(&self) -> Vec<Arc<ChannelQueue>> {
+        let workers = self.workers.iter();
+        workers.map(|(worker, _)| worker.queue.clone()).collect()
+    }
+
+    async fn send(&mut self, needs: Vec<Need>, around: &watch::Receiver<Surroundings>, now: i64) {
         let sent = &self.workers[0].0.parts;
-        enqueue(
-            self.pages.needs(),
-            &self.surroundings.borrow(),
-            &self.routes,
-            sent,
-            &queues,
-        );
+        enqueue(needs, &around.borrow(), &self.routes, sent, &self.queues());
         for (worker, paused_until) in self.workers.iter_mut().filter(|(_, until)| *until <= now) {
             for _ in 0..worker.deliver.messages_per_step() {
                 let Some(item) = worker.queue.take().now_or_never() else {
