@@ -4,9 +4,12 @@
 // The futures of the roles nest deeply.
 #![recursion_limit = "256"]
 
+// It comes first, because its macros for printing apply to the modules after it.
+#[macro_use]
+pub mod process;
+
 pub mod agent_program;
 pub mod cli;
 pub mod commands;
-pub mod process;
 pub mod roles;
 pub mod setup;

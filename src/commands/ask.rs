@@ -41,7 +41,7 @@ pub async fn run(wiring: &Wiring, options: &AskOptions) -> anyhow::Result<()> {
 fn indent(margin: &str, text: &str) -> String {
     let mut indented = String::new();
     for line in text.lines() {
-        indented.extend([margin, &line.replace(char::is_control, " "), "\n"]);
+        indented.extend([margin, &picket_core::visible::line(line), "\n"]);
     }
     indented
 }
@@ -49,7 +49,7 @@ fn indent(margin: &str, text: &str) -> String {
 fn format_step(number: usize, step: &Step) -> String {
     let failed = if step.is_error { " (failed)" } else { "" };
     let call = format!("{} {}{failed}", step.tool, step.arguments);
-    let call = call.replace(char::is_control, " ");
+    let call = picket_core::visible::line(&call);
     format!("\n[{number}] {call}\n{}", indent("    ", &step.text))
 }
 

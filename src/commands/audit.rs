@@ -83,7 +83,10 @@ async fn print_records_as_json_lines(log: &SqliteAuditLog) -> anyhow::Result<()>
         };
         next = last.seq + 1;
         for record in &records {
-            println!("{}", serde_json::to_string(record)?);
+            println!(
+                "{}",
+                picket_core::visible::json(&serde_json::to_string(record)?)
+            );
         }
     }
 }

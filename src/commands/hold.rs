@@ -92,7 +92,7 @@ pub async fn run_hold(wiring: &Wiring, command: HoldCommand) -> anyhow::Result<(
                 return print_json(&json!({ "holds": holds }));
             }
             let rows = holds.into_iter().map(|(service, hold)| {
-                let why = hold.why.replace(char::is_control, " ");
+                let why = picket_core::visible::line(&hold.why);
                 [service.to_string(), hold.until.to_rfc3339(), hold.by, why]
             });
             let rows: Vec<_> = rows.collect();

@@ -495,7 +495,7 @@ fn print_incident(shown: &steering::Responses, is_verbose: bool) {
             .into_iter()
             .chain(to_apply.lines())
         {
-            println!("  {}", line.replace(char::is_control, " "));
+            println!("  {}", picket_core::visible::line(line));
         }
     }
     if let Some(investigation) = &investigation {

@@ -156,6 +156,7 @@ fn confirm(question: &str) -> std::io::Result<bool> {
 /// # Errors
 /// Returns an error if the value has no JSON form.
 pub fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    println!("{}", serde_json::to_string_pretty(value)?);
+    let json = serde_json::to_string_pretty(value)?;
+    println!("{}", picket_core::visible::json(&json));
     Ok(())
 }

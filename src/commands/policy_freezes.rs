@@ -226,7 +226,7 @@ impl Caller {
 
 /// Reasons and names come from other users, and must not control the terminal.
 fn on_one_line(text: &impl ToString) -> String {
-    text.to_string().replace(char::is_control, " ")
+    picket_core::visible::line(&text.to_string())
 }
 
 /// Takes a single exact name out of a list. A policy without lists can be saved with `set_policy`.

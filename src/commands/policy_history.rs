@@ -129,7 +129,7 @@ pub(super) fn print_history(versions: &[PolicyVersion], json: bool) -> anyhow::R
             one.at.map_or_else(|| "-".to_owned(), Timestamp::to_rfc3339),
             one.by.as_deref().unwrap_or("-").to_owned(),
             keys.join(", "),
-            one.policy.comment.replace(char::is_control, " "),
+            picket_core::visible::line(&one.policy.comment),
         ]
     };
     let rows: Vec<_> = versions.iter().enumerate().rev().map(row).collect();

@@ -41,7 +41,7 @@ pub async fn run(wiring: &Wiring, options: &TopOptions) -> anyhow::Result<()> {
     }
     let mut newest = anyhow::Ok(first);
     loop {
-        print!("{CLEAR_SCREEN}");
+        std::print!("{CLEAR_SCREEN}");
         match newest {
             Ok(overview) => print_overview(&overview, LIVE_ROWS_MAX),
             Err(error) => println!("{error:#}; retrying"),

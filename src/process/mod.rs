@@ -1,5 +1,8 @@
 //! What every process of Picket needs: options, logs, metrics, health reports and elections.
 
+#[macro_use]
+mod printing;
+
 pub(crate) mod bus_marker;
 pub(crate) mod certificates;
 pub mod counted;

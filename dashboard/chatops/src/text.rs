@@ -1,10 +1,6 @@
 //! Sanitises untrusted text for display.
 
-/// Returns true for invisible characters that change how other text is displayed: direction
-/// overrides and isolates, zero-width characters, and byte-order marks.
-const fn is_invisible(c: char) -> bool {
-    matches!(c, '\u{00ad}' | '\u{061c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
-}
+use picket_core::visible;
 
 /// Reduces a text to one line of at most `max` characters. Removes control and invisible
 /// characters, collapses white space, and inserts word joiners into addresses, so that clients do
@@ -14,16 +10,9 @@ pub fn sanitize_line(text: &str, max: usize) -> String {
     let mut line = String::new();
     let mut chars = 0;
     // Limit the work on long texts. Four times the maximum length is more than enough.
-    for c in text
-        .chars()
-        .take(max.saturating_mul(4))
-        .filter(|c| !is_invisible(*c))
-    {
-        let c = if c.is_control() || c.is_whitespace() {
-            ' '
-        } else {
-            c
-        };
+    let start: String = text.chars().take(max.saturating_mul(4)).collect();
+    for c in visible::line(&start).chars() {
+        let c = if c.is_whitespace() { ' ' } else { c };
         if c == ' ' && (line.is_empty() || line.ends_with(' ')) {
             continue;
         }
@@ -145,7 +134,7 @@ mod tests {
             prop_assert!(utf16_len(&escape_and_truncate(&text, max, |c| (c == 'a').then_some("&amp;"))) <= max);
             let line = sanitize_line(&text, max);
             // The inserted word joiners do not count towards the limit.
-            let shown = line.chars().filter(|c| !is_invisible(*c)).count();
+            let shown = line.chars().filter(|c| visible::is_visible(*c)).count();
             prop_assert!(shown <= max);
             prop_assert!(!line.contains("://"), "an address");
         }

@@ -189,11 +189,8 @@ fn to_reply(answer: Answer, confirm_at: Option<String>) -> Reply<CommandResult> 
 
 /// Returns the user's reason on one line, or `otherwise` if they gave none.
 pub fn reason_or(why: &str, otherwise: &str) -> String {
-    let plain = why
-        .trim()
-        .chars()
-        .map(|c| if c.is_control() { ' ' } else { c });
-    let why: String = plain.take(REASON_CHARS_MAX).collect();
+    let plain = picket_core::visible::line(why);
+    let why: String = plain.trim().chars().take(REASON_CHARS_MAX).collect();
     if why.is_empty() {
         otherwise.to_owned()
     } else {

@@ -120,7 +120,8 @@ impl Patch {
                 &json!({"diff": self.diff, "edited": edited.collect::<Value>(), "left_out": left_out.collect::<Value>()}),
             );
         }
-        print!("{}", self.diff);
+        // `git apply` needs the exact bytes.
+        std::print!("{}", self.diff);
         for (step, notes) in &self.edited {
             let changes: Vec<_> = step.changes.iter().map(ToString::to_string).collect();
             let line = format!(

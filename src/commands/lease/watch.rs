@@ -56,7 +56,7 @@ pub(super) async fn run(coordinator: &impl Coordinator, json: bool) -> anyhow::R
                     println!(
                         "{}",
                         if json {
-                            serde_json::to_string(&event)?
+                            picket_core::visible::json(&serde_json::to_string(&event)?)
                         } else {
                             format_lease_event(&event)
                         }

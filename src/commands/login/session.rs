@@ -257,6 +257,6 @@ pub fn describe_refusal(answer: &picket_http::Response) -> String {
     match reason.unwrap_or(text.trim()) {
         // A proxy's page.
         page if page.is_empty() || page.starts_with('<') => format!("status {}", answer.status),
-        reason => format!("{reason:.1000}").replace(char::is_control, " "),
+        reason => picket_core::visible::line(&format!("{reason:.1000}")),
     }
 }

@@ -122,7 +122,7 @@ pub fn printable(line: &str) -> String {
     }
     let mut text = String::with_capacity(line.len());
     for c in line.chars() {
-        if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+        if !picket_core::visible::is_visible(c) {
             text.extend(c.escape_default());
         } else {
             text.push(c);

@@ -16,6 +16,7 @@ use anyhow::Context as _;
 use cluster::WatchedCluster;
 use mesh::LocalMesh;
 use picket_adapters::clock::RunClock;
+use picket_core::visible;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
 use report::ClusterReport;
 use settings::UserSettings;
@@ -119,11 +120,11 @@ pub async fn run(options: &UpOptions) -> anyhow::Result<()> {
             report.explain_missing_conclusions(&why.unwrap_or_else(|error| format!("{error:#}")));
         }
         let text = if options.json {
-            serde_json::to_string_pretty(&report)? + "\n"
+            visible::json(&serde_json::to_string_pretty(&report)?) + "\n"
         } else {
             report.to_text(clock.now())
         };
-        std::io::stdout().write_all(text.as_bytes())?;
+        print!("{text}");
         return Ok(());
     }
     let mut page = DashboardState::start(&context, options);
@@ -298,7 +299,7 @@ impl ReportPrinter {
             let text = format!("{}\n{}{page}\n", report.to_text(now), self.notice);
             if text != self.shown {
                 // Move the cursor home and clear the screen, but keep the scrollback.
-                write!(out, "\x1b[H\x1b[2J{text}")?;
+                write!(out, "\x1b[H\x1b[2J{}", visible::lines(&text))?;
                 self.shown = text;
             }
             return out.flush();
@@ -311,17 +312,17 @@ impl ReportPrinter {
         if self.shown.is_empty() {
             self.shown = report.to_text(now);
             self.known = current;
-            out.write_all(self.shown.as_bytes())?;
+            out.write_all(visible::lines(&self.shown).as_bytes())?;
             return out.flush();
         }
         for line in current.difference(&self.known) {
-            writeln!(out, "new   {line}")?;
+            writeln!(out, "new   {}", visible::line(line))?;
             if let Some(sentence) = report.suspect_of(line) {
-                writeln!(out, "      {sentence}")?;
+                writeln!(out, "      {}", visible::line(&sentence))?;
             }
         }
         for line in self.known.difference(&current) {
-            writeln!(out, "over  {line}")?;
+            writeln!(out, "over  {}", visible::line(line))?;
         }
         let concluded = report.ended_investigations();
         for lines in concluded.difference(&self.concluded) {

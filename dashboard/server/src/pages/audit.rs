@@ -184,7 +184,7 @@ pub async fn export_lines(
     Ok(lists::download(
         "picket-audit.jsonl",
         "application/jsonl",
-        lines.collect(),
+        picket_core::visible::json(&lines.collect::<String>()),
     ))
 }
 

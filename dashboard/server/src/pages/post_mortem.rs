@@ -154,11 +154,11 @@ fn describe_masks(written: &str, stored: &RedactedProse) -> String {
 /// Keeps a recorded text on one line, and from becoming a link, an image or HTML.
 fn escape(text: &str) -> String {
     let mut escaped = String::new();
-    for c in text.chars() {
+    for c in picket_core::visible::line(text).chars() {
         if "\\`*[]<>&#~".contains(c) {
             escaped.push('\\');
         }
-        escaped.push(if c.is_control() { ' ' } else { c });
+        escaped.push(c);
     }
     escaped
 }

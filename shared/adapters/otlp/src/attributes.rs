@@ -4,6 +4,7 @@ use super::names;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use picket_core::signal::SharedAttributes;
+use picket_core::visible;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -96,23 +97,15 @@ pub(super) fn insert_text(map: &mut BTreeMap<String, String>, key: &str, value: 
     insert_attribute(map, key, || sanitize(value, VALUE_BYTES_MAX));
 }
 
-/// Truncates the text to `bytes_max` and replaces control characters, each of which would take six
-/// bytes in JSON.
+/// Truncates the text to `bytes_max`, removes invisible marks, and replaces control characters, each
+/// of which would take six bytes in JSON.
 pub(super) fn sanitize(text: &str, bytes_max: usize) -> String {
     let text = &text[..text.floor_char_boundary(bytes_max)];
     // Fast path for the common case.
     if is_printable_ascii(text) {
         return text.to_owned();
     }
-    text.chars()
-        .map(|c| {
-            if c.is_control() && c != '\n' && c != '\t' {
-                ' '
-            } else {
-                c
-            }
-        })
-        .collect()
+    visible::lines(text).replace('\r', " ")
 }
 
 /// Checks all bytes without returning early, so that the compiler can vectorise the loop.

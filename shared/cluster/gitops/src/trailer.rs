@@ -146,8 +146,8 @@ pub(crate) fn parse_trailers(message: &str) -> Trailers {
 
 /// Removes line breaks, so that text from outside cannot add a trailer.
 fn to_single_line(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
+    picket_core::visible::line(text)
+        .chars()
         .take(SENTENCE_LENGTH_MAX)
         .collect()
 }

@@ -11,3 +11,4 @@ pub mod retry;
 pub mod secret;
 pub mod shorten;
 pub mod time;
+pub mod visible;

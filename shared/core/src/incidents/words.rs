@@ -26,6 +26,7 @@ pub use rules::describe_failed_rule;
 
 use crate::incident_record::IncidentRecord;
 use crate::shorten::shorten_middle;
+use crate::visible::line as one_line;
 use reading::Reading;
 
 /// Titles and sentences quote names and values that users choose.
@@ -154,11 +155,6 @@ fn without_labels(text: &str) -> String {
         let label = label.trim();
         text.replace(label, &label.to_lowercase())
     })
-}
-
-/// Programs write some of these texts, and terminals print them.
-fn one_line(text: &str) -> String {
-    text.replace(char::is_control, " ")
 }
 
 fn clip(text: &str, bytes_max: usize) -> String {

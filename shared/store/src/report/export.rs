@@ -4,6 +4,7 @@ use super::{Figure, Report};
 use crate::shadow::quote_csv_cell;
 use picket_core::parts::format_duration_ms;
 use picket_core::time::Timestamp;
+use picket_core::visible;
 
 /// The name and title of each section, and what its rows are if they have several figures.
 const SECTIONS: [(&str, &str, Option<&str>); 7] = [
@@ -158,6 +159,7 @@ fn markdown_table(mut lines: Vec<Vec<String>>) -> String {
 
 /// Keeps a text in its cell, and from becoming markup, HTML, a link or a mention.
 fn escape(text: &str) -> String {
+    let text = visible::line(text);
     let mut escaped = String::new();
     for (index, c) in text.char_indices() {
         let (before, rest) = text.split_at(index);
@@ -171,7 +173,7 @@ fn escape(text: &str) -> String {
         if is_markup {
             escaped.push('\\');
         }
-        escaped.push(if c.is_control() { ' ' } else { c });
+        escaped.push(c);
     }
     escaped
 }

@@ -2,9 +2,9 @@
 
 use super::summary::EntryContribution;
 use super::{ShadowedAction, format_duration, format_utc, or_not_known, summarize_by_agent};
-use html_escape::encode_quoted_attribute as escaped;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
+use picket_core::visible;
 
 const PAGE_HEAD_HTML: &str = r#"<!doctype html>
 <html lang="en">
@@ -54,7 +54,7 @@ fn render_statistic((text, entries): (String, &[EntryContribution])) -> String {
 fn render_details(text: &str, items: impl Iterator<Item = String>) -> String {
     let (text, items) = (escaped(text), items.collect::<Vec<_>>().join("<li>"));
     if items.is_empty() {
-        return text.into_owned();
+        return text;
     }
     format!("<details><summary>{text}</summary><ul><li>{items}</ul></details>")
 }
@@ -78,6 +78,10 @@ fn render_row(act: &ShadowedAction) -> String {
         "<tr id=\"{}\">{cells}<td>{why}\n",
         row_anchor(&act.id, act.at)
     )
+}
+
+fn escaped(text: &str) -> String {
+    html_escape::encode_quoted_attribute(&visible::lines(text)).into_owned()
 }
 
 #[cfg(test)]

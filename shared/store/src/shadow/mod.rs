@@ -186,6 +186,7 @@ pub fn render_shadow_csv(acts: &[ShadowedAction]) -> String {
 /// Returns a cell of a CSV file that no spreadsheet evaluates as a formula.
 #[must_use]
 pub fn quote_csv_cell(cell: &str) -> String {
+    let cell = &*picket_core::visible::lines(cell);
     // Spreadsheets skip leading white space, and some read the full-width signs too.
     let signs = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
     if cell.trim_start().starts_with(signs) && !cell.parse::<f64>().is_ok_and(f64::is_finite) {

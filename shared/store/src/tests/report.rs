@@ -313,7 +313,11 @@ async fn says_what_is_missing(owner: &StoreService<impl Store>, place: &str) {
 }
 
 async fn names_stay_text(owner: &StoreService<impl Store>) {
-    let place = ServiceId::new("=1+1", "odd", "a|b\n![x](http://www.x)<i>_c_d");
+    let place = ServiceId::new(
+        "\u{200b}=1+1",
+        "odd",
+        "a\u{202e}|b\n![x](http://www.x)<i>_c_d",
+    );
     let batch = RecordBatch::from_deliveries(&[delivery(1, "@all", place, "")]);
     owner.write(batch).await.unwrap();
     let report = ask(owner, query_of(&["odd"]))

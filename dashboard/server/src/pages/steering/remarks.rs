@@ -102,8 +102,8 @@ fn mute_ids(view: &View, named: &IncidentRef) -> BTreeSet<String> {
 fn remark(at: Timestamp, by: &str, what: &str, text: &str) -> api::Remark {
     api::Remark {
         at_ms: at.0,
-        words: format!("{by} {what}"),
-        text: text.to_owned(),
+        words: picket_core::visible::line(&format!("{by} {what}")),
+        text: picket_core::visible::lines(text).into_owned(),
     }
 }
 

@@ -25,6 +25,7 @@ mod tests;
 pub use prose::RedactedProse;
 pub use redacted::Redacted;
 
+use crate::visible::is_visible;
 use objects::mask_objects;
 use patterns::RedactionPattern;
 use random::mask_random_words;
@@ -130,11 +131,4 @@ fn strip_invisible(text: &str) -> Cow<'_, str> {
         c => is_visible(c).then_some(c),
     };
     Cow::Owned(text.chars().filter_map(shown).collect())
-}
-
-const fn is_visible(c: char) -> bool {
-    !matches!(c,
-        '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}'
-        | '\u{180b}'..='\u{180f}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{3164}'
-        | '\u{fe00}'..='\u{fe0f}' | '\u{feff}' | '\u{ffa0}' | '\u{fff0}'..='\u{fffb}' | '\u{e0000}'..='\u{e0fff}')
 }

@@ -48,8 +48,7 @@ impl PartReport {
 
 /// Also replaces control characters, because commands print the text on a terminal.
 fn shorten(text: &mut String, chars_max: usize) {
-    let kept = text.chars().take(chars_max);
-    *text = kept.map(|c| if c.is_control() { ' ' } else { c }).collect();
+    *text = crate::visible::line(text).chars().take(chars_max).collect();
 }
 
 /// The blind spots of each process of one component, with the time of its last report.
