@@ -1,7 +1,7 @@
 # A minimal mesh for one real cluster called `main`. Before the first start:
 #   picket pki init deploy/pki --clusters main --hosts coordinator-1,coordinator-2,coordinator-3
 #   put the cluster's tokens into deploy/secrets/ and its API's address into deploy/picket.yaml
-#   write a random token for telemetry into deploy/secrets/main-ingest.token, and one for alerts into main-ingest.token.webhook
+#   for name in token token.webhook; do openssl rand -hex 32 > deploy/secrets/main-ingest.$name; done
 #   move deploy/pki/ca.key away, and let the image's user read the rest: chown -R 10001 deploy/pki deploy/secrets
 # If deploy/pki lacks the certificates of the notifier and the recorder: picket pki issue deploy/pki notifier recorder
 # For evaluation only: every role can read both directories. In production, mount only each role's own certificate and token.

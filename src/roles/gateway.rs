@@ -104,8 +104,9 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
         if webhook.0.current() == ingest.0.current() {
             tracing::warn!(
                 cluster = cluster.name,
-                "every sender of telemetry can send alerts; give the senders of alerts a token of \
-                 their own (docs/guides/alerts.md#the-webhook-token)"
+                "every sender of telemetry can send alerts, so playbooks and quarantines wait for \
+                 approval; give the senders of alerts a token of their own \
+                 (docs/guides/alerts.md#the-webhook-token)"
             );
         }
         token_files.extend([webhook, ingest]);

@@ -130,6 +130,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     );
     let mut marker = BusMarker::new(topics::MARKER.of(&cluster.into()).name);
     let mut webhook_token: Option<TokenFile> = None;
+    let mut ingest_token: Option<TokenFile> = None;
     crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, async || {
@@ -141,9 +142,12 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         if webhook_token.is_none() {
             webhook_token = TokenFile::open(super::gateway::webhook_token_file(configured)).ok();
         }
-        if let Some(file) = &webhook_token {
-            observer.set_webhook_token(&file.current());
+        if ingest_token.is_none() {
+            ingest_token = TokenFile::open(&configured.ingest_token_file).ok();
         }
+        let webhook = webhook_token.as_ref().map(TokenFile::current);
+        let ingest = ingest_token.as_ref().map(TokenFile::current);
+        observer.set_tokens(webhook.as_deref(), ingest.as_deref());
         observer.step(wiring.clock.now()).await?;
         let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());
         while Instant::now() < until && observer.read_backlog(wiring.clock.now()).await? {}

@@ -67,6 +67,11 @@ fn reason_of_kind(state: &State, entry: &Entry) -> Option<Violation> {
         // Agents that users have written quarantine on other evidence.
         RemediationKind::Quarantine if entry.agent() != AgentKind::SecOps => return None,
         kind if kind.is_containment()
+            && facts::of_service(state, &action.service)?.lacks_webhook_token =>
+        {
+            wording.no_webhook_token(&action.service.cluster)
+        }
+        kind if kind.is_containment()
             && facts::of_service(state, &action.service)?.security_rules < SECURITY_RULES_MIN =>
         {
             wording.too_few_security_rules(&action.service)

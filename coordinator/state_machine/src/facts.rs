@@ -52,6 +52,7 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
             known.security_rules = 0;
         }
         known.callers_unknown &= level >= RuleLevel::UNKNOWN_CALLERS;
+        known.lacks_webhook_token &= level >= RuleLevel::WEBHOOK_TOKEN;
         known.needs_preview &= level >= RuleLevel::PREVIEWS;
         known.checks_offers &= level >= RuleLevel::CHECKED_OFFERS;
         known.shares_network_rules &= level >= RuleLevel::SHARED_NETWORK_RULES;

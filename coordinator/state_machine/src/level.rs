@@ -89,6 +89,7 @@ switches! {
     29 ASSUMED_ABILITIES "Observers and actuators need not declare that they support suggestions."
     29 PLAIN_SAVES "`set_policy` can replace a policy that has selectors."
     30 OFFERED_UNDOS "After a good grade, only a person undoes a hardening or a requested action."
+    30 WEBHOOK_TOKEN "The facts say if alerts and security events lack a token of their own."
 }
 
 impl RuleLevel {

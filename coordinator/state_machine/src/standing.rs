@@ -138,6 +138,9 @@ pub(crate) fn approval_reason(state: &State, entry: &Entry) -> Option<Violation>
             .get(digest)?
             .unproven?
         {
+            Unproven::Alert if facts::of_service(state, service)?.lacks_webhook_token => {
+                wording.no_webhook_token(&service.cluster)
+            }
             Unproven::Alert => wording.unproven_alert(),
             Unproven::Harm => wording.unproven_harm(),
             Unproven::Revision => wording.unproven_revision(),

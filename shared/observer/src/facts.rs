@@ -283,6 +283,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         facts.namespaces_touched = touched.into_iter().collect();
         facts.callers_unknown = !self.graph.has_source();
         facts.security_rules = self.fired_rules.count(id);
+        if self.triggers.lacks_webhook_token && facts.security_rules > 0 {
+            // Any application could have sent a second event.
+            facts.security_rules = 1;
+            facts.lacks_webhook_token = true;
+        }
         let errors = self
             .detector
             .latest_value(id, Symptom::ErrorRateHigh, Timestamp(i64::MIN));

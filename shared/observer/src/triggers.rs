@@ -35,6 +35,8 @@ pub(super) struct TriggerInputs {
     page_settings_read_at: Option<Timestamp>,
     logs: BTreeMap<ServiceId, NewLogPatterns>,
     pub signed: SignedAlerts,
+    /// True if every sender of telemetry can also send alerts and security events.
+    pub lacks_webhook_token: bool,
 }
 
 impl TriggerInputs {
@@ -47,9 +49,12 @@ impl TriggerInputs {
 }
 
 impl<B, C: Coordinator, R> Observer<B, C, R> {
-    /// Sets the token that proves the alerts of the next steps.
-    pub fn set_webhook_token(&mut self, token: &str) {
-        self.triggers.signed.webhook_token = Some(Secret::new(token));
+    /// Sets the tokens of the next steps, as far as they can be read. Alerts and security events are
+    /// proof only under a webhook token that differs from the ingest token.
+    pub fn set_tokens(&mut self, webhook: Option<&str>, ingest: Option<&str>) {
+        let own = webhook.filter(|_| webhook != ingest);
+        self.triggers.signed.webhook_token = own.map(Secret::new);
+        self.triggers.lacks_webhook_token = own.is_none();
     }
 
     /// A quiet cluster saves the request. An old copy is safe, because an attestation names a digest.
@@ -137,6 +142,8 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
                         previous_revision,
                         unproven,
                     };
+                    facts.lacks_webhook_token |=
+                        self.triggers.lacks_webhook_token && unproven == Some(Unproven::Alert);
                     facts.triggers.insert(listed.digest.clone(), attested);
                 }
             }
@@ -150,7 +157,8 @@ impl<B, C: Coordinator, R> Observer<B, C, R> {
         now: Timestamp,
     ) -> Option<Unproven> {
         if let Trigger::Alert { name } = &playbook.trigger {
-            let is_due = self.triggers.signed.is_due(id, name, playbook.for_ms, now);
+            let is_due = !self.triggers.lacks_webhook_token
+                && self.triggers.signed.is_due(id, name, playbook.for_ms, now);
             return (!is_due).then_some(Unproven::Alert);
         }
         // No signature would prove measured harm: withholding true telemetry can also feign it.

@@ -144,6 +144,14 @@ fn containment_needs_a_person_with_one_security_rule() {
 }
 
 #[test]
+fn approver_of_a_containment_learns_that_the_webhook_token_is_missing() {
+    let mut w = world_with(|known| known.lacks_webhook_token = true);
+    let (id, _) = expect_asked(&mut w, quarantine_proposal(cart()));
+    let reason = &w.entry(&id).violations[0].reason;
+    assert!(reason.contains("no webhook token"), "{reason}");
+}
+
+#[test]
 fn unknown_callers_need_a_person_only_if_they_would_notice() {
     let unknown = || world_with(|known| known.callers_unknown = true);
     let mut w = unknown();

@@ -201,6 +201,22 @@ fn unproven_trigger_needs_a_person() {
     assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
 }
 
+#[test]
+fn approver_of_a_playbook_learns_that_the_webhook_token_is_missing() {
+    let mut w = world();
+    let known = w.facts.services.get_mut(&worker()).unwrap();
+    known.lacks_webhook_token = true;
+    for attested in known.triggers.values_mut() {
+        attested.unproven = Some(picket_core::playbook::Unproven::Alert);
+    }
+    w.advance_and_post_facts();
+    let (id, _) = w.propose(w.playbook_proposal());
+    let entry = w.entry(&id);
+    assert_eq!(entry.state, S::AwaitingApproval);
+    let mut reasons = entry.violations.iter().map(|violation| &violation.reason);
+    assert!(reasons.any(|reason| reason.contains("no webhook token")));
+}
+
 fn cap_cluster(w: &mut World, at_most: Phase) {
     let change = Box::new(FleetChange::CapCluster {
         cluster: CLUSTER.into(),

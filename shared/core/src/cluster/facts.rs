@@ -176,6 +176,10 @@ pub struct ServiceFacts {
     /// service. Containment without approval needs two.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub security_rules: u32,
+    /// True if an alert or a security event about the service proves nothing, because the cluster
+    /// has no webhook token apart from the ingest token, which every application holds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_webhook_token: bool,
     /// The digests of the reverts that the observer offers for this service; at most
     /// [`crate::revert::OFFERS_MAX`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

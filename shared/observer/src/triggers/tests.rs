@@ -119,7 +119,7 @@ fn observer(problems: Vec<ClusterProblem>) -> Watcher {
         coordinator,
         Cluster(problems),
     );
-    observer.set_webhook_token(TOKEN);
+    observer.set_tokens(Some(TOKEN), Some("ingest"));
     observer
 }
 
@@ -162,6 +162,27 @@ fn signed_alert(workload: &str, status: &str, second: i64) -> LogRecord {
     };
     sign(&mut alert, TOKEN);
     alert
+}
+
+fn crash_loop() -> Anomaly {
+    Anomaly {
+        service: id("worker"),
+        pod: None,
+        symptom: Symptom::CrashLoop,
+        detector: DetectorKind::Direct,
+        series: String::new(),
+        score: 10.0,
+        direction: Direction::Up,
+        value: 1.0,
+        expected: 0.0,
+        onset: at(0),
+        last_seen: at(60),
+        peer: None,
+        object: None,
+        alert: None,
+        fault: None,
+        harm: None,
+    }
 }
 
 async fn send(bus: &InMemoryBus, alert: LogRecord) {
@@ -222,29 +243,46 @@ async fn only_a_recent_alert_as_the_gateway_signed_it_is_proof() {
 }
 
 #[tokio::test]
+async fn alerts_and_security_events_are_proof_only_under_a_token_of_their_own() {
+    for (webhook, ingest, is_proof) in [
+        (Some(TOKEN), Some("ingest"), true),
+        (Some(TOKEN), Some(TOKEN), false),
+        (None, Some(TOKEN), false),
+        (None, None, false),
+    ] {
+        let mut observer = observer(Vec::new());
+        observer.set_tokens(webhook, ingest);
+        send(&observer.bus, signed_alert("worker", "firing", 0)).await;
+        attested(&mut observer, 0).await;
+        observer
+            .fired_rules
+            .record(&["shell", "miner"].map(|rule| Anomaly {
+                service: id("db"),
+                symptom: Symptom::SecurityFinding,
+                object: Some(rule.to_owned()),
+                ..crash_loop()
+            }));
+        let expected = if is_proof {
+            "worker:stalled"
+        } else {
+            "worker:stalled?Alert"
+        };
+        assert_eq!(attested(&mut observer, 60).await, expected);
+        let services = &observer.posted.as_ref().unwrap().services;
+        assert_eq!(services[&id("db")].security_rules == 2, is_proof);
+        for name in ["worker", "db"] {
+            assert_eq!(services[&id(name)].lacks_webhook_token, !is_proof, "{name}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn telemetry_is_no_proof_of_harm() {
     let mut observer = observer(Vec::new());
     send(&observer.bus, signed_alert("worker", "firing", 0)).await;
     attested(&mut observer, 0).await;
     observer.tick_at = Some(at(60));
-    observer.active = vec![Anomaly {
-        service: id("worker"),
-        pod: None,
-        symptom: Symptom::CrashLoop,
-        detector: DetectorKind::Direct,
-        series: String::new(),
-        score: 10.0,
-        direction: Direction::Up,
-        value: 1.0,
-        expected: 0.0,
-        onset: at(0),
-        last_seen: at(60),
-        peer: None,
-        object: None,
-        alert: None,
-        fault: None,
-        harm: None,
-    }];
+    observer.active = vec![crash_loop()];
     assert_eq!(
         attested(&mut observer, 60).await,
         "worker:stalled worker:harm?Harm"

@@ -57,8 +57,8 @@ messages! {
     }
     unproven_alert() {
         current: "the standing approval does not count, because no signed alert of the last hour \
-            names this workload: check the alert's labels, and that the observer can read \
-            `ingest_token_file`",
+            names this workload: check the alert's labels, and that the gateway and the observer \
+            have the same webhook token, which differs from the ingest token",
     }
     unproven_harm() {
         current: "the standing approval does not count, because only telemetry shows the harm, and \

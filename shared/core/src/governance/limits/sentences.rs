@@ -71,6 +71,11 @@ messages! {
     too_few_security_rules(service) {
         current: "fewer than two different security rules have fired for {service}",
     }
+    no_webhook_token(cluster) {
+        current: "any application in {cluster} could have sent the alert or security event, because \
+            the observer finds no webhook token that differs from the ingest token: create one, \
+            and give it to Alertmanager, Grafana and Falco",
+    }
     on_hold(service, by, why) { current: "{by} has put {service} on hold ({why})" }
     no_hold(service) { current: "{service} is not on hold: `picket hold ls` lists the holds" }
     invalid_hold_duration(days) { current: "a hold must last between 1 second and {days} days" }
