@@ -12,6 +12,7 @@ use crate::text::sanitize_line;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::redact::redact_alert_labels;
 use picket_core::time::Clock;
 use picket_core::topics;
 use serde::{Deserialize, Serialize};
@@ -40,7 +41,7 @@ pub type PermissionCheck = Pin<Box<dyn Future<Output = PortResult<()>> + Send>>;
 pub struct SilenceProposal {
     pub incident: IncidentId,
     pub service: ServiceId,
-    /// All labels of each alert to silence.
+    /// All labels of each alert to silence. Secrets in them are masked.
     pub alerts: Vec<AlertLabels>,
     /// Digest of `alerts`. A confirmation must match it, so it covers only the alerts the user saw.
     pub digest: Digest,
@@ -197,12 +198,13 @@ impl AlertSilencer {
         {
             firing.extend(server.fetch_firing_alerts(name).await?);
         }
-        // Skip alerts that have ended or that an earlier attempt has silenced.
-        let left: Vec<_> = proposal
-            .alerts
-            .iter()
-            .filter(|labels| firing.contains(labels))
-            .collect();
+        // Skip alerts that have ended or that an earlier attempt has silenced. The matchers need the
+        // real values, and a proposal that an earlier release has stored has them too.
+        let is_shown = |labels: &&AlertLabels| {
+            proposal.alerts.contains(labels)
+                || proposal.alerts.contains(&redact_alert_labels(labels))
+        };
+        let left: Vec<_> = firing.iter().filter(is_shown).collect();
         if left.is_empty() {
             return Err(refused(
                 "all of the alerts have ended or are already silenced".to_owned(),
@@ -239,7 +241,7 @@ pub struct SilenceProposer<B> {
 }
 
 impl<B: Bus + 'static> SilenceProposer<B> {
-    /// Returns the firing alerts of an incident.
+    /// Returns the firing alerts of an incident, with their labels redacted.
     async fn find_firing_alerts(
         &self,
         finding: &AlertDiagnosis,
@@ -266,7 +268,7 @@ impl<B: Bus + 'static> SilenceProposer<B> {
             }
         }
         found.truncate(ALERTS_PER_SILENCE_MAX);
-        Ok(found)
+        Ok(found.iter().map(redact_alert_labels).collect())
     }
 }
 

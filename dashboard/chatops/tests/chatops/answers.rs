@@ -304,7 +304,7 @@ impl AlertmanagerProcess {
 
     /// Fires one alert for each pod.
     pub async fn fire_alerts(&self, pods: &[&str]) {
-        let alert = |pod: &&str| json!({ "labels": { "alertname": "KubePodCrashLooping", "namespace": "shop", "pod": pod } });
+        let alert = |pod: &&str| json!({ "labels": { "alertname": "KubePodCrashLooping", "namespace": "shop", "pod": pod, "dsn": "db://app:hunter2@db" } });
         let alerts = json!(pods.iter().map(alert).collect::<Vec<_>>()).to_string();
         let post = reqwest::Client::new()
             .post(self.url("/api/v2/alerts"))
@@ -378,6 +378,8 @@ async fn silences_only_confirmed_alerts() {
         .unwrap()
     };
     let proposal = published().await;
+    let posted = mock.requests_to("/api/chat.postMessage").remove(0).body;
+    assert!(!format!("{proposal:?} {posted}").contains("hunter2"));
     assert_eq!(
         proposal
             .alerts

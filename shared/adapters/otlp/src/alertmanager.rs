@@ -3,10 +3,11 @@
 
 use super::accept::RequestRefusal;
 use super::alert_subject::alert_subject;
-use super::attributes::{insert_text, sanitize};
+use super::attributes::{VALUE_BYTES_MAX, insert_text, sanitize};
 use super::batches::SignalBatcher;
 use super::json::text_for_values;
 use super::logs::BODY_BYTES_MAX;
+use super::redaction::{redact_and_truncate, redact_value, with_margin};
 use super::room::Room;
 use picket_core::action::Digest;
 use picket_core::alert::{
@@ -14,6 +15,7 @@ use picket_core::alert::{
     LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
 };
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::redact::{LabelKind, Redacted, redact_alert_labels};
 use picket_core::signal::{LogRecord, Resource, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 use serde_json::{Map, Value};
@@ -101,7 +103,11 @@ fn to_log_record(
     cluster: &ClusterName,
     received_at: Timestamp,
 ) -> LogRecord {
-    let (labels, annotations) = (map_field(alert, "labels"), map_field(alert, "annotations"));
+    let sent_labels = map_field(alert, "labels");
+    // Two alerts that differ only in a secret must stay two.
+    let fingerprint = alert_fingerprint(alert, &sent_labels);
+    let labels = redact_labels(&sent_labels);
+    let annotations = map_field(alert, "annotations");
     let ends_at = time_field(alert, "endsAt");
     let status = [text_field(alert, "status"), message_status.to_owned()]
         .into_iter()
@@ -129,11 +135,7 @@ fn to_log_record(
             "firing"
         },
     );
-    insert_text(
-        &mut attributes,
-        FINGERPRINT_ATTRIBUTE,
-        &alert_fingerprint(alert, &labels),
-    );
+    insert_text(&mut attributes, FINGERPRINT_ATTRIBUTE, &fingerprint);
     for (name, at) in [
         (STARTS_AT_ATTRIBUTE, time_field(alert, "startsAt")),
         (ENDS_AT_ATTRIBUTE, ends_at.filter(|_| is_resolved)),
@@ -143,6 +145,7 @@ fn to_log_record(
         }
     }
     if let Some(expression) = rule_expression(&text_field(alert, "generatorURL")) {
+        let expression = Redacted::query(with_margin(&expression, VALUE_BYTES_MAX));
         insert_text(&mut attributes, EXPRESSION_ATTRIBUTE, &expression);
     }
     for annotation in PREFERRED_ANNOTATIONS {
@@ -150,7 +153,7 @@ fn to_log_record(
             insert_text(
                 &mut attributes,
                 &format!("{ANNOTATION_ATTRIBUTE_PREFIX}{annotation}"),
-                value,
+                &redact_value(LabelKind::of(annotation), annotation, value),
             );
         }
     }
@@ -172,14 +175,22 @@ fn to_log_record(
         resource: alert_resource(&name, &labels, cluster),
         at: Timestamp(received_at.0 - received_at.0.rem_euclid(DEDUPE_WINDOW_MS)),
         severity: if is_resolved { Level::Info } else { level }.severity_number(),
-        body: sanitize(description.unwrap_or(&name), BODY_BYTES_MAX),
+        body: description.map_or(name, |text| redact_and_truncate(text, BODY_BYTES_MAX)),
         attributes: attributes.into(),
     }
+}
+
+fn redact_labels(labels: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let cut = |(name, value): (&String, &String)| {
+        (name.clone(), with_margin(value, VALUE_BYTES_MAX).to_owned())
+    };
+    redact_alert_labels(&labels.iter().map(cut).collect())
 }
 
 /// Returns the service id of the workload or node that an alert with these labels is about.
 #[must_use]
 pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName) -> ServiceId {
+    let labels = &redact_labels(labels);
     alert_resource(
         labels.get("alertname").map_or("", String::as_str),
         labels,
@@ -211,6 +222,9 @@ fn alert_resource(
 /// Returns the alert's fingerprint. Hand-written alerts have none and get a digest of their labels.
 fn alert_fingerprint(alert: &Map<String, Value>, labels: &BTreeMap<String, String>) -> String {
     let own = text_field(alert, "fingerprint");
+    if LabelKind::Title.redact("fingerprint", &own).is_some() {
+        return Digest::of(own.as_bytes()).0;
+    }
     if !own.is_empty() {
         return own;
     }

@@ -1,6 +1,7 @@
 //! Groups signals into batches of limited size by namespace and kind, and counts rejected signals.
 
 use super::decoded_size::MAP_ENTRY_BYTES;
+use super::redaction::redact_labels;
 use super::room::Room;
 use super::size::json_size_upper_bound;
 use picket_core::ids::ClusterName;
@@ -82,9 +83,13 @@ impl SignalBatcher {
         }
     }
 
-    pub fn push(&mut self, kind: SignalKind, signal: Signal) {
+    /// Redacts the labels of a metric, because all its sources meet here.
+    pub fn push(&mut self, kind: SignalKind, mut signal: Signal) {
         if self.room.is_refused() {
             return;
+        }
+        if let Signal::Metric(point) = &mut signal {
+            redact_labels(point);
         }
         // This counts the resource for each signal, as the bus and its readers may copy it.
         let bytes = signal_bytes(&signal);

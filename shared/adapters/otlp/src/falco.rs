@@ -9,11 +9,13 @@ use super::falco_line::FalcoLine;
 use super::falco_subject::event_resource;
 use super::json::text_for_values;
 use super::logs::BODY_BYTES_MAX;
+use super::redaction::{redact_and_truncate, redact_value};
 use super::room::Room;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as OtlpValue;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValueList};
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
 use picket_core::ids::ClusterName;
+use picket_core::redact::LabelKind;
 use picket_core::signal::{SecurityEvent, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 use serde_json::{Map, Value};
@@ -21,6 +23,7 @@ use std::collections::BTreeMap;
 
 /// The maximum size of an event in a log record. A longer record is not converted.
 const EVENT_BYTES_MAX: usize = 64 << 10;
+const RULE_BYTES_MAX: usize = 255;
 /// Maps field names of the `k8smeta` plugin to Falco's own.
 const K8SMETA_TO_FALCO_FIELDS: [(&str, &str); 4] = [
     ("k8smeta.ns.name", "k8s.ns.name"),
@@ -103,7 +106,7 @@ fn event_from_json(
     };
     for (name, value) in [("source", text("source")), ("tags", tags)] {
         if !value.is_empty() {
-            insert_text(&mut fields, name, &value);
+            insert_field(&mut fields, name, &value);
         }
     }
     for (name, value) in event
@@ -112,19 +115,22 @@ fn event_from_json(
         .into_iter()
         .flatten()
     {
-        insert_text(&mut fields, name, &value_to_text(value));
+        // Without its program, an argument such as `-phunter2` does not look like a password.
+        if !name.contains(".arg") && !name.contains(".rawarg") {
+            insert_field(&mut fields, name, &value_to_text(value));
+        }
     }
     let output = [text("output"), text("message")]
         .into_iter()
         .find(|text| !text.is_empty())
         .unwrap_or_default();
     Ok(build_event(
-        &rule,
+        &redact_value(LabelKind::Title, "rule", &rule),
         &text("priority"),
         &output,
         at,
         fields,
-        &text("hostname"),
+        &redact_value(LabelKind::Name, "hostname", &text("hostname")),
         cluster,
     ))
 }
@@ -136,10 +142,10 @@ fn event_from_line(
 ) -> SecurityEvent {
     let mut fields = BTreeMap::new();
     for (name, value) in line.fields() {
-        insert_text(&mut fields, name, value);
+        insert_field(&mut fields, name, value);
     }
     build_event(
-        line.rule(),
+        &redact_and_truncate(line.rule(), RULE_BYTES_MAX),
         line.priority,
         line.text,
         line.at.unwrap_or(received_at),
@@ -147,6 +153,14 @@ fn event_from_line(
         "",
         cluster,
     )
+}
+
+fn insert_field(fields: &mut BTreeMap<String, String>, name: &str, value: &str) {
+    insert_text(
+        fields,
+        name,
+        &redact_value(LabelKind::of(name), name, value),
+    );
 }
 
 fn build_event(
@@ -168,9 +182,9 @@ fn build_event(
     SecurityEvent {
         resource: event_resource(&fields, hostname, cluster),
         at,
-        rule: sanitize(rule, 255),
+        rule: sanitize(rule, RULE_BYTES_MAX),
         priority: sanitize(priority, 32),
-        output: sanitize(output, BODY_BYTES_MAX),
+        output: redact_and_truncate(output, BODY_BYTES_MAX),
         fields,
     }
 }

@@ -16,7 +16,7 @@ const PRIORITIES: [&str; 9] = [
 ];
 
 /// Maps the names in rule outputs to Falco's field names.
-const OUTPUT_NAME_TO_FIELD: [(&str, &str); 13] = [
+const OUTPUT_NAME_TO_FIELD: [(&str, &str); 11] = [
     ("k8s.ns", "k8s.ns.name"),
     ("k8s_ns", "k8s.ns.name"),
     ("k8s_ns_name", "k8s.ns.name"),
@@ -28,9 +28,9 @@ const OUTPUT_NAME_TO_FIELD: [(&str, &str); 13] = [
     ("container_name", "container.name"),
     ("container_image_repository", "container.image.repository"),
     ("image", "container.image.repository"),
-    ("user", "user.name"),
-    ("process", "proc.name"),
 ];
+
+const PLACE_PREFIXES: [&str; 4] = ["k8s.", "k8smeta.", "ka.", "container."];
 
 #[derive(Debug)]
 pub(super) struct FalcoLine<'a> {
@@ -74,7 +74,8 @@ impl<'a> FalcoLine<'a> {
         self.text[..end].trim_end_matches('.')
     }
 
-    /// Returns the message's `name=value` pairs, renamed to the field names of Falco's JSON format.
+    /// Returns the `name=value` pairs that say where the event happened, with the names of Falco's
+    /// JSON format. Any other pair may be a piece of a command line.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let pairs = self
             .text
@@ -82,11 +83,13 @@ impl<'a> FalcoLine<'a> {
             .filter_map(|word| word.split_once('='));
         pairs
             .filter(|(name, value)| !name.is_empty() && !value.is_empty())
-            .map(|(name, value)| {
+            .filter_map(|(name, value)| {
                 let known = OUTPUT_NAME_TO_FIELD
                     .iter()
                     .find(|(written, _)| *written == name);
-                (known.map_or(name, |(_, field)| field), value)
+                let field = known.map_or(name, |(_, field)| field);
+                let is_place = PLACE_PREFIXES.iter().any(|start| field.starts_with(start));
+                is_place.then_some((field, value))
             })
     }
 }
@@ -114,7 +117,6 @@ mod tests {
         assert_eq!(
             fields,
             [
-                ("user.name", "root"),
                 ("container.id", "a1b2"),
                 ("k8s.ns.name", "shop"),
                 ("k8s.pod.name", "cart-0")

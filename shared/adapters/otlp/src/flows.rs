@@ -5,6 +5,7 @@ use super::batches::SignalBatcher;
 use super::metrics::is_staleness_marker;
 use super::names;
 use super::points::{convert_temporality, number_value, timestamp_from_nanos};
+use super::redaction::{redact_attributes, redact_flow_attribute};
 use super::resource::service_id;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -264,7 +265,8 @@ fn nameless_flow(sender: &Resource, at: Timestamp) -> NetworkFlow {
 
 /// Returns a flow between the two owners that OBI names.
 fn named_flow(sender: &Resource, point: &Point<'_>, at: Timestamp) -> Option<NetworkFlow> {
-    let mut attributes = convert_attributes(point.attributes);
+    let mut attributes =
+        convert_attributes(&redact_attributes(point.attributes, redact_flow_attribute));
     let mut end = |keys: [&str; 3]| {
         let [namespace, kind, name] = keys.map(|key| attributes.remove(key).unwrap_or_default());
         let mut id = service_id(&sender.service.cluster, &namespace, &name);

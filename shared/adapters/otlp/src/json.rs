@@ -141,14 +141,14 @@ mod tests {
     fn omitted_fields_default_to_empty() {
         let span = r#""traceId":"5b8aa5a2d2c872e8321cf37308d69df2","spanId":"051581bf3cb55c13","name":"list","kind":2"#;
         for (value, text) in [(r#""arrayValue":{}"#, "[]"), (r#""kvlistValue":{}"#, "{}")] {
-            let attributes = format!(r#"[{{"key":"products","value":{{{value}}}}}]"#);
+            let attributes = format!(r#"[{{"key":"task","value":{{{value}}}}}]"#);
             let body = format!(
                 r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{span},"attributes":{attributes}}}]}}]}}]}}"#
             );
             let Signal::Span(span) = parse_single_signal(&body) else {
                 panic!("expected a span")
             };
-            assert_eq!(span.attributes["products"], text);
+            assert_eq!(span.attributes["task"], text);
         }
         let entities = r#"{"attributes":[{"key":"service.name","value":{"stringValue":"cart"}}],"entityRefs":[{"type":"service","idKeys":["service.name"]}]}"#;
         let metric = r#"{"name":"queue.length","gauge":{"dataPoints":[{"timeUnixNano":"1796115600000000000","asInt":"7"}]}}"#;

@@ -37,6 +37,7 @@ mod remote_write;
 mod resource;
 mod room;
 mod size;
+mod span_attributes;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -53,6 +54,7 @@ pub use limits::{Limit, RecentBlindSpots};
 pub use logs::normalise_logs;
 pub use metrics::normalise_metrics;
 pub use priority::Priority;
+pub use redaction::redact_resource;
 pub use rejections::{RejectionCounters, RejectionReason};
 pub use remote_write::normalise_samples;
 pub use tls::{CertificateError, ServerCertificate};

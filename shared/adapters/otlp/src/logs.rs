@@ -1,11 +1,13 @@
 //! Converts log records to signals, and redacts them.
 
-use super::attributes::{hex_text, sanitize, signal_attributes};
+use super::attributes::{hex_text, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
 use super::events;
 use super::falco::event_from_log_record;
 use super::points::timestamp_from_nanos;
-use super::redaction::{is_free_text, redact_and_truncate, redact_attributes, text_to_redact};
+use super::redaction::{
+    redact_and_truncate, redact_attributes, redact_log_attribute, text_to_redact,
+};
 use super::resource::convert_resource;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
@@ -67,9 +69,9 @@ fn normalise_log_record(
         }
     }
     if !sent.event_name.is_empty() {
-        more.push(("event.name", sanitize(&sent.event_name, 255)));
+        more.push(("event.name", redact_and_truncate(&sent.event_name, 255)));
     }
-    let attributes = redact_attributes(&sent.attributes, is_free_text);
+    let attributes = redact_attributes(&sent.attributes, redact_log_attribute);
     let mut attributes = signal_attributes(&attributes, &more);
     let observed = timestamp_from_nanos(sent.observed_time_unix_nano, received_at);
     let at = timestamp_from_nanos(sent.time_unix_nano, observed);

@@ -1,7 +1,7 @@
 //! Derives the sending service from the attributes of an OTLP resource.
 
 use super::attributes::convert_attributes;
-use super::redaction::{is_quotation, redact_attributes};
+use super::redaction::{redact_attributes, redact_resource_attribute};
 use opentelemetry_proto::tonic::resource::v1::Resource as OtlpResource;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
@@ -20,7 +20,7 @@ const WORKLOAD_ATTRIBUTES: [&str; 5] = [
 pub(super) fn convert_resource(sent: Option<&OtlpResource>, cluster: &ClusterName) -> Resource {
     let sent = sent.map_or(&[][..], |resource| &resource.attributes);
     from_attributes(
-        convert_attributes(&redact_attributes(sent, is_quotation)),
+        convert_attributes(&redact_attributes(sent, redact_resource_attribute)),
         cluster,
     )
 }

@@ -1,25 +1,26 @@
 //! Converts spans to signals.
 
-use super::attributes::{hex_text, sanitize, signal_attributes};
+use super::attributes::{hex_text, sanitize};
 use super::batches::{Rejected, SignalBatcher};
+use super::names::rename_attributes;
 use super::points::timestamp_from_nanos;
-use super::redaction::{redact_and_truncate, text_to_redact};
+use super::redaction::{redact_and_truncate, redact_value, text_to_redact};
 use super::resource::convert_resource;
+use super::span_attributes::kept_attributes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span as OtlpSpan;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind as OtlpKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use picket_core::ids::ClusterName;
-use picket_core::signal::{
-    Resource, SharedAttributes, Signal, SignalBatch, SignalKind, Span, SpanKind,
-};
+use picket_core::redact::LabelKind;
+use picket_core::signal::{Resource, Signal, SignalBatch, SignalKind, Span, SpanKind};
 use picket_core::time::Timestamp;
 
 const NAME_BYTES_MAX: usize = 255;
 const MESSAGE_BYTES_MAX: usize = 400;
 const PEER_SERVICE: &str = "peer.service";
 
-/// Converts finished spans, and moves the callee's name from the attributes to `peer_service`.
+/// Converts and redacts finished spans, and moves the callee's name to `peer_service`.
 #[must_use]
 pub fn normalise_traces(
     request: &ExportTraceServiceRequest,
@@ -73,15 +74,12 @@ fn normalise_span(
     }
     let failure = (sent.status.as_ref()).filter(|status| status.code == StatusCode::Error as i32);
     let message = failure.and_then(|status| error_message(&status.message, sent));
-    let message = message.map(|text| (Span::ERROR_ATTRIBUTE, text));
-    let mut attributes = signal_attributes(&sent.attributes, message.as_slice());
-    let peer_service = attributes.value(PEER_SERVICE).map(str::to_owned);
-    if peer_service.is_some() {
-        let others = attributes.pairs().filter(|(key, _)| *key != PEER_SERVICE);
-        let others: Vec<_> = others.map(|(k, v)| (k.as_bytes(), v.as_bytes())).collect();
-        // A part of a set is always a valid set.
-        attributes = SharedAttributes::from_sorted(&others).unwrap_or_default();
-    }
+    let kind = convert_span_kind(sent.kind);
+    let mut attributes = kept_attributes(&sent.attributes, kind);
+    attributes.extend(message.map(|text| (Span::ERROR_ATTRIBUTE.to_owned(), text)));
+    rename_attributes(&mut attributes);
+    let peer_service = attributes.remove(PEER_SERVICE);
+    let name = redact_value(LabelKind::Text, "name", &sent.name);
     Ok(Span {
         resource: resource.clone(),
         trace_id: hex_text(&sent.trace_id),
@@ -91,13 +89,13 @@ fn normalise_span(
         } else {
             hex_text(&sent.parent_span_id)
         },
-        name: sanitize(&sent.name, NAME_BYTES_MAX),
-        kind: convert_span_kind(sent.kind),
+        name: sanitize(&name, NAME_BYTES_MAX),
+        kind,
         start,
         end,
         error: failure.is_some(),
         peer_service,
-        attributes,
+        attributes: attributes.into(),
     })
 }
 

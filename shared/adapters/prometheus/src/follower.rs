@@ -16,10 +16,10 @@ use picket_core::blind_spot::BlindSpot;
 use picket_core::config::OwnRequestMetric;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
-use picket_core::signal::{SignalBatch, SignalKind};
+use picket_core::signal::{Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 use picket_core::topics;
-use picket_otlp::{SignalBatcher, publishing_lanes};
+use picket_otlp::{SignalBatcher, publishing_lanes, redact_resource};
 use std::time::Duration;
 
 /// The time after a scrape until its samples can be queried.
@@ -406,7 +406,10 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     fn convert_next_interval(&mut self) -> Option<(Timestamp, Vec<SignalBatch>)> {
         let (at, signals) = self.intervals.take_next(&self.readers)?;
         let mut batches = SignalBatcher::new(&self.cluster);
-        for signal in signals {
+        for mut signal in signals {
+            if let Signal::Metric(point) = &mut signal {
+                redact_resource(&mut point.resource);
+            }
             batches.push(SignalKind::Metrics, signal);
         }
         Some((at, batches.finish().0))

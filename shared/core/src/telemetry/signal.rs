@@ -238,7 +238,7 @@ pub struct Span {
     /// `peer.service` or `service.peer.name`, when the sender named the callee.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_service: Option<String>,
-    /// Other attributes.
+    /// The other attributes that Picket reads. The gateway has a list of them, and drops the rest.
     #[serde(default, skip_serializing_if = "SharedAttributes::is_empty")]
     pub attributes: SharedAttributes,
 }
@@ -334,7 +334,7 @@ pub struct SecurityEvent {
     pub priority: String,
     /// The sensor's message.
     pub output: String,
-    /// `output_fields`, as text.
+    /// `output_fields`, as redacted text.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fields: BTreeMap<String, String>,
 }

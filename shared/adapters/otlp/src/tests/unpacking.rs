@@ -117,7 +117,8 @@ async fn refuses_every_long_list_of_otlp() {
 
 #[tokio::test]
 async fn refuses_what_is_copied_to_each_record() {
-    let value = "x".repeat(1_000);
+    // Redaction would shorten one long word.
+    let value = "word ".repeat(200);
     let keys: Vec<_> = (0..30).map(|n| format!("key{n}")).collect();
     let large: Vec<_> = keys
         .iter()

@@ -6,9 +6,11 @@
 //! identify a person and are removed.
 //!
 //! Architecture invariant: no public function returns a redacted `String`. What a workload wrote
-//! becomes a [`Redacted`], and any other text a [`RedactedProse`].
+//! becomes a [`Redacted`], and any other text a [`RedactedProse`]. Only the labels of an alert stay a
+//! plain map, because Alertmanager's are compared with them.
 
 mod checksums;
+mod label;
 mod labelled;
 mod log_pattern;
 mod objects;
@@ -22,6 +24,7 @@ mod redacted;
 #[cfg(test)]
 mod tests;
 
+pub use label::{LabelKind, names_secret_object, redact_alert_labels};
 pub use prose::RedactedProse;
 pub use redacted::Redacted;
 
@@ -55,6 +58,10 @@ enum Rules {
     Prose,
     /// Keeps public addresses and e-mail addresses, which Picket's own sentences need.
     KeepNames,
+    /// For one word that identifies something. Keeps addresses, and what reads like a name.
+    Name,
+    /// Like `Name`, and keeps words that look generated, as `HTTP5xxP99SLO` does.
+    Title,
 }
 
 /// Returns the text on one line, with secrets and personal data replaced by `[redacted: WHAT]`. A

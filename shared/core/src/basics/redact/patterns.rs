@@ -3,6 +3,7 @@
 use super::Rules;
 use super::checksums::{is_card_number, is_iban, is_public_address};
 use super::ordinary::continues_sentence;
+use super::random::is_random;
 use regex::{Captures, Regex};
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -45,13 +46,32 @@ impl RedactionPattern {
                     .is_some_and(|label| continues_sentence(label.as_str(), &text[label.end()..]));
             let numbers = found.name("version");
             let is_version = numbers.is_some_and(|at| follows_version_label(&text[..at.start()]));
-            let is_exempt = is_sentence || is_version || found.name("unless").is_some();
+            let is_exempt = is_sentence
+                || is_version
+                || found.name("unless").is_some()
+                || self.is_part_of_name(&found[0], rules);
             if is_exempt || !(self.holds)(&found[0]) {
                 return found[0].to_owned();
             }
             let label = label.map_or("", |label| label.as_str());
             format!("{label}[redacted: {}]", self.what)
         })
+    }
+
+    fn is_part_of_name(&self, found: &str, rules: Rules) -> bool {
+        match (rules, self.what) {
+            (Rules::Name | Rules::Title, "address") | (Rules::Title, "key") => true,
+            (Rules::Name, "key") => !is_random(found),
+            // Such as `global-checkout` and `hf_requests_total`.
+            (Rules::Name | Rules::Title, "token") => {
+                let is_of_name = |c: char| c.is_ascii_lowercase() || "-._".contains(c);
+                found.chars().all(is_of_name)
+                    || found
+                        .chars()
+                        .all(|c| c != '_' && (is_of_name(c) || c.is_ascii_digit()))
+            }
+            _ => false,
+        }
     }
 }
 
@@ -64,7 +84,7 @@ fn always_matches(_: &str) -> bool {
 
 /// Returns true if a text mixes upper case, lower case and digits, as API keys do. Object names and
 /// image digests do not.
-fn mixes_letters_and_digits(text: &str) -> bool {
+pub(super) fn mixes_letters_and_digits(text: &str) -> bool {
     let count = |test: fn(&u8) -> bool| text.bytes().filter(test).count();
     count(u8::is_ascii_lowercase) >= 3
         && count(u8::is_ascii_uppercase) >= 3

@@ -1,5 +1,6 @@
 //! Recognises a generated value that has no label, by how little it resembles words.
 
+use super::patterns::mixes_letters_and_digits;
 use regex::Captures;
 use std::borrow::Cow;
 
@@ -52,7 +53,15 @@ pub(super) fn mask_random_words(text: &str) -> Cow<'_, str> {
     })
 }
 
-fn is_random(word: &str) -> bool {
+/// Masks only the generated values that no id in Kubernetes or a cloud resembles.
+pub(super) fn mask_mixed_runs(text: &str) -> Cow<'_, str> {
+    RUN.replace_all(text, |run: &Captures<'_>| {
+        let is_generated = mixes_letters_and_digits(&run[0]) && is_random(&run[0]);
+        if is_generated { MASK } else { &run[0] }.to_owned()
+    })
+}
+
+pub(super) fn is_random(word: &str) -> bool {
     let bytes = word.as_bytes();
     if bytes.iter().all(u8::is_ascii_hexdigit) {
         return !bytes.iter().all(u8::is_ascii_digit);

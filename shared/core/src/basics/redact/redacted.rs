@@ -17,7 +17,7 @@ use std::ops::Deref;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
-pub struct Redacted(String);
+pub struct Redacted(pub(super) String);
 
 impl Redacted {
     #[must_use]
@@ -43,6 +43,12 @@ impl Redacted {
             return Self("[redacted: secret]".to_owned());
         }
         Self::new(value)
+    }
+
+    /// Redacts a query, whose braces hold selectors and no printed objects.
+    #[must_use]
+    pub fn query(text: &str) -> Self {
+        Self(mask_random_words(redact_document(text).trim_end()).into_owned())
     }
 
     /// Also masks all other values, so that messages that differ only in those become equal.
