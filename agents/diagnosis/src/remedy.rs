@@ -17,7 +17,7 @@ pub(crate) fn choose_remedy(
     // Alerts and security events can concern these objects, but there are no remedies for them.
     if matches!(
         chosen.service.kind(),
-        Some("Node" | "Alert" | "PersistentVolumeClaim")
+        Some("Node" | "Alert" | "DataSource" | "PersistentVolumeClaim")
     ) {
         return None;
     }

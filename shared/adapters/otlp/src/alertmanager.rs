@@ -11,8 +11,9 @@ use super::redaction::{redact_and_truncate, redact_value, with_margin};
 use super::room::Room;
 use picket_core::action::Digest;
 use picket_core::alert::{
-    ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
-    LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
+    ANNOTATION_ATTRIBUTE_PREFIX, DATA_SOURCE_ERROR, DATA_SOURCE_NO_DATA, ENDS_AT_ATTRIBUTE,
+    EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE, LABEL_ATTRIBUTE_PREFIX, Level,
+    STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
 };
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::redact::{LabelKind, Redacted, redact_alert_labels};
@@ -107,7 +108,10 @@ fn to_log_record(
     // Two alerts that differ only in a secret must stay two.
     let fingerprint = alert_fingerprint(alert, &sent_labels);
     let labels = redact_labels(&sent_labels);
-    let annotations = map_field(alert, "annotations");
+    let mut annotations = map_field(alert, "annotations");
+    if is_about_data_source(&labels) {
+        annotations = describe_data_source(&labels, annotations);
+    }
     let ends_at = time_field(alert, "endsAt");
     let status = [text_field(alert, "status"), message_status.to_owned()]
         .into_iter()
@@ -187,7 +191,33 @@ fn redact_labels(labels: &BTreeMap<String, String>) -> BTreeMap<String, String> 
     redact_alert_labels(&labels.iter().map(cut).collect())
 }
 
-/// Returns the service id of the workload or node that an alert with these labels is about.
+/// Grafana gives these alerts the labels and the summary of a rule that it could not evaluate. They
+/// say nothing about that rule's service.
+fn is_about_data_source(labels: &BTreeMap<String, String>) -> bool {
+    let name = labels.get("alertname").map(String::as_str);
+    matches!(name, Some(DATA_SOURCE_ERROR | DATA_SOURCE_NO_DATA))
+}
+
+/// Returns the annotations that replace those of the rule.
+fn describe_data_source(
+    labels: &BTreeMap<String, String>,
+    mut annotations: BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    let of_rule = || {
+        Some(format!(
+            "no result for the rule {}",
+            labels.get("rulename")?
+        ))
+    };
+    let summary = annotations.remove("Error").or_else(of_rule);
+    summary
+        .map(|text| ("summary".to_owned(), text))
+        .into_iter()
+        .collect()
+}
+
+/// Returns the service id of the workload, node or data source that an alert with these labels is
+/// about.
 #[must_use]
 pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName) -> ServiceId {
     let labels = &redact_labels(labels);
@@ -204,6 +234,16 @@ fn alert_resource(
     labels: &BTreeMap<String, String>,
     cluster: &ClusterName,
 ) -> Resource {
+    if is_about_data_source(labels) {
+        // An error in an expression names no data source.
+        let uid = labels
+            .get("datasource_uid")
+            .map_or("unnamed", String::as_str);
+        return Resource {
+            service: ServiceId::of_data_source(cluster, &sanitize(uid, 255)),
+            ..Resource::default()
+        };
+    }
     let subject = alert_subject(name, labels);
     let namespace = sanitize(&subject.namespace, 255).replace('/', "_");
     let service = match sanitize(&subject.name, 255).as_str() {

@@ -83,6 +83,17 @@ impl ServiceId {
         Self::of_workload(cluster.clone(), "_", "Metrics", cluster.as_str())
     }
 
+    /// Names a data source of Grafana, which belongs to no namespace, as the subject of an incident.
+    #[must_use]
+    pub fn of_data_source(cluster: &ClusterName, uid: &str) -> Self {
+        Self::of_workload(cluster.clone(), "", "DataSource", uid)
+    }
+
+    #[must_use]
+    pub fn is_data_source(&self) -> bool {
+        self.namespace.is_empty() && self.kind() == Some("DataSource")
+    }
+
     #[must_use]
     pub fn is_metrics(&self) -> bool {
         self.namespace == "_" && self.kind() == Some("Metrics")

@@ -18,6 +18,10 @@ pub const EXPRESSION_ATTRIBUTE: &str = "alert.expression";
 pub const LABEL_ATTRIBUTE_PREFIX: &str = "alert.label.";
 /// Prefix of the attributes that contain the alert's annotations.
 pub const ANNOTATION_ATTRIBUTE_PREFIX: &str = "alert.annotation.";
+/// The alert that Grafana sends in place of a rule whose query fails.
+pub const DATA_SOURCE_ERROR: &str = "DatasourceError";
+/// The alert that Grafana sends in place of a rule whose query returns nothing.
+pub const DATA_SOURCE_NO_DATA: &str = "DatasourceNoData";
 
 /// The severity that the sender assigned to an alert or a security event.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -316,3 +316,61 @@ async fn accepts_other_text_encodings() {
         assert_eq!(post_and_read_records("/alertmanager", body).await, clean);
     }
 }
+
+#[test]
+fn rules_of_a_failing_data_source_are_one_incident_until_all_are_resolved() {
+    use picket_detection::{Correlator, Detector};
+    let case = include_str!(
+        "../../../../../tests/fixtures/cases/74-grafana-loses-its-data-source/alert.json"
+    );
+    let case: serde_json::Value = serde_json::from_str(case).unwrap();
+    for (name, text) in [
+        ("DatasourceError", "connection refused"),
+        ("DatasourceNoData", "no result for the rule"),
+    ] {
+        let mut detector = Detector::new(Default::default());
+        let mut correlator = Correlator::new(Default::default(), "east".into());
+        let mut now = CLOCK_START;
+        let mut send = |status: &str, services: &[serde_json::Value]| {
+            let alert = |service: &serde_json::Value| {
+                let alert = case["alert"].to_string();
+                let alert = alert.replace("SERVICE", service.as_str().unwrap());
+                let mut alert: serde_json::Value = serde_json::from_str(&alert).unwrap();
+                alert["labels"]["alertname"] = name.into();
+                if name == "DatasourceNoData" {
+                    alert["annotations"]["Error"].take();
+                }
+                alert
+            };
+            let alerts: Vec<_> = services.iter().map(alert).collect();
+            let body = json!({ "status": status, "alerts": alerts }).to_string();
+            for batch in crate::normalise_alerts(body.as_bytes(), &"east".into(), now).unwrap() {
+                batch
+                    .signals
+                    .iter()
+                    .for_each(|signal| detector.observe(signal));
+            }
+            for _ in 0..240 {
+                now = now.plus_ms(5_000);
+                correlator.ingest(&detector.tick(now), &Default::default(), None, now, now);
+            }
+            correlator.open_incidents().cloned().collect::<Vec<_>>()
+        };
+        let services = case["services"].as_array().unwrap();
+        let open = send("firing", services);
+        let [incident] = &open[..] else {
+            panic!("{open:?}")
+        };
+        assert_eq!(incident.service.to_string(), "east//DataSource/prom-main");
+        assert_eq!(incident.services.len(), 1);
+        assert_eq!(incident.severity, picket_core::severity::Severity::Two);
+        let told = &incident.anomalies[0].series;
+        assert!(
+            told.contains(text) && !told.contains("fails more"),
+            "{told}"
+        );
+
+        assert_eq!(send("resolved", &services[1..]).len(), 1);
+        assert!(send("resolved", &services[..1]).is_empty());
+    }
+}

@@ -198,6 +198,11 @@ impl Reading<'_> {
         if self.incident.status != IncidentStatus::Open || is_on_its_way {
             return (None, None);
         }
+        if self.incident.service.is_data_source() {
+            let step = "Check the data source and the queries in Grafana. Until they work, these \
+                        alert rules watch nothing";
+            return (Some(step.to_owned()), None);
+        }
         if let Some(suspect) = self.record.suspects.first()
             && let WayBack::ThroughOwner { step, command } = &suspect.way_back
             && ((self.record.is_from_api() && !suspect.is_hinted) || self.way_back().is_some())

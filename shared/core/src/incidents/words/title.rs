@@ -5,6 +5,7 @@ use super::figures::{count, format_percent, format_size};
 use super::quote;
 use super::reading::Reading;
 use crate::action::Remediation;
+use crate::alert::DATA_SOURCE_ERROR;
 use crate::anomaly::{Anomaly, SharedFault, Symptom};
 use crate::cause::Cause;
 use crate::change::ChangeType;
@@ -28,6 +29,7 @@ impl Reading<'_> {
         let shared = shared.and_then(|fault| Some((fault, fault.fault.as_deref()?)));
         let (title, mut sentences) = match (shared, self.cause) {
             (Some((fault, parts)), _) => self.tell_shared_fault(fault, parts),
+            _ if self.incident.service.is_data_source() => self.tell_data_source(),
             _ if let Some(assessment) = self.assessed => self.tell_assessment(assessment),
             (None, Some(cause)) => self.tell_cause(cause),
             (None, None) if self.record.is_from_api() => self.tell_api_problem(),
@@ -92,6 +94,23 @@ impl Reading<'_> {
                 why.or(assessment.observations.first()).cloned(),
             ],
         )
+    }
+
+    /// A data source that fails says nothing about the services of its rules.
+    fn tell_data_source(&self) -> Told {
+        let source = &self.incident.service;
+        let own = self.incident.anomalies.iter();
+        let own = own.filter(|alert| alert.service == *source);
+        let is_error = |alert: &Anomaly| alert.alert_name() == Some(DATA_SOURCE_ERROR);
+        let alert = own.max_by_key(|alert| is_error(alert));
+        let what = if alert.is_some_and(is_error) {
+            self.tense("cannot query", "could not query")
+        } else {
+            self.tense("gets no data from", "got no data from")
+        };
+        let title = format!("Grafana {what} the data source {}", source.workload_name());
+        let report = alert.map(|alert| format!("It reports {}", quote(&alert.series)));
+        (title, vec![report])
     }
 
     fn tell_shared_fault(&self, fault: &Anomaly, parts: &SharedFault) -> Told {
