@@ -33,6 +33,7 @@ mod sandbox;
 mod savings;
 mod scripted;
 mod sdk;
+mod secrets;
 mod signed_in_run;
 mod silence;
 mod store;

@@ -13,6 +13,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+const DATA_DIR: &str = "data/picket/up/lab";
+
 /// Serves a simulated cluster with additional objects. Returns the cluster and a kubeconfig.
 pub async fn serve_simulated_cluster(objects: Vec<Value>) -> (Arc<Mutex<SimCluster>>, String) {
     let mut cluster = SimCluster::new(
@@ -71,6 +73,15 @@ impl UpRun {
 
     /// Same as [`Self::start`], with further options.
     pub async fn start_with(objects: Vec<Value>, options: &[&str]) -> Self {
+        Self::start_configured(objects, options, None).await
+    }
+
+    /// Same as [`Self::start_with`], with the user's own `picket.yaml`.
+    pub async fn start_configured(
+        objects: Vec<Value>,
+        options: &[&str],
+        settings: Option<Value>,
+    ) -> Self {
         picket_tls::install();
         let (cluster, access) = serve_simulated_cluster(objects).await;
         // Two runs would compete for the ports that `picket up` prefers.
@@ -80,6 +91,11 @@ impl UpRun {
         let folder = tempfile::tempdir().unwrap();
         let kubeconfig = folder.path().join("config");
         std::fs::write(&kubeconfig, access).unwrap();
+        if let Some(settings) = settings {
+            let data = folder.path().join(DATA_DIR);
+            std::fs::create_dir_all(&data).unwrap();
+            std::fs::write(data.join("picket.yaml"), settings.to_string()).unwrap();
+        }
         let listen = format!("127.0.0.1:{}", free_port());
         let log = |name: &str| std::fs::File::create(folder.path().join(name)).unwrap();
         let child = up_in(folder.path())
@@ -119,7 +135,7 @@ impl UpRun {
 
     /// Returns the folder in which `picket up` stores its data about the cluster.
     pub fn data_dir(&self) -> PathBuf {
-        self.folder.path().join("data/picket/up/lab")
+        self.folder.path().join(DATA_DIR)
     }
 
     /// Returns the output. `name` is `out` or `err`.
