@@ -348,6 +348,7 @@ async fn adjudicate(
     let cause = cause.map_or_else(|| cause_key(record), |cause| cause.to_string());
     let adjudication = Adjudication {
         incident: record.incident.id.clone(),
+        opened_at: Some(record.incident.opened_at),
         agent: record.incident.agent,
         episode: format!("{}|{}", record.incident.service, cause),
         correct,

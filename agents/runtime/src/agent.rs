@@ -243,7 +243,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             self.phase = view.map(|view| view.state.clone()).unwrap_or_default();
             result = result.and(self.follow_people(round).await);
         }
-        result = result.and(self.hear_model(round.now).await);
+        result = result.and(self.hear_model(round).await);
         let mut spent_ms = BTreeMap::<ClusterName, f64>::new();
         for id in self.incidents_due_for_diagnosis(round.now) {
             let Some(case) = self.cases.get(&id) else {
@@ -257,18 +257,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             }
         }
         result
-    }
-
-    async fn hear_model(&mut self, now: Timestamp) -> PortResult<()> {
-        for (id, case) in &mut self.cases {
-            if case.awaits_model() {
-                let topic = topics::INVESTIGATION.at(id);
-                if let Some(found) = topic.get_new(&self.ports.bus, &mut 0).await? {
-                    case.hear_model(&found, now);
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Publishes a case that may have changed, which ends its rest.

@@ -483,6 +483,7 @@ impl IncidentCase {
                 .any(|violation| violation.rule == rule)
         };
         self.decide(decision::of_entry(entry));
+        self.follow_wait_in_ledger(entry, now);
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
         self.entry_state = Some(entry.state);
         self.paging.action_severity = Some(entry.alert_severity());

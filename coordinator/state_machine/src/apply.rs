@@ -232,7 +232,9 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             why,
         } => phase::stale_phase_refusal(state, *agent, *from, *phase)
             .unwrap_or_else(|| phase::set_phase(state, who, *agent, *phase, *stop_epoch, why)),
-        Command::Adjudicate { adjudication } => phase::record_adjudication(state, adjudication),
+        Command::Adjudicate { adjudication } => {
+            phase::record_adjudication(state, who, adjudication)
+        }
         Command::ReportViolation {
             invariant,
             agent,

@@ -238,7 +238,8 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
 }
 
 /// Decides on an approved entry after the agent has read its evidence again. All limits are checked
-/// once more. A queued entry only gets the new evidence, and is decided when its turn comes.
+/// once more. A queued entry only gets the new evidence, and is decided when its turn comes. New
+/// evidence also ends its wait for a model.
 pub(crate) fn decide_after_evidence_refresh(
     state: &mut State,
     id: &EntryId,
@@ -278,6 +279,7 @@ pub(crate) fn decide_after_evidence_refresh(
     }
     if is_queued {
         state.entries.insert(id.clone(), entry);
+        crate::investigator::end_wait(state, id);
         return decision_reply(state, id);
     }
     if approval_wait::applies(state, &entry) {

@@ -2,8 +2,8 @@
 
 use crate::state::State;
 use crate::{
-    approval_wait, cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, playbook,
-    preview, second_admin, second_offer, steering,
+    approval_wait, cooldown, denials, hold, investigator, lasting, lease, ledger, obstacles, phase,
+    playbook, preview, second_admin, second_offer, steering,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -41,7 +41,10 @@ pub(crate) fn expire_overdue(state: &mut State) {
         else {
             continue;
         };
-        if preview::skip_check(state, &id) || approval_wait::ask_agent_again(state, &id) {
+        if preview::skip_check(state, &id)
+            || investigator::end_wait(state, &id)
+            || approval_wait::ask_agent_again(state, &id)
+        {
             continue;
         }
         if let Some(until) = obstacles::extended_deadline(state, &id) {

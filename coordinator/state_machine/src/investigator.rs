@@ -14,6 +14,9 @@ use picket_core::phase::Phase;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::rules::Ruled;
 
+/// The agent ends a wait for the model after 45 s. This covers an agent that does not.
+pub(crate) const MODEL_WAIT_TTL_MS: i64 = 60_000;
+
 /// Returns true if an earlier node could not parse the command.
 pub(crate) fn is_named_by(command: &Command) -> bool {
     let is_warned = |proposal: &Proposal| {
@@ -32,7 +35,7 @@ pub(crate) fn is_named_by(command: &Command) -> bool {
 }
 
 /// Returns false if the proposal would reach a person or be denied, because neither may wait for a
-/// model. A preview may turn it into a pull request, so that counts as reaching one.
+/// model. A preview may turn it into a pull request, so [`wait_after_preview`] decides in that case.
 pub(crate) fn would_run_unattended(
     state: &State,
     proposal: &Proposal,
@@ -54,7 +57,40 @@ pub(crate) fn would_run_unattended(
         && propose::check_duplicate(state, &entry).is_none()
         && phase::effective_phase(state, &entry) != Phase::Observe
         && !admission::lacks_approval(state, &entry)
-        && !preview::hold_if_needed(state, &mut entry)
+        && !preview::is_needed(state, &entry)
+}
+
+/// Marks a new entry that a model must judge, unless its preview sends it to a person.
+pub(crate) fn wait_after_preview(state: &State, entry: &mut Entry) {
+    entry.view.proposal.awaits_model =
+        state.rule_level() >= RuleLevel::JUDGED_PREVIEWS && preview::is_needed(state, entry);
+}
+
+/// Returns true if an entry that has just got its preview waits for the model. An offer never does.
+pub(crate) fn begin_wait(state: &State, entry: &mut Entry) -> bool {
+    if admission::lacks_approval(state, entry) {
+        entry.view.proposal.awaits_model = false;
+    }
+    let waits = entry.view.awaits_model();
+    if waits {
+        let why = state.wording().awaits_model();
+        let reason = Violation::new(LimitRule::StaleFacts, None, why);
+        obstacles::set_reasons(entry, vec![reason]);
+    }
+    waits
+}
+
+/// Lets an entry go on after its wait for the model. Returns false if it does not wait for one.
+pub(crate) fn end_wait(state: &mut State, id: &EntryId) -> bool {
+    let until = state.now().plus_ms(state.settings.queue_ttl_ms);
+    let Some(entry) = state.entries.get_mut(id).filter(|e| e.view.awaits_model()) else {
+        return false;
+    };
+    entry.view.proposal.awaits_model = false;
+    obstacles::set_reasons(entry, Vec::new());
+    ledger::set_deadline(state, id, Some(until));
+    ledger::append_to_change_log(state, id);
+    true
 }
 
 /// The rules' offer and the model's suggestion answer the same question, so a person picks one.

@@ -90,6 +90,8 @@ switches! {
     29 PLAIN_SAVES "`set_policy` can replace a policy that has selectors."
     30 OFFERED_UNDOS "After a good grade, only a person undoes a hardening or a requested action."
     30 WEBHOOK_TOKEN "The facts say if alerts and security events lack a token of their own."
+    30 JUDGED_PREVIEWS "An unattended repair waits for a model once its preview asks for no person."
+    30 SINGLE_VERDICTS "Only the first verdict on an incident counts."
 }
 
 impl RuleLevel {

@@ -89,6 +89,7 @@ mod track_record;
 mod undo;
 mod undo_budget;
 mod validation;
+mod verdicts;
 mod view;
 mod waiting;
 mod withdraw;

@@ -97,7 +97,8 @@ fn is_parked(state: &State, entry: &Entry) -> bool {
 
 fn queued_entries(state: &State) -> impl Iterator<Item = &Entry> {
     let open = state.open.iter().filter_map(|id| state.entries.get(id));
-    open.filter(|e| e.view.state == EntryState::Queued && !e.view.awaits_preview())
+    open.filter(|e| e.view.state == EntryState::Queued)
+        .filter(|e| !e.view.awaits_preview() && !e.view.awaits_model())
 }
 
 /// Returns the limits that hold the entry back now; `None` if it can be permitted or denied.

@@ -8,7 +8,9 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::track_record::TrackRecord;
-use crate::{authority, bounds, cluster_cap, confinement, policy, sample, standing, taken};
+use crate::{
+    authority, bounds, cluster_cap, confinement, policy, sample, standing, taken, verdicts,
+};
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
@@ -364,7 +366,11 @@ pub(crate) fn count_verdict(
 }
 
 /// Records an operator's verdict on whether an incident was diagnosed correctly.
-pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -> Reply {
+pub(crate) fn record_adjudication(
+    state: &mut State,
+    who: &Principal,
+    judgement: &Adjudication,
+) -> Reply {
     // Ignore the verdict if an operator's manual change to the cluster already counted as the
     // verdict on this incident.
     let is_counted = |e: &Entry| {
@@ -378,6 +384,13 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
     if is_about_playbook || state.entries.values().any(is_counted) {
         return Reply::Done;
     }
+    if let Some(reply) = verdicts::answer_if_judged(state, judgement) {
+        if reply == Reply::Done {
+            // The diagnosis may have been sampled only after its first verdict.
+            sample::remove_judged_diagnosis(state, &judgement.incident);
+        }
+        return reply;
+    }
     let judged = DiagnosisVerdict {
         agent: judgement.agent,
         episode: &judgement.episode,
@@ -389,6 +402,7 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
     };
     match count_verdict(state, &judgement.incident, judged) {
         IncidentCountResult::Yes | IncidentCountResult::Already => {
+            verdicts::remember(state, who, judgement);
             sample::remove_judged_diagnosis(state, &judgement.incident);
             let watched = &mut state.phases.watched;
             watched.retain(|one| one.has_failed || one.incident != judgement.incident);

@@ -5,7 +5,9 @@
 use crate::entry::Entry;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{activity, admission, authority, facts, guard, ledger, obstacles, propose};
+use crate::{
+    activity, admission, authority, facts, guard, investigator, ledger, obstacles, propose,
+};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
@@ -38,13 +40,17 @@ pub(crate) fn withdraw_request(state: &mut State, id: &EntryId, reason: Violatio
     Reply::Done
 }
 
-/// Marks the entry as waiting, if it must. A containment is urgent, and no sync reverts it.
-pub(crate) fn hold_if_needed(state: &State, entry: &mut Entry) -> bool {
+/// Returns true if the entry must wait for a preview. A containment is urgent, and no sync reverts it.
+pub(crate) fn is_needed(state: &State, entry: &Entry) -> bool {
     let action = entry.view.work.action();
     let is_in_git =
         facts::of_service(state, &action.service).is_some_and(|known| known.needs_preview);
-    let is_needed =
-        entry.view.suggestion.is_some() || (is_in_git && !action.kind().is_containment());
+    entry.view.suggestion.is_some() || (is_in_git && !action.kind().is_containment())
+}
+
+/// Marks the entry as waiting, if it must.
+pub(crate) fn hold_if_needed(state: &State, entry: &mut Entry) -> bool {
+    let is_needed = is_needed(state, entry);
     if is_needed {
         hold(state, entry);
     }
@@ -161,7 +167,10 @@ pub(crate) fn record(state: &mut State, id: &EntryId, update: &PreviewUpdate) ->
             let is_checked = std::mem::take(&mut entry.awaits_check);
             let stays_queued = is_checked && !admission::lacks_approval(state, &entry);
             let of_request = entry.view.pull_request().map(|_| REQUEST_TTL_MS);
-            of_request.or(stays_queued.then_some(state.settings.queue_ttl_ms))
+            let awaits_model = investigator::begin_wait(state, &mut entry);
+            of_request
+                .or(awaits_model.then_some(investigator::MODEL_WAIT_TTL_MS))
+                .or(stays_queued.then_some(state.settings.queue_ttl_ms))
         }
         PreviewUpdate::Impossible { why } if is_pending || is_request_open => {
             activity::record_pull_request(state, &entry.view, "close_pull_request");

@@ -165,6 +165,9 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         entry.view.obstacle = second_offer::find_obstacle(state, &entry);
         EntryState::Shadowed
     } else {
+        if awaits_model {
+            investigator::wait_after_preview(state, &mut entry);
+        }
         return admit(state, entry, waits_for);
     };
     let id = ledger::insert(state, entry);

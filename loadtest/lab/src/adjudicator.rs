@@ -182,13 +182,19 @@ impl<C> Adjudicator<C> {
 }
 
 impl<C: Coordinator> Adjudicator<C> {
-    /// Judges all incidents that are due, and promotes agents that have earned it.
+    /// Judges all incidents that are due, and promotes agents that have earned it. Returns the
+    /// judgements that the coordinator has accepted.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer. Incidents that were not judged are
     /// judged at the next call.
-    pub async fn run(&mut self, truths: &[TruthRecord], now: Timestamp) -> PortResult<()> {
+    pub async fn run(
+        &mut self,
+        truths: &[TruthRecord],
+        now: Timestamp,
+    ) -> PortResult<Vec<Adjudication>> {
         let (after_ms, grace_ms) = (self.after_ms, self.grace_ms);
+        let mut accepted = Vec::new();
         for (id, opening) in self
             .openings
             .iter_mut()
@@ -201,17 +207,20 @@ impl<C: Coordinator> Adjudicator<C> {
                 adjudication.correct,
             );
             let request = format!("adjudicate-{id}-{}", opening.number);
-            if let Answer::Refused { violations } = self
-                .operator
-                .submit(request.into(), Command::Adjudicate { adjudication })
-                .await?
-            {
-                tracing::warn!(%id, ?violations, "an adjudication was refused");
+            let command = Command::Adjudicate {
+                adjudication: adjudication.clone(),
+            };
+            match self.operator.submit(request.into(), command).await? {
+                Answer::Refused { violations } => {
+                    tracing::warn!(%id, ?violations, "an adjudication was refused");
+                }
+                _ => accepted.push(adjudication),
             }
             opening.is_judged = true;
             tracing::debug!(%id, agent = %opening.agent, ?scored, "judged");
         }
-        self.promote_qualified_agents(now).await
+        self.promote_qualified_agents(now).await?;
+        Ok(accepted)
     }
 
     async fn promote_qualified_agents(&mut self, now: Timestamp) -> PortResult<()> {
@@ -333,6 +342,7 @@ impl IncidentOpenPeriod {
         };
         Adjudication {
             incident: incident.clone(),
+            opened_at: Some(self.at),
             agent: self.agent,
             episode,
             correct: named.is_some_and(|(at, .., verdict)| {

@@ -20,6 +20,7 @@ use picket_core::topics;
 
 /// How long the agent remembers Picket's own actions.
 const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
+const MODEL_WARNS: &str = "a model advises against it, so a person decides";
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B, C, D, P> {
     pub(super) async fn follow_ledger(
@@ -64,6 +65,24 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             } else {
                 self.handle_ledger_entry_change(entry, round).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Ends the waits for a model. A repair that waits in the ledger then goes on, or is withdrawn.
+    pub(super) async fn hear_model(&mut self, round: StepInputs<'_>) -> PortResult<()> {
+        let mut judged = Vec::new();
+        for (id, case) in &mut self.cases {
+            if case.awaits_model() {
+                let topic = topics::INVESTIGATION.at(id);
+                if let Some(found) = topic.get_new(&self.ports.bus, &mut 0).await? {
+                    case.hear_model(&found, round.now);
+                }
+                judged.extend(case.model_waits.judged_entry(round.now).cloned());
+            }
+        }
+        for entry in &judged {
+            self.refresh_or_withdraw(entry, round).await?;
         }
         Ok(())
     }
@@ -139,6 +158,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             case.apply_ledger_entry(entry, now, self.settings.attempts_max);
         }
         self.cases.insert(id, case);
+        // Fresh evidence would end the wait for a model.
+        let entry = entry.filter(|entry| !entry.awaits_model());
         Ok(entry.filter(|entry| matches!(entry.state, EntryState::Approved | EntryState::Queued)))
     }
 
@@ -213,6 +234,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 && case.has_harm_ended(round.now, view.report_interval_ms()))
             .then(|| "the newest report shows no harm".to_owned())
         });
+        let case = self.cases.get(&entry.proposal.incident);
+        let is_warned = case.is_some_and(|case| case.model_waits.forbids(entry));
+        let against = against.or(is_warned.then(|| MODEL_WARNS.to_owned()));
         let command = match (is_incident_open(&self.cases, &entry.proposal), against) {
             (None, _) => return Ok(()),
             (Some(true), Some(why)) => Command::Withdraw {
@@ -221,7 +245,6 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
                 why,
             },
             (Some(true), None) => {
-                let case = self.cases.get(&entry.proposal.incident);
                 let evidence_echo = round.refreshed_evidence_time(&entry.proposal, case);
                 Command::Refresh {
                     entry: entry.id.clone(),

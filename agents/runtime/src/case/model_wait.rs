@@ -1,11 +1,14 @@
 //! Lets an unattended repair wait for a model's verdict. A warning turns the repair into an offer,
-//! which is the model's only power over the rules.
+//! which is the model's only power over the rules. A repair that needs a preview waits in the ledger,
+//! because only the preview shows whether a person will merge it.
 
 use super::IncidentCase;
 use crate::cluster::ClusterView;
 use picket_core::action::Action;
+use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::investigation::{InvestigationEnd, PublishedInvestigation, is_same_step};
+use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 
 /// A strong model answers in about half a minute.
@@ -24,8 +27,10 @@ struct ModelWait {
 pub(crate) struct ModelWaits {
     /// Each repair waits only once, so these are as few as the incident's remedies.
     all: Vec<ModelWait>,
-    /// True if the latest diagnosis ended in one of them.
+    /// True if the latest diagnosis ended in one of them, or while there is an `entry`.
     pub is_waiting: bool,
+    /// The repair that waits in the ledger.
+    entry: Option<Box<LedgerEntry>>,
 }
 
 impl ModelWaits {
@@ -36,6 +41,32 @@ impl ModelWaits {
 
     pub fn has_begun(&self, action: &Action) -> bool {
         self.of(action).is_some()
+    }
+
+    fn begin(&mut self, action: &Action, now: Timestamp) {
+        self.all.push(ModelWait {
+            action: action.clone(),
+            since: now,
+            until: now.plus_ms(MODEL_WAIT_MS),
+            is_warned: false,
+        });
+    }
+
+    fn is_warned(&self, action: &Action) -> bool {
+        self.of(action).is_some_and(|wait| wait.is_warned)
+    }
+
+    /// Returns the repair that still waits in the ledger, although its wait is over.
+    pub fn judged_entry(&self, now: Timestamp) -> Option<&LedgerEntry> {
+        let entry = self.entry.as_deref()?;
+        (self.of(entry.work.action())?.until <= now).then_some(entry)
+    }
+
+    /// Returns true if the entry would run against a model's warning, without a person's approval.
+    pub fn forbids(&self, entry: &LedgerEntry) -> bool {
+        entry.approved_by.is_none()
+            && entry.proposal.approval_reasons.is_empty()
+            && self.is_warned(entry.work.action())
     }
 
     pub fn warned(&self) -> Vec<Action> {
@@ -51,13 +82,25 @@ impl IncidentCase {
     }
 
     pub(crate) fn begin_wait_for_model(&mut self, action: &Action, now: Timestamp) {
-        self.model_waits.all.push(ModelWait {
-            action: action.clone(),
-            since: now,
-            until: now.plus_ms(MODEL_WAIT_MS),
-            is_warned: false,
-        });
+        self.model_waits.begin(action, now);
         self.keep_waiting_for_model(action, now);
+    }
+
+    pub(super) fn follow_wait_in_ledger(&mut self, entry: &LedgerEntry, now: Timestamp) {
+        let (waits, action) = (&mut self.model_waits, entry.work.action());
+        if entry.awaits_model() {
+            if !waits.has_begun(action) {
+                waits.begin(action, now);
+            }
+            waits.entry = Some(Box::new(entry.clone()));
+            waits.is_waiting = true;
+        } else if waits.entry.take().is_some() {
+            waits.is_waiting = false;
+            // The offer that replaces the withdrawn repair is the same attempt.
+            if entry.state == EntryState::Cancelled && waits.is_warned(action) {
+                self.attempts = self.attempts.saturating_sub(1);
+            }
+        }
     }
 
     /// Returns the diagnosis whose repair waits. It stands, as that of a queued repair does, so that

@@ -152,7 +152,7 @@ impl IncidentCase {
             Some(S::Approved | S::Permitted | S::Claimed | S::Observing)
         );
         match self.stage {
-            CaseStage::Waiting => is_admitted,
+            CaseStage::Waiting => is_admitted || self.model_waits.is_waiting,
             CaseStage::Diagnose => self.model_waits.is_waiting,
             CaseStage::Helped | CaseStage::Done => false,
         }

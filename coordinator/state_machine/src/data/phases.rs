@@ -1,6 +1,7 @@
 //! The autonomy phase of each agent, and the diagnoses that an operator has yet to mark as correct
 //! or wrong.
 
+use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, IncidentId, ServiceId};
 use picket_core::limits::Message;
 use picket_core::phase::{AssistGrant, GateRule, Phase, PhaseState};
@@ -23,6 +24,20 @@ pub(crate) struct AgentPhases {
     /// What the last STOP took, until it is restored. Recorded from rule level 17 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken: Option<TakenByStop>,
+    /// The first verdict on each incident, the oldest first. Recorded from rule level 30 on.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub verdicts: VecDeque<FirstVerdict>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FirstVerdict {
+    /// The digest of the incident's id, whose length a verdict does not limit.
+    pub incident: Digest,
+    pub agent: AgentKind,
+    pub episode: String,
+    pub correct: bool,
+    pub by: String,
+    pub at: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -148,6 +148,7 @@ fn grant_does_not_depend_on_the_track_record() {
     for n in 0..20 {
         let adjudication = Adjudication {
             incident: format!("inc-{n}").into(),
+            opened_at: None,
             agent: AgentKind::Sre,
             episode: format!("east/shop/s{n}|crash_loop"),
             correct: false,

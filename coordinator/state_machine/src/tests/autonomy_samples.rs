@@ -26,6 +26,7 @@ pub fn judge_one_a_day(w: &mut World, days: u32, correct: bool) {
     for _ in 0..days {
         let adjudication = Adjudication {
             incident: "inc-daily".into(),
+            opened_at: Some(w.now),
             agent: AgentKind::Sre,
             episode: "east/shop/s1|crash_loop".into(),
             correct,

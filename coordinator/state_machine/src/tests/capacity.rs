@@ -268,7 +268,8 @@ fn limits_remembered_judged_incidents() {
     });
     let judge = |w: &mut World, episode: &str| {
         let adjudication = Adjudication {
-            incident: "inc".into(),
+            incident: format!("inc-{episode}").into(),
+            opened_at: None,
             agent: AgentKind::Sre,
             episode: episode.into(),
             correct: true,

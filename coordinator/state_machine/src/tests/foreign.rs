@@ -53,6 +53,7 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
     );
     let adjudication = Adjudication {
         incident: w.entry(&id).proposal.incident.clone(),
+        opened_at: None,
         agent: AgentKind::Sre,
         episode: "another name for it".into(),
         correct: false,
@@ -77,6 +78,7 @@ fn evidence_about_another_agent_does_not_replace_a_verdict() {
     assert_eq!(w.send(&observer(), said), Reply::Done);
     let adjudication = Adjudication {
         incident: w.entry(&id).proposal.incident.clone(),
+        opened_at: None,
         agent: AgentKind::Sre,
         episode: "s1|memory_leak".into(),
         correct: false,

@@ -7,7 +7,7 @@ use crate::{Reply, RuleLevel};
 use picket_core::action::Remediation;
 use picket_core::approval::ApprovalReason;
 use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::preview::Preview;
 use picket_core::proposal::Proposal;
@@ -62,4 +62,58 @@ fn approving_the_offer_or_the_suggestion_ends_the_other() {
         assert_ne!(w.entry_state(&both[chosen]), EntryState::Cancelled);
         assert_eq!(w.entry_state(&both[1 - chosen]), EntryState::Cancelled);
     }
+}
+
+/// Proposes a repair of a workload that git may deploy, and answers with `preview`.
+fn previewed_repair(w: &mut World, preview: Preview) -> EntryId {
+    for known in w.facts.services.values_mut() {
+        known.needs_preview = true;
+    }
+    w.advance_and_post_facts();
+    let (id, _) = w.propose(repair(Vec::new()));
+    assert!(w.entry(&id).awaits_preview() && !w.entry(&id).awaits_model());
+    w.send_preview(&id, preview);
+    id
+}
+
+#[test]
+fn a_previewed_repair_waits_until_its_agent_has_heard_the_model() {
+    let mut w = World::new();
+    let id = previewed_repair(&mut w, Preview::default());
+    w.advance_ms(40_000);
+    w.advance_and_post_facts();
+    assert!(w.entry(&id).awaits_model() && w.leases().is_empty());
+    let refresh = Command::Refresh {
+        entry: id.clone(),
+        digest: w.entry(&id).digest,
+        evidence_echo: w.state.now(),
+    };
+    w.send(&SRE, refresh);
+    assert_eq!(w.entry_state(&id), EntryState::Permitted);
+    assert!(!w.entry(&id).proposal.awaits_model);
+
+    let mut w = world_at_rule_level(RuleLevel(29));
+    let id = previewed_repair(&mut w, Preview::default());
+    assert_eq!(w.entry_state(&id), EntryState::Permitted);
+}
+
+#[test]
+fn the_wait_ends_if_the_agent_does_not_end_it() {
+    let mut w = World::new();
+    let id = previewed_repair(&mut w, Preview::default());
+    w.advance_ms(60_000);
+    w.advance_and_post_facts();
+    assert!(!w.entry(&id).awaits_model() && !w.entry(&id).is_over());
+}
+
+#[test]
+fn a_preview_for_a_person_waits_for_no_model() {
+    let mut w = World::new();
+    let for_person = Preview {
+        needs_approval: true,
+        ..Preview::default()
+    };
+    let id = previewed_repair(&mut w, for_person);
+    assert_eq!(w.entry_state(&id), EntryState::AwaitingApproval);
+    assert!(!w.entry(&id).proposal.awaits_model);
 }

@@ -23,6 +23,7 @@ pub(super) fn judge(w: &mut World, id: &EntryId, cause: &str, correct: bool) {
     let proposal = w.entry(id).proposal;
     let adjudication = Adjudication {
         incident: proposal.incident,
+        opened_at: None,
         agent: proposal.agent,
         episode: format!("{}|{cause}", proposal.action.service),
         correct,

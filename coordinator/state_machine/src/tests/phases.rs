@@ -14,7 +14,8 @@ use picket_core::time::Timestamp;
 
 fn judge_incident(w: &mut World, episode: &str, correct: bool) {
     let adjudication = Adjudication {
-        incident: "inc".into(),
+        incident: format!("inc-{episode}-{correct}").into(),
+        opened_at: Some(w.now),
         agent: AgentKind::Sre,
         episode: episode.into(),
         correct,
@@ -220,6 +221,7 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
     let incident = memory_limit_proposal(service("shop", 2)).incident;
     let adjudication = Adjudication {
         incident,
+        opened_at: None,
         agent: AgentKind::Sre,
         episode: "shop/s2|memory_limit_too_low".into(),
         correct: true,
@@ -268,4 +270,49 @@ fn diagnosis_is_sampled_once_and_dropped_when_accuracy_record_is_reset() {
         },
     );
     assert_eq!(judgements_due(&w), 0);
+}
+
+#[test]
+fn only_the_first_verdict_on_an_incident_counts() {
+    let judge = |w: &mut World, opened_at: Timestamp, cause: &str, correct: bool| {
+        let adjudication = Adjudication {
+            incident: "inc".into(),
+            opened_at: Some(opened_at),
+            agent: AgentKind::Sre,
+            episode: format!("east/shop/s1|{cause}"),
+            correct,
+            diagnosed: true,
+            stated: None,
+            by: String::new(),
+            at: Timestamp(0),
+        };
+        w.send(&human(), Command::Adjudicate { adjudication })
+    };
+    let mut w = World::new();
+    let opened_at = w.now;
+    assert_eq!(judge(&mut w, opened_at, "crash_loop", true), Reply::Done);
+    for later_ms in [1_000, 3 * 24 * 3_600_000] {
+        w.advance_ms(later_ms);
+        assert_eq!(judge(&mut w, opened_at, "crash_loop", true), Reply::Done);
+        for cause in ["crash_loop", "memory_leak"] {
+            let Reply::Refused { violations } = judge(&mut w, opened_at, cause, false) else {
+                panic!("a second verdict was accepted");
+            };
+            let earlier = format!("{} has judged this diagnosis right", human());
+            assert!(violations[0].reason.contains(&earlier), "{violations:?}");
+        }
+    }
+    let counts = |w: &World| (sre_phase_state(w).episodes, sre_phase_state(w).correct);
+    assert_eq!(counts(&w), (1, 1));
+
+    // A later incident can have the same id.
+    let opened_at = w.now;
+    assert_eq!(judge(&mut w, opened_at, "memory_leak", false), Reply::Done);
+    assert_eq!(counts(&w), (2, 1));
+
+    let mut w = super::workload_kinds::world_at_rule_level(crate::RuleLevel(29));
+    for cause in ["crash_loop", "memory_leak"] {
+        assert_eq!(judge(&mut w, Timestamp(0), cause, true), Reply::Done);
+    }
+    assert_eq!(counts(&w), (2, 2));
 }

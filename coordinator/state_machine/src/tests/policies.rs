@@ -278,6 +278,7 @@ fn model_change_resets_agent_accuracy_record() {
     let mut w = World::new();
     let adjudication = Adjudication {
         incident: "inc".into(),
+        opened_at: None,
         agent: AgentKind::Sre,
         episode: "e".into(),
         correct: true,

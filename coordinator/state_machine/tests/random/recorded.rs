@@ -104,6 +104,7 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
     };
     let adjudication = Adjudication {
         incident: "inc-s7".into(),
+        opened_at: None,
         agent: AgentKind::Sre,
         episode: "s7|memory_limit_too_low".into(),
         correct: true,

@@ -8,6 +8,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_loadtest::truth::{self, TruthRecord};
 use picket_nats::JetStreamBus;
 use std::path::PathBuf;
@@ -94,8 +95,15 @@ impl IncidentRecorder {
         if !self.adjudicator.has_incident_to_judge(now) {
             return Ok(());
         }
-        self.adjudicator
-            .run(&read_ground_truth(&self.truth_files), now)
-            .await
+        let truths = read_ground_truth(&self.truth_files);
+        // The dashboard shows a judgement only if it is on the bus. A user's earlier one stays.
+        for mut grade in self.adjudicator.run(&truths, now).await? {
+            let topic = topics::GRADE.at(&grade.incident);
+            if topic.get_new(bus, &mut 0).await?.is_none() {
+                "the simulated engineer".clone_into(&mut grade.by);
+                topics::GRADE.at(&grade.incident).put(bus, &grade).await?;
+            }
+        }
+        Ok(())
     }
 }

@@ -208,6 +208,9 @@ impl Outcome {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Adjudication {
     pub incident: crate::ids::IncidentId,
+    /// When the incident opened. It tells incidents with the same id apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub opened_at: Option<Timestamp>,
     pub agent: crate::ids::AgentKind,
     /// The service and the cause, as `service|cause`. Each pair counts towards the agent's accuracy
     /// at most once in 24 hours.

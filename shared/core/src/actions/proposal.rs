@@ -54,7 +54,8 @@ pub struct Proposal {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approval_reasons: Vec<ApprovalReason>,
     /// True if a model should judge the action before it runs unattended. If it would, the
-    /// coordinator records nothing and answers `AwaitsModel`. No entry has this set.
+    /// coordinator records nothing and answers `AwaitsModel`. Only an entry that needs a preview
+    /// keeps this set, until it goes to a person or the wait has ended.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_model: bool,
 }

@@ -166,6 +166,18 @@ pub enum OfferVerdict {
     Harms,
 }
 
+impl OfferVerdict {
+    /// Repeats nothing that the model has read, so whoever sees the action may see this.
+    #[must_use]
+    pub const fn sentence(self) -> &'static str {
+        match self {
+            Self::Helps => "A model says that this action should help.",
+            Self::Useless => "A model says that this action will not help.",
+            Self::Harms => "A model says that this action will do harm.",
+        }
+    }
+}
+
 /// An action in a model's words, as the tool `suggest` takes them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

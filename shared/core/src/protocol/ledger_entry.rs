@@ -6,6 +6,7 @@ use crate::claim::ClaimRequest;
 use crate::foreign::ForeignEvidence;
 use crate::ids::EntryId;
 use crate::invariants::Invariant;
+use crate::investigation::{OfferVerdict, PublishedInvestigation};
 use crate::ledger::{EntryState, Obstacle};
 use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::mitigation::MITIGATION;
@@ -169,6 +170,22 @@ impl LedgerEntry {
     #[must_use]
     pub fn awaits_preview(&self) -> bool {
         self.state == EntryState::Queued && self.preview.as_ref().is_some_and(|one| one.is_pending)
+    }
+
+    /// Returns true while a previewed repair, which no person will see, waits for a model's verdict.
+    #[must_use]
+    pub fn awaits_model(&self) -> bool {
+        self.state == EntryState::Queued && self.proposal.awaits_model && !self.awaits_preview()
+    }
+
+    /// Returns a model's verdict against the action, while that waits for approval.
+    #[must_use]
+    pub fn model_warning(&self, found: &PublishedInvestigation) -> Option<OfferVerdict> {
+        // An undo names the action that it reverses, so a verdict would say the opposite.
+        let waits = self.state == EntryState::AwaitingApproval && self.parent.is_none();
+        let action = self.work.action();
+        let (_, verdict) = found.about(&self.id, action)?.verdict_on(action)?;
+        (waits && verdict != OfferVerdict::Helps).then_some(verdict)
     }
 
     /// Returns the pull request, if a person merges the change.

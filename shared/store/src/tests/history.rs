@@ -71,6 +71,7 @@ pub async fn write_history_records(owner: &StoreService<impl Store>) {
     assert_accepted(owner, StoreRequest::PutAudit { records }).await;
     let grade = |(minute, correct): (i64, bool)| Adjudication {
         incident: "inc-1".into(),
+        opened_at: None,
         agent: AgentKind::Sre,
         episode: "east/shop/cart|memory_leak".into(),
         correct,

@@ -1,6 +1,7 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
 mod intrusions;
+mod model_wait;
 mod paging;
 mod playbooks;
 mod steering;

@@ -114,6 +114,7 @@ pub async fn judge(
     let cause = cause.map_or_else(|| NO_CAUSE.to_owned(), |cause| cause.to_string());
     let adjudication = Adjudication {
         incident: record.incident.id.clone(),
+        opened_at: Some(record.incident.opened_at),
         agent: record.incident.agent,
         episode: format!("{}|{cause}", record.incident.service),
         correct: act.correct,

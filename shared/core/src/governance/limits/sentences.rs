@@ -145,6 +145,11 @@ messages! {
         current: "a note must be about a known change or a refusal, and needs all coordinator nodes upgraded",
     }
     awaits_preview() { current: "the actuator has not worked out the change yet" }
+    awaits_model() { current: "a model judges the repair first" }
+    already_judged(by, verdict) {
+        current: "{by} has judged this diagnosis {verdict} already, and that judgement counts. If \
+            you disagree, add a note to the incident",
+    }
     no_preview_expected(entry) { current: "{entry} does not wait for this news from the actuator" }
     merge_instead(url) { current: "this change needs no approval here: merge {url}" }
     merge_not_delivered() {
