@@ -14,7 +14,7 @@ pub struct PolicyPage {
     pub form: PolicyForm,
     /// The mesh's limits, all set. The agent's can only be stricter.
     pub mesh: Limits,
-    /// The remedies in the agent's manifest.
+    /// The remedies that the agent's policy can allow or forbid.
     pub remedies: Vec<Choice>,
     /// The settings in the agent's manifest.
     pub settings: Vec<SettingSpec>,
@@ -41,6 +41,10 @@ pub struct PolicyForm {
     pub places: Vec<PlaceLimits>,
     /// Always set by the server. A form without it keeps the saved playbooks.
     pub playbooks: Option<Vec<PlaybookRow>>,
+    /// The version that supplies all that the form does not hold: the settings for all agents, and
+    /// the parts of the others. Without it, they stay as they are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restores: Option<u64>,
 }
 
 /// Names or patterns, separated by commas. An empty field matches all.
@@ -242,7 +246,7 @@ pub struct PreviewChange {
     pub why: String,
 }
 
-/// A saved version. To restore it, save its form.
+/// A saved version. To restore all of it, save its form.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PolicyVersion {

@@ -10,6 +10,7 @@ mod fake;
 mod new_installation;
 mod pages;
 mod playbooks;
+mod policies;
 mod report;
 mod roles;
 mod search;

@@ -5,7 +5,7 @@ use super::lists::{self, LONG_TIME};
 use super::places::KnownWorkloads;
 use super::policy_effects::describe_effects;
 use super::policy_form::{
-    describe_differences, from_form, name_of, to_choice, to_form, to_problem,
+    describe_differences, from_form, name_of, to_change, to_choice, to_form, to_problem,
 };
 use crate::caller::Caller;
 use crate::commands::submit;
@@ -67,7 +67,7 @@ pub fn shown_for(caller: &Caller, agent: AgentKind, whole: PolicyView) -> Policy
 /// Returns the limits that apply to an agent without its own.
 fn defaults(caller: &Caller, policy: &Policy, manifest: &AgentManifest) -> Limits {
     let (limits, gate) = (&policy.limits, &caller.server.settings.gate);
-    let kinds = manifest.remedies();
+    let kinds = manifest.remedies_under_policy();
     Limits {
         min_confidence: Some(limits.min_confidence),
         min_confidence_irreversible: Some(limits.min_confidence_irreversible),
@@ -107,7 +107,11 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<PolicyPage>
         version: policy.version,
         form: to_form(policy.of_agent(agent)),
         mesh: defaults(&caller, &policy, &manifest),
-        remedies: manifest.remedies().into_iter().map(to_choice).collect(),
+        remedies: manifest
+            .remedies_under_policy()
+            .into_iter()
+            .map(to_choice)
+            .collect(),
         settings: manifest.all_settings().into_iter().map(setting).collect(),
         inherited: shared.into_iter().filter_map(|one| one.after).collect(),
         is_partial,
@@ -133,6 +137,8 @@ struct Draft {
     policy: Policy,
     problems: Vec<Problem>,
     loosens: bool,
+    /// True if a restored version allows more outside the agent's part.
+    loosens_elsewhere: bool,
     defaults: Limits,
     matches: FormMatches,
 }
@@ -147,22 +153,64 @@ async fn run_blocking<T: Send + 'static>(
     })
 }
 
+/// Returns the policy that the form applies to: the one in force, or the version that it restores.
+async fn base_of(
+    caller: &Caller,
+    in_force: &Policy,
+    agent: AgentKind,
+    form: &PolicyForm,
+) -> Result<Policy, Failure> {
+    let Some(number) = form.restores else {
+        return Ok(in_force.clone());
+    };
+    let all = caller.server.mesh.policy_versions().await?;
+    let found = all.into_iter().find(|saved| saved.policy.version == number);
+    let earlier = Policy {
+        version: in_force.version,
+        file: in_force.file.clone(),
+        comment: String::new(),
+        ..found.ok_or_else(|| Failure::not_found("version"))?.policy
+    };
+    if target_of(in_force, &earlier, agent) == Target::mesh() && !caller.access.sees_everything() {
+        return Err(Failure::forbidden(format!(
+            "Version {number} also differs outside this agent's part, so restoring it needs a role \
+             for all agents. To restore only this part, run `picket policy restore {number} --agent \
+             {agent}`."
+        )));
+    }
+    Ok(earlier)
+}
+
+/// Returns what a role must cover to change `old` into `new`.
+fn target_of(old: &Policy, new: &Policy, agent: AgentKind) -> Target {
+    let all = new.differences_from(old);
+    if all.iter().all(|found| found.agent == Some(agent)) {
+        Target::mesh().of_agent(agent)
+    } else {
+        Target::mesh()
+    }
+}
+
 impl Draft {
     async fn new(caller: &Caller, name: &str, form: &PolicyForm) -> Result<Self, Failure> {
         let agent = readable_agent(caller, name)?;
         let (whole, manifest) = read_policy(caller, agent).await?;
-        let saved = whole.policy.of_agent(agent);
+        let base = base_of(caller, &whole.policy, agent, form).await?;
+        let saved = base.of_agent(agent);
         let (own, mut problems) = from_form(form, &saved);
-        let defaults = defaults(caller, &whole.policy, &manifest);
+        let defaults = defaults(caller, &base, &manifest);
+        let manifests = caller.server.mesh.agents().await?;
         let (view, form, turn) = (caller.view(), form.clone(), caller.take_turn().await?);
         run_blocking(move || {
             let matches = KnownWorkloads::new(&view).in_form(&form);
             let (in_force, now, _turn) = (whole.policy, view.now, turn);
-            let mut policy = in_force.clone().with_agent(agent, own);
-            let found = picket_rules::check_draft(&in_force, &mut policy, &[manifest], now);
+            let mut policy = base.with_agent(agent, own);
+            let found = picket_rules::check_draft(&in_force, &mut policy, &manifests, now);
             problems.extend(found.into_iter().map(to_problem));
+            let elsewhere = policy.clone().with_agent(agent, in_force.of_agent(agent));
             Self {
                 agent,
+                loosens_elsewhere: elsewhere.is_looser_than(&in_force, now),
                 loosens: policy.is_looser_than(&in_force, now),
                 in_force,
                 policy,
@@ -193,7 +241,24 @@ pub async fn validate(
     let draft = Draft::new(&caller, &name, &act.form).await?;
     let [old, new] =
         [&draft.in_force, &draft.policy].map(|policy| to_form(policy.of_agent(draft.agent)));
-    let (allows, forbids) = describe_effects(&old, &new, &draft.defaults);
+    let (mut allows, mut forbids) = describe_effects(&old, &new, &draft.defaults);
+    let mut diff = Vec::new();
+    for found in draft.policy.differences_from(&draft.in_force) {
+        let is_elsewhere = found.agent != Some(draft.agent);
+        let change = to_change(found, Some(draft.agent));
+        if is_elsewhere {
+            let list = if draft.loosens_elsewhere {
+                &mut allows
+            } else {
+                &mut forbids
+            };
+            list.push(format!(
+                "Restores {}: {} (now {})",
+                change.field, change.after, change.before
+            ));
+        }
+        diff.push(change);
+    }
     let (mut matches, warnings) = (draft.matches, draft.policy.warnings());
     for (list, rows) in [
         ("places", &mut matches.places),
@@ -212,7 +277,7 @@ pub async fn validate(
         matches,
         allows,
         forbids,
-        diff: describe_differences(&draft.in_force, &draft.policy, Some(draft.agent)),
+        diff,
         problems: draft.problems,
         loosens: draft.loosens,
     }))
@@ -311,7 +376,8 @@ pub async fn save(
     } else {
         Permission::TightenPolicy
     };
-    caller.require(permission, &Target::mesh().of_agent(draft.agent))?;
+    let target = target_of(&draft.in_force, &draft.policy, draft.agent);
+    caller.require(permission, &target)?;
     let next = draft
         .in_force
         .next_version(draft.policy, act.version, &act.comment);
@@ -339,7 +405,10 @@ pub async fn versions(caller: Caller, Path(name): Path<String>) -> Reply<Vec<Pol
                 at_ms: version.at.unwrap_or_default().0,
                 by: version.by.clone().unwrap_or_default(),
                 comment: version.policy.comment.clone(),
-                form: to_form(version.policy.of_agent(agent)),
+                form: PolicyForm {
+                    restores: Some(version.policy.version),
+                    ..to_form(version.policy.of_agent(agent))
+                },
                 diff: diff.unwrap_or_default(),
             });
         }

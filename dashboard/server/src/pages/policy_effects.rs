@@ -1,6 +1,7 @@
 //! Says what a change of an agent's policy allows and what it forbids.
 
 use super::places::to_selector;
+use super::policy_form::read_remedy;
 use picket_dashboard_api::policy::{Cap, Freeze, Limits, Place, PolicyForm};
 
 /// A limit: the sentence with `{}` for its value, that value, and whether a higher one is stricter.
@@ -64,8 +65,17 @@ fn compare_limits(old: &Limits, new: &Limits, defaults: &Limits) -> (Vec<String>
             .unwrap_or_default()
     });
     allows.extend(added(&before, &after).map(|name| format!("Now allowed: {}", spaced(name))));
-    forbids
-        .extend(added(&after, &before).map(|name| format!("No longer allowed: {}", spaced(name))));
+    for name in added(&after, &before) {
+        let wider = read_remedy(name).map(|kind| kind.ruled_as().to_string());
+        match wider.ok().filter(|wider| after.contains(wider)) {
+            Some(wider) => allows.push(format!(
+                "Still allowed: {}, because {} includes it",
+                spaced(name),
+                spaced(&wider)
+            )),
+            None => forbids.push(format!("No longer allowed: {}", spaced(name))),
+        }
+    }
     let [before, after] = [old, new].map(|own| &own.approval_severities);
     forbids.extend(added(before, after).map(|grade| format!("Severity {grade} needs approval")));
     allows.extend(
@@ -211,5 +221,18 @@ mod tests {
         let (allows, forbids) = describe_effects(&PolicyForm::default(), &new, &defaults);
         assert_eq!(allows, ["A promotion needs 20 judged diagnoses (now 100)"]);
         assert_eq!(forbids, ["No longer allowed: set memory limit"]);
+    }
+
+    #[test]
+    fn says_that_a_remedy_within_another_stays_allowed() {
+        let defaults = Limits {
+            remedies: Some(vec!["set_requests".into(), "set_resources".into()]),
+            ..Limits::default()
+        };
+        let mut new = PolicyForm::default();
+        new.limits.remedies = Some(vec!["set_resources".into()]);
+        let (allows, forbids) = describe_effects(&PolicyForm::default(), &new, &defaults);
+        let stays = "Still allowed: set requests, because set resources includes it";
+        assert_eq!((allows, forbids), (vec![stays.to_owned()], Vec::new()));
     }
 }

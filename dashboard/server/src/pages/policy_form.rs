@@ -9,8 +9,8 @@ use picket_core::freeze::{Freeze, Weekday};
 use picket_core::ids::AgentKind;
 use picket_core::playbook::Playbook;
 use picket_core::policy::{
-    AgentLimits, AgentPolicy, AgentPromotion, PhaseCap, PlaceLimits, Policy, PolicyProblem,
-    SettingValue, SettingValues,
+    AgentLimits, AgentPolicy, AgentPromotion, Difference, PhaseCap, PlaceLimits, Policy,
+    PolicyProblem, SettingValue, SettingValues,
 };
 use picket_dashboard_api::incidents::Choice;
 use picket_dashboard_api::playbooks::PlaybookRow;
@@ -95,10 +95,11 @@ pub fn to_form(own: AgentPolicy) -> PolicyForm {
         settings: own.settings.0.iter().map(write_setting).collect(),
         places: own.places.into_iter().map(place).collect(),
         playbooks: Some(own.playbooks.iter().map(write_playbook).collect()),
+        restores: None,
     }
 }
 
-fn read_remedy(name: &str) -> Result<RemediationKind, String> {
+pub fn read_remedy(name: &str) -> Result<RemediationKind, String> {
     let found = RemediationKind::ALL
         .into_iter()
         .find(|kind| kind.as_str() == name);
@@ -312,24 +313,27 @@ pub fn name_of(key: &str) -> String {
 
 /// Returns what changed from `old` to `new`. With an agent, the parts of others are left out.
 pub fn describe_differences(old: &Policy, new: &Policy, agent: Option<AgentKind>) -> Vec<Change> {
-    let mut changes = Vec::new();
-    for difference in new.differences_from(old) {
-        let name = name_of(&difference.key);
-        let field = match (difference.agent, agent) {
-            (None, _) => format!("{name} of all agents"),
-            (Some(own), None) => format!("{name} of {own}"),
-            (Some(own), Some(agent)) if own == agent => name,
-            _ => continue,
-        };
-        let [before, after] = [difference.before, difference.after]
-            .map(|text| text.unwrap_or_else(|| "not set".to_owned()));
-        changes.push(Change {
-            field,
-            before,
-            after,
-        });
+    let all = new.differences_from(old).into_iter();
+    all.filter(|found| agent.is_none() || found.agent.is_none() || found.agent == agent)
+        .map(|found| to_change(found, agent))
+        .collect()
+}
+
+/// Names whose setting it is, unless it belongs to `agent`.
+pub fn to_change(difference: Difference, agent: Option<AgentKind>) -> Change {
+    let name = name_of(&difference.key);
+    let field = match difference.agent {
+        None => format!("{name} of all agents"),
+        own if own == agent => name,
+        Some(other) => format!("{name} of {other}"),
+    };
+    let [before, after] = [difference.before, difference.after]
+        .map(|text| text.unwrap_or_else(|| "not set".to_owned()));
+    Change {
+        field,
+        before,
+        after,
     }
-    changes
 }
 
 #[cfg(test)]

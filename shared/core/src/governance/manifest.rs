@@ -146,6 +146,24 @@ impl AgentManifest {
         of_causes.chain(&self.mitigations).copied().collect()
     }
 
+    /// Returns the kinds of action that the agent's policy can allow or forbid. Requests, playbooks
+    /// and suggestions count as the SRE agent's, whatever its manifest lists.
+    #[must_use]
+    pub fn remedies_under_policy(&self) -> BTreeSet<RemediationKind> {
+        let mut all = self.remedies();
+        if self.name == AgentKind::Sre {
+            all.extend([
+                RemediationKind::RolloutRestart,
+                RemediationKind::Rollback,
+                RemediationKind::RevertChange,
+                RemediationKind::Scale,
+                RemediationKind::SetMemoryLimit,
+                RemediationKind::SetRequests,
+            ]);
+        }
+        all
+    }
+
     /// Returns true if the agent may propose this remedy for this cause, which may be [`MITIGATION`].
     #[must_use]
     pub fn allows(&self, cause: Cause, remedy: RemediationKind) -> bool {

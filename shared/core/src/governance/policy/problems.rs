@@ -354,7 +354,7 @@ fn check_against_manifest(
     let places = places.map(|(index, one)| (format!("places.{index}.limits"), &one.limits));
     for (path, limits) in std::iter::once(("limits".to_owned(), &section.limits)).chain(places) {
         for kind in limits.remedies.iter().flatten() {
-            if !manifest.remedies().contains(kind) {
+            if !manifest.remedies_under_policy().contains(kind) {
                 let why = format!("lists {kind}, which the manifest of {agent} does not allow");
                 found.push(PolicyProblem::about(
                     format!("agents.{agent}.{path}.remedies"),
