@@ -74,7 +74,7 @@ pub enum TokenCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Revoke a token at once.
+    /// Revoke a token at once. A service token loses its roles.
     Revoke {
         /// Name of the token.
         name: String,
@@ -176,7 +176,11 @@ async fn revoke_roles_of_local_user(wiring: &Wiring, name: &str) -> anyhow::Resu
     if users.iter().all(|user| user.name != name) {
         return Ok(());
     }
-    let (client, subject) = (super::user_client(wiring)?, Subject::User(name.to_owned()));
+    revoke_roles(wiring, Subject::User(name.to_owned())).await
+}
+
+async fn revoke_roles(wiring: &Wiring, subject: Subject) -> anyhow::Result<()> {
+    let client = super::user_client(wiring)?;
     for binding in client.roles().await?.bindings.all {
         if binding.subject == subject {
             let change = AccessChange::RevokeRole { binding };
@@ -267,7 +271,15 @@ async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Resul
             name,
             read_only,
             json,
-        } => remove(wiring, path(*read_only), name, *json).await?,
+        } => {
+            remove(wiring, path(*read_only), name, *json).await?;
+            // The sign-in process revokes the roles only for a user who has signed in.
+            if !read_only && Login::active().is_none() {
+                let revoked = revoke_roles(wiring, Subject::Service(name.clone())).await;
+                revoked
+                    .context("the token is revoked, but not its roles: run `picket role revoke`")?;
+            }
+        }
     }
     Ok(())
 }

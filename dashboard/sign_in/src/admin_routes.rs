@@ -118,11 +118,15 @@ impl Admin {
     }
 
     /// This process cannot speak for a certificate, whose holder therefore revokes the roles itself.
-    async fn revoke_roles_of(&self, service: &SignInService, name: &str) -> Result<(), Failure> {
+    async fn revoke_roles_of(
+        &self,
+        service: &SignInService,
+        subject: Subject,
+    ) -> Result<(), Failure> {
         let Some(admin) = &self.user else {
             return Ok(());
         };
-        let (client, subject) = (service.client_of(admin, None)?, Subject::User(name.into()));
+        let client = service.client_of(admin, None)?;
         let all = self.roles.bindings.all.iter();
         let own: Vec<_> = all.filter(|one| one.subject == subject).cloned().collect();
         for binding in own {
@@ -229,7 +233,9 @@ pub(crate) async fn remove_user(
     }
     // A later user of this name is another person. The provider's user remains the same one.
     if service.accounts.read(|all| all.has_user(user)) {
-        admin.revoke_roles_of(&service, user).await?;
+        admin
+            .revoke_roles_of(&service, Subject::User(user.into()))
+            .await?;
     }
     service.accounts.change(|all| all.remove_user(user))?;
     if user == FIRST_ADMIN {
@@ -277,11 +283,18 @@ pub(crate) async fn revoke_token(
     let admin = Admin::of(&service, &visit).await?;
     let name = visit.query.get("name");
     service.accounts.change(|all| all.revoke_token(name))?;
+    // A later token of this name may be for another script. The token ends first, as it may have leaked.
+    let subject = Subject::Service(name.into());
+    let revoked = admin.revoke_roles_of(&service, subject).await;
     record(
         &service,
         UserNote::new(&admin.name, "revoke_token", name, Target::mesh(), ""),
     )
     .await;
+    revoked.map_err(|mut failure| {
+        failure.why += " The token is revoked, but its roles are not: run `picket role revoke`.";
+        failure
+    })?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -60,6 +60,21 @@ async fn token_is_hashed_acts_as_a_service_and_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_token_with_the_name_of_a_revoked_one_has_no_role() {
+    let mesh = Mesh::start().await;
+    let mut kim = mesh.add_user("kim", Role::Admin).await;
+    let new = json!({ "name": "ci", "lifetime_ms": HOUR_MS });
+    mesh.create(api::TOKENS, new.clone()).await;
+    mesh.grant("service:ci", Role::Admin).await;
+    let revoke = kim.request(Method::DELETE, &format!("{}?name=ci", api::TOKENS));
+    kim.send(revoke.header("x-picket", "1"))
+        .await
+        .assert(204, "");
+    let second = mesh.create(api::TOKENS, new).await;
+    get(&mesh, &second, "/").await.assert(401, "no role");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_only_token_reads_as_its_user_until_it_or_the_user_goes() {
     let mesh = Mesh::start().await;
     let kim = mesh.add_user("kim", Role::Admin).await;

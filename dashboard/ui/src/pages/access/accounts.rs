@@ -199,7 +199,7 @@ fn token_table(tokens: Vec<ServiceToken>) -> AnyView {
                 TOKENS,
                 &token.name,
                 "Revoke",
-                "Scripts that use this token stop working.",
+                "Scripts that use this token stop working, and its roles are revoked.",
             ),
         ]
     });
