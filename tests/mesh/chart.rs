@@ -381,6 +381,20 @@ fn fits_openshift_mixed_nodes_and_a_path() {
 
 #[test]
 #[ignore = "needs helm"]
+fn only_a_new_installation_gets_a_host_of_its_own() {
+    let cases: [(&[&str], &str); 2] = [
+        (&[], "http://picket.localhost:8080"),
+        (&["--is-upgrade"], "http://localhost:8080"),
+    ];
+    for (values, url) in cases {
+        let file = config_file(&render(values), "picket.yaml");
+        let config: Value = serde_saphyr::from_str(&file).unwrap();
+        assert_eq!(config["sign_in"]["dashboard_url"], url);
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn a_joined_cluster_links_to_the_hubs_dashboard() {
     let objects = render(&[JOINED[0], "--set-string=dashboard.url=https://hub.example"]);
     let config: Value = serde_saphyr::from_str(&config_file(&objects, "picket.yaml")).unwrap();

@@ -36,7 +36,8 @@ fn crashing_deployment() -> [Value; 3] {
 async fn up_admits_only_the_printed_link_and_its_own_commands() {
     let up = UpRun::start(Vec::new()).await;
     let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    let client = client.build().unwrap();
+    let client = client.resolve("picket.localhost", up.listen.parse().unwrap());
+    let client = client.no_proxy().build().unwrap();
     let me = || client.get(format!("http://{}/api/me", up.listen));
     let (link, stranger) = up
         .wait_until("the dashboard", Duration::from_secs(90), async || {
@@ -123,8 +124,9 @@ async fn up_shows_cluster_problems_on_the_dashboard() {
                     .into_iter()
                     .find(|found| found["incident"]["service"] == "lab/lab/Pod/broken");
                 found.filter(|_| {
+                    let host = up.listen.replace("127.0.0.1", "picket.localhost");
                     up.output_text("err")
-                        .contains(&format!("Page: http://{}", up.listen))
+                        .contains(&format!("Page: http://{host}"))
                 })
             },
         )

@@ -10,6 +10,7 @@ use axum::http::header::{
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use picket_core::config::LOCAL_DASHBOARD_HOST;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ impl AllowedHosts {
     #[must_use]
     pub fn new(listen: SocketAddr, more: &[String]) -> Self {
         let port = listen.port();
-        let own = ["127.0.0.1", "localhost", "[::1]"]
+        let own = [LOCAL_DASHBOARD_HOST, "127.0.0.1", "localhost", "[::1]"]
             .into_iter()
             .map(|name| format!("{name}:{port}"));
         Self(Arc::new(
@@ -160,10 +161,9 @@ mod tests {
 
     #[test]
     fn accepts_same_origin_requests() {
-        assert_eq!(
-            rejection_status(Method::GET, &[("host", "127.0.0.1:8080")]),
-            None
-        );
+        for host in ["127.0.0.1:8080", "picket.localhost:8080"] {
+            assert_eq!(rejection_status(Method::GET, &[("host", host)]), None);
+        }
         assert_eq!(
             rejection_status(
                 Method::POST,

@@ -9,8 +9,8 @@ use picket_core::secret::Secret;
 use picket_sign_in::secret::hash;
 use std::path::PathBuf;
 
-/// The longest life that browsers allow. Links from chat work for as long.
-const COOKIE_LIFETIME_S: u32 = 400 * 86_400;
+/// As long as the longest session with sign-in. After that, the user opens the link again.
+const COOKIE_LIFETIME_S: u32 = 30 * 86_400;
 
 /// The token in the dashboard's link.
 #[derive(Clone, Debug)]

@@ -212,7 +212,8 @@ agent:
 dashboard:
   # The address in the browser, with or without a path. It must begin with https://, except for `kubectl port-forward`.
   # In a joined cluster it is the hub's, to which pull requests link.
-  url: http://localhost:8080
+  # Empty for http://picket.localhost:8080. An installation that began with http://localhost:8080 keeps that.
+  url: ""
   # Some load balancers copy this probe, if it is on the port that they serve.
   readinessProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
   service: { type: ClusterIP }

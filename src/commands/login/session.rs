@@ -4,13 +4,14 @@
 use crate::roles::dashboard::{link, relay};
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::config::{Config, is_private};
+use picket_core::config::{Config, LOCAL_DASHBOARD_HOST, is_private};
 use picket_core::secret::Secret;
 use picket_dashboard_api::wire::CommandResult;
 use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::{Method, RequestBuilder, Url};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -102,6 +103,14 @@ impl Login {
         let mut http = picket_http::client_for(&url)
             .default_headers(headers)
             .timeout(CALL_TIMEOUT);
+        if url.host_str() == Some(LOCAL_DASHBOARD_HOST) {
+            // Browsers know this name, but many systems would ask DNS or a proxy for it.
+            let loopback: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+            let addresses = loopback.map(|ip| SocketAddr::new(ip, 0));
+            http = http
+                .no_proxy()
+                .resolve_to_addrs(LOCAL_DASHBOARD_HOST, &addresses);
+        }
         if !saved.ca_pem.is_empty() {
             let authorities = picket_http::ca_certificates(saved.ca_pem.as_bytes());
             http = http.tls_certs_only(authorities.map_err(anyhow::Error::msg)?);
@@ -258,5 +267,25 @@ pub fn describe_refusal(answer: &picket_http::Response) -> String {
         // A proxy's page.
         page if page.is_empty() || page.starts_with('<') => format!("status {}", answer.status),
         reason => picket_core::visible::line(&format!("{reason:.1000}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn reaches_the_local_dashboard_by_its_name_without_dns() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let router = axum::Router::new().fallback(async || "here");
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        let login = Login::new(&SavedLogin {
+            url: format!("http://{LOCAL_DASHBOARD_HOST}:{port}"),
+            token: "t".to_owned(),
+            ca_pem: String::new(),
+        });
+        let answer = send(login.unwrap().request(Method::GET, "/")).await;
+        assert_eq!(answer.unwrap().body, b"here");
     }
 }

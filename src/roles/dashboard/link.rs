@@ -4,10 +4,10 @@
 use crate::commands::local_mesh::generate_token;
 use crate::setup::wiring::{Wiring, read_secret};
 use anyhow::Context as _;
-use picket_core::config::Config;
+use picket_core::config::{Config, LOCAL_DASHBOARD_HOST};
 use picket_core::secret::Secret;
 use picket_dashboard_server::LinkToken;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 const FOLDER: &str = "dashboard";
@@ -54,6 +54,17 @@ pub fn read_token(config: &Config) -> anyhow::Result<String> {
         .context("start `picket dashboard`, and run this command as its user, on its machine")
 }
 
+/// Returns the host and port of the link. A dashboard on loopback gets a name of its own, so that
+/// its cookie goes to no other port. An `earlier` link without that name keeps its address.
+fn link_host(address: SocketAddr, earlier: Option<&str>) -> String {
+    let is_local = address.ip() == Ipv4Addr::LOCALHOST || address.ip() == Ipv6Addr::LOCALHOST;
+    if is_local && earlier.is_none_or(|link| link.contains(LOCAL_DASHBOARD_HOST)) {
+        format!("{LOCAL_DASHBOARD_HOST}:{}", address.port())
+    } else {
+        address.to_string()
+    }
+}
+
 /// Returns the link, and writes it to its file. The token is made once, so old links keep working.
 ///
 /// # Errors
@@ -61,7 +72,7 @@ pub fn read_token(config: &Config) -> anyhow::Result<String> {
 pub fn ensure(wiring: &Wiring) -> anyhow::Result<Link> {
     let config = &wiring.config;
     let address = local_address(config)?;
-    let url = match config.sign_in.dashboard_url.trim_end_matches('/') {
+    let mut url = match config.sign_in.dashboard_url.trim_end_matches('/') {
         "" => format!("http://{address}"),
         url => url.to_owned(),
     };
@@ -78,6 +89,13 @@ pub fn ensure(wiring: &Wiring) -> anyhow::Result<Link> {
         write(&token_file, &generate_token())?;
     }
     let token = read_token(config)?;
+    // The demo's cookie opens no real cluster, and its address is documented.
+    let clusters = &config.mesh.clusters;
+    let is_demo = !clusters.is_empty() && clusters.iter().all(|cluster| cluster.simulated);
+    if config.sign_in.dashboard_url.is_empty() && !is_demo {
+        let earlier = picket_files::read_text(&link_file).ok();
+        url = format!("http://{}", link_host(address, earlier.as_deref()));
+    }
     let url = format!("{url}{}?token={token}", picket_sign_in::api::SIGN_IN);
     write(&link_file, &url)?;
     let token = Some(LinkToken {
@@ -87,4 +105,22 @@ pub fn ensure(wiring: &Wiring) -> anyhow::Result<Link> {
         is_secure: url.starts_with("https://"),
     });
     Ok(Link { url, token })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_link_on_loopback_gets_the_name() {
+        let (named, old) = ("http://picket.localhost:80/", "http://127.0.0.1:80/");
+        for (address, earlier, host) in [
+            ("127.0.0.1:8080", None, "picket.localhost:8080"),
+            ("[::1]:8080", Some(named), "picket.localhost:8080"),
+            ("127.0.0.1:8080", Some(old), "127.0.0.1:8080"),
+            ("10.0.0.7:8080", None, "10.0.0.7:8080"),
+        ] {
+            assert_eq!(link_host(address.parse().unwrap(), earlier), host);
+        }
+    }
 }

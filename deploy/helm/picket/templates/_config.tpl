@@ -32,7 +32,7 @@ hub:
   copies_listen: "[::]:4319"
   copies_from: {{ $full }}-copies.{{ include "picket.namespace" . }}.svc:4319
 sign_in:
-  dashboard_url: {{ quote .Values.dashboard.url }}
+  dashboard_url: {{ include "picket.dashboardUrl" . | quote }}
 {{- else }}
   dashboard_listen: "[::]:8080"
   separate_roles: [notifier, recorder]
@@ -53,7 +53,7 @@ sign_in:
   enabled: true
   listen: "[::]:7010"
   address: {{ $full }}-sign-in.{{ include "picket.namespace" . }}.svc:7010
-  dashboard_url: {{ quote .Values.dashboard.url }}
+  dashboard_url: {{ include "picket.dashboardUrl" . | quote }}
 {{- with .Values.hub.address }}
 hub:
   listen: "[::]:7443"
@@ -89,19 +89,39 @@ orchestration: { chatops: { channels_file: /etc/picket/config/channels.yaml } }
 {{- if (.Values.model).name }}{{ dig "existingSecret" "picket-models" .Values.model }}{{ end -}}
 {{- end }}
 
+{{/* The picket.yaml in the cluster; empty if there is none, or if the chart is rendered without the cluster. */}}
+{{- define "picket.installedConfig" -}}
+{{- $namespace := include "picket.namespace" . -}}
+{{- $name := printf "%s-config" (include "picket.fullname" .) -}}
+{{- $installed := lookup "v1" "Secret" $namespace $name | dig "data" "picket.yaml" "" | b64dec -}}
+{{- /* Release 0.1.0 kept the file in a ConfigMap. */ -}}
+{{- $installed | default (lookup "v1" "ConfigMap" $namespace $name | dig "data" "picket.yaml" "") -}}
+{{- end }}
+
+{{/*
+Browsers send a cookie to every port of its host, so on localhost each forwarded pod would get the session. An upgrade
+keeps its address, because logins and the identity provider's redirect name it.
+*/}}
+{{- define "picket.dashboardUrl" -}}
+{{- if .Values.dashboard.url -}}
+{{- .Values.dashboard.url -}}
+{{- else -}}
+{{- $installed := include "picket.installedConfig" . -}}
+{{- $isNew := and .Release.IsInstall (not $installed) -}}
+{{- $named := "http://picket.localhost:8080" -}}
+{{- or $isNew (contains $named $installed) | ternary $named "http://localhost:8080" -}}
+{{- end -}}
+{{- end }}
+
 {{/*
 Not empty in a new installation, and in one that already reads logs. A tool that renders the chart without the
 cluster, as Argo CD does, calls every upgrade an installation. It gets no list, not even an empty one.
 */}}
 {{- define "picket.readsLogs" -}}
-{{- $namespace := include "picket.namespace" . -}}
-{{- $name := printf "%s-config" (include "picket.fullname" .) -}}
-{{- $installed := lookup "v1" "Secret" $namespace $name | dig "data" "picket.yaml" "" | b64dec -}}
-{{- /* Release 0.1.0 kept the file in a ConfigMap. */ -}}
-{{- with $installed | default (lookup "v1" "ConfigMap" $namespace $name | dig "data" "picket.yaml" "") -}}
+{{- with include "picket.installedConfig" . -}}
 {{- if contains "read_logs: true" . }}true{{ end -}}
 {{- else -}}
-{{- if and .Release.IsInstall (lookup "v1" "ConfigMap" $namespace "") }}true{{ end -}}
+{{- if and .Release.IsInstall (lookup "v1" "ConfigMap" (include "picket.namespace" .) "") }}true{{ end -}}
 {{- end -}}
 {{- end }}
 
@@ -112,7 +132,7 @@ cluster, as Argo CD does, calls every upgrade an installation. It gets no list, 
 {{- $files := dict "picket.yaml" (mergeOverwrite $base (deepCopy .Values.config) | toYaml) -}}
 {{- with .Values.notifier.channels -}}
 {{- $channels := deepCopy . -}}
-{{- if and (or .receivers .webhook) (not (hasKey . "dashboard_url")) }}{{ $_ := set $channels "dashboard_url" $.Values.dashboard.url }}{{ end -}}
+{{- if and (or .receivers .webhook) (not (hasKey . "dashboard_url")) }}{{ $_ := set $channels "dashboard_url" (include "picket.dashboardUrl" $) }}{{ end -}}
 {{- $_ := set $files "channels.yaml" (toYaml $channels) -}}
 {{- end -}}
 {{- merge $files .Values.files | toYaml -}}

@@ -29,7 +29,7 @@ pub use queue_metrics::OwnQueueMetric;
 pub use reference::render_reference_page;
 pub use request_metrics::{OwnRequestMetric, RequestMetricUnit};
 pub use sandbox::SANDBOX_PREFIX;
-pub use sign_in::{IdentityProvider, SignInSettings, is_private};
+pub use sign_in::{IdentityProvider, LOCAL_DASHBOARD_HOST, SignInSettings, is_private};
 pub use timing::Timing;
 pub use validate::ConfigProblem;
 

@@ -190,6 +190,10 @@ impl SignInSettings {
     }
 }
 
+/// A name for loopback (RFC 6761) that only the dashboard uses. Browsers send a cookie to every port
+/// of its host, so on `localhost` each application behind `kubectl port-forward` would get it.
+pub const LOCAL_DASHBOARD_HOST: &str = "picket.localhost";
+
 /// Returns true if traffic to `url` is encrypted or stays on this machine.
 #[must_use]
 pub fn is_private(url: &str) -> bool {
@@ -202,7 +206,7 @@ pub fn is_private(url: &str) -> bool {
         _ => authority,
     };
     let ip = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
-    host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
+    ["localhost", LOCAL_DASHBOARD_HOST].contains(&host) || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
 #[cfg(test)]
@@ -214,6 +218,7 @@ mod tests {
         for url in [
             "https://picket.example",
             "http://localhost",
+            "http://picket.localhost:8080",
             "http://127.0.0.1:8080/x",
             "http://[::1]:8080",
             "http://[::1]",
@@ -224,6 +229,7 @@ mod tests {
             "http://picket.example",
             "http://0.0.0.0:8080",
             "http://localhost.example:80",
+            "http://picket.localhost.example",
             "http://localhost:80@picket.example",
             "localhost",
         ] {
