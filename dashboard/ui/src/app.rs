@@ -26,6 +26,8 @@ pub struct App {
     pub connection: RwSignal<Connection>,
     /// Changes with every event, because it contains the clock.
     pub status: RwSignal<Status>,
+    /// True while the server sends events, and the coordinator and the bus answer it.
+    pub is_current: Memo<bool>,
     /// The ids and titles of the agents.
     pub agents: Memo<Options>,
     pub clusters: Memo<Options>,
@@ -48,12 +50,17 @@ impl App {
     fn new() -> Self {
         let address = RwSignal::new(router::current());
         let status = RwSignal::new(Status::default());
+        let connection = RwSignal::new(Connection::Connecting);
         Self {
             address,
             page: Memo::new(move |_| address.with(|address| address.page.clone())),
             cluster: Memo::new(move |_| address.with(|address| address.get("cluster").to_owned())),
-            connection: RwSignal::new(Connection::Connecting),
+            connection,
             status,
+            is_current: Memo::new(move |_| {
+                connection.get() == Connection::Live
+                    && status.with(|status| status.clock.fault.is_empty())
+            }),
             agents: Memo::new(move |_| status.with(agent_options)),
             clusters: Memo::new(move |_| status.with(cluster_options)),
             me: RwSignal::new(Me::default()),

@@ -2,6 +2,7 @@
 
 use crate::app::app;
 use crate::controls::{Options, input, options, or_none, select};
+use crate::remote::UNKNOWN;
 use crate::router;
 use crate::time::DAY_MS;
 use crate::widgets::{block, link, live, nothing, paragraph};
@@ -90,6 +91,11 @@ pub fn empty_text(unfiltered: &'static str) -> &'static str {
     } else {
         "Nothing on this page matches the search and the filters."
     }
+}
+
+/// Returns `empty`, unless the server says in `notice` that it could not read the whole list.
+pub fn if_complete<'a>(empty: &'a str, notice: &str) -> &'a str {
+    if notice.is_empty() { empty } else { UNKNOWN }
 }
 
 /// Shows why a list is incomplete, and the links to its other pages.

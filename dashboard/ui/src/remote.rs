@@ -10,6 +10,7 @@ use crate::widgets::{block, live, nothing, paragraph, problem};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 
 /// Data are loaded at least this often, because the store can be behind the event that announced a
 /// change.
@@ -48,6 +49,32 @@ impl Refresh {
     }
 }
 
+/// Replaces a text such as "None" while a request loads or has failed.
+pub const UNKNOWN: &str = "Unknown, because Picket has no current data.";
+
+/// True while a [`remote`] shows the answer to its latest request. Its content gets it as context.
+#[derive(Copy, Clone, Default)]
+pub struct Answered(RwSignal<bool>);
+
+impl Answered {
+    /// Returns true if what the answer lacks does not exist. Subscribes to that.
+    pub fn is_current(self) -> bool {
+        self.0.try_get() == Some(true) && app().is_current.get()
+    }
+}
+
+/// Shows a text that says that there is nothing, unless that is unknown.
+pub fn absence(text: &str) -> AnyView {
+    if text.is_empty() {
+        return nothing();
+    }
+    let (text, source) = (text.to_owned(), use_context::<Answered>());
+    live(move || {
+        let is_known = source.map_or_else(|| app().is_current.get(), Answered::is_current);
+        paragraph("empty", if is_known { &text } else { UNKNOWN })
+    })
+}
+
 /// Shows what `url` returns. `url` and `render` may read signals.
 pub fn remote<T: DeserializeOwned + 'static>(
     url: impl Fn() -> String + Send + Sync + 'static,
@@ -64,8 +91,20 @@ pub fn remote_rows<T: DeserializeOwned + 'static>(
     ids: fn(&T) -> Vec<String>,
     render: impl Fn(T) -> AnyView + Send + 'static,
 ) -> AnyView {
+    shared_rows(Answered::default(), url, refresh, ids, render)
+}
+
+/// Same as [`remote_rows`], for an answer that other parts of the page show too.
+pub fn shared_rows<T: DeserializeOwned + 'static>(
+    answered: Answered,
+    url: impl Fn() -> String + Send + Sync + 'static,
+    refresh: Refresh,
+    ids: fn(&T) -> Vec<String>,
+    render: impl Fn(T) -> AnyView + Send + 'static,
+) -> AnyView {
     show(
-        Box::new(url),
+        answered,
+        Arc::new(url),
         refresh,
         Box::new(move |text: &str| parse::<T>(text).map(|data| ids(&data)).unwrap_or_default()),
         Box::new(move |text: &str| match parse::<T>(text) {
@@ -75,6 +114,7 @@ pub fn remote_rows<T: DeserializeOwned + 'static>(
     )
 }
 
+type Url = Arc<dyn Fn() -> String + Send + Sync>;
 type FromText<T> = Box<dyn Fn(&str) -> T + Send>;
 
 #[derive(Clone, PartialEq)]
@@ -84,13 +124,14 @@ struct Answer {
 }
 
 fn show(
-    url: Box<dyn Fn() -> String + Send + Sync>,
+    answered: Answered,
+    url: Url,
     refresh: Refresh,
     ids: FromText<Vec<String>>,
     render: FromText<AnyView>,
 ) -> AnyView {
     let error = RwSignal::new(String::new());
-    let newest = load(url, refresh, error);
+    let newest = load(url.clone(), refresh, error);
     let (shown, is_held) = (RwSignal::new(None::<Answer>), RwSignal::new(false));
     Effect::new(move |_| {
         let (newest, seconds) = (newest.get(), app().seconds.get());
@@ -113,6 +154,13 @@ fn show(
             shown.set(newest);
         }
     });
+    Effect::new(move |_| {
+        let is_answered = shown.with(|shown| shown.as_ref().is_some_and(|old| old.url == url()))
+            && error.with(String::is_empty);
+        if is_answered != answered.0.get_untracked() {
+            answered.0.set(is_answered);
+        }
+    });
     let announcement = live(move || {
         if is_held.get() {
             button("fresh", "The list has changed: show", move || {
@@ -123,7 +171,10 @@ fn show(
         }
     });
     let content = live(move || match shown.get() {
-        Some(answer) => render(&answer.text),
+        Some(answer) => {
+            provide_context(answered);
+            render(&answer.text)
+        }
         None if error.with(String::is_empty) => paragraph("empty loading", "Loading…"),
         None => nothing(),
     });
@@ -133,11 +184,7 @@ fn show(
 
 /// Returns the newest answer. Only one request is under way at a time, so typing in a search box
 /// cannot queue up requests.
-fn load(
-    url: Box<dyn Fn() -> String + Send + Sync>,
-    refresh: Refresh,
-    error: RwSignal<String>,
-) -> RwSignal<Option<Answer>> {
+fn load(url: Url, refresh: Refresh, error: RwSignal<String>) -> RwSignal<Option<Answer>> {
     let (newest, is_loading) = (RwSignal::new(None::<Answer>), RwSignal::new(false));
     let requested = StoredValue::new((String::new(), 0_u32, 0_u64));
     Effect::new(move |_| {

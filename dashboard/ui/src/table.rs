@@ -1,7 +1,8 @@
 //! Tables. On a phone, each row becomes a card.
 
 use crate::app::app;
-use crate::widgets::{block, link, nothing, paragraph, span};
+use crate::remote::absence;
+use crate::widgets::{block, link, nothing, span};
 use leptos::prelude::*;
 
 /// Further rows of a sortable table are shown on request.
@@ -115,7 +116,7 @@ pub fn shows_all(rows: usize) -> bool {
 
 fn frame(head: Vec<AnyView>, body: Vec<AnyView>, empty: &str) -> AnyView {
     if body.is_empty() {
-        return paragraph("empty", empty);
+        return absence(empty);
     }
     view! { <table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table> }.into_any()
 }

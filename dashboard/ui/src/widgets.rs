@@ -120,7 +120,7 @@ pub fn details(summary: &str, children: Vec<AnyView>) -> AnyView {
 /// Shows a list, or `empty`, which says what will appear here.
 pub fn list(class: &'static str, items: Vec<AnyView>, empty: &str) -> AnyView {
     if items.is_empty() {
-        return paragraph("empty", empty);
+        return crate::remote::absence(empty);
     }
     view! { <ul class=class>{items}</ul> }.into_any()
 }

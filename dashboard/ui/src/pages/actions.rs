@@ -5,7 +5,7 @@ use crate::entry::{
     buttons, change, incident_link, progress, reversibility, rules, standing, time_left,
 };
 use crate::filters::{
-    agent_filter, empty_text, filter, list_query, page_end, period_filter, search_box,
+    agent_filter, empty_text, filter, if_complete, list_query, page_end, period_filter, search_box,
 };
 use crate::remote::{Refresh, remote, remote_rows};
 use crate::table::{Row, by_number, by_text, sortable, table, text_cell};
@@ -70,7 +70,10 @@ fn results(page: ListPage<Entry>) -> AnyView {
     let rows = page.items.iter().map(entry_row).collect();
     block(
         "panel",
-        vec![sortable(&headers, rows, empty), page_end(&page)],
+        vec![
+            sortable(&headers, rows, if_complete(empty, &page.notice)),
+            page_end(&page),
+        ],
     )
 }
 

@@ -1,7 +1,7 @@
 //! All agents side by side, and the guarantees that the coordinator checks.
 
 use crate::app::app;
-use crate::remote::{Refresh, remote};
+use crate::remote::{Refresh, absence, remote};
 use crate::request;
 use crate::stop::restoration;
 use crate::strip::PHASES;
@@ -69,14 +69,11 @@ fn content(safety: &Safety) -> AnyView {
                   action. In Autonomous, it acts alone within its policy.";
     let none = "No agent is registered, or your role covers none.";
     let parts = vec![
-        paragraph(
-            "quiet",
-            if safety.agents.is_empty() {
-                none
-            } else {
-                phases
-            },
-        ),
+        if safety.agents.is_empty() {
+            absence(none)
+        } else {
+            paragraph("quiet", phases)
+        },
         restoration(&safety.stop, true),
         cards(&safety.agents, true),
         invariants(&safety.violations),

@@ -4,7 +4,7 @@ use crate::app::allows;
 use crate::controls::button_with_key;
 use crate::dialog::{Question, with_reason};
 use crate::entry::{approval_card, time_left};
-use crate::remote::{Refresh, remote_rows};
+use crate::remote::{Refresh, absence, remote_rows};
 use crate::time::timestamp;
 use crate::widgets::{block, diff, list, panel, paragraph, row, span, title};
 use leptos::prelude::AnyView;
@@ -36,7 +36,7 @@ fn lists(approvals: Approvals) -> AnyView {
     if panels.is_empty() {
         let empty = "No action waits for an approval. Every action of an agent in Assist appears here \
                      before it runs, and so do repairs for the severities that the policy names.";
-        panels.push(block("panel", vec![paragraph("empty", empty)]));
+        panels.push(block("panel", vec![absence(empty)]));
     }
     if !approvals.requests.is_empty() {
         let rows = approvals.requests.iter().map(request_row).collect();

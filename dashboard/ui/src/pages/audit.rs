@@ -1,7 +1,7 @@
 //! The records of what people and actuators did, with search, verification and export.
 
 use crate::app::app;
-use crate::filters::{empty_text, list_query, page_end, period_filter, search_box};
+use crate::filters::{empty_text, if_complete, list_query, page_end, period_filter, search_box};
 use crate::remote::{Refresh, remote, remote_rows};
 use crate::table::table;
 use crate::time::timestamp;
@@ -160,6 +160,9 @@ fn results(page: ListPage<AuditRow>) -> AnyView {
     let headers = ["Time", "Who", "What", "Subject", "Cluster"];
     panel(
         "Newest first",
-        vec![table(&headers, rows.collect(), empty), page_end(&page)],
+        vec![
+            table(&headers, rows.collect(), if_complete(empty, &page.notice)),
+            page_end(&page),
+        ],
     )
 }

@@ -3,7 +3,7 @@
 use crate::app::{allows, app};
 use crate::controls::button;
 use crate::dialog::{Field, Question, with_reason};
-use crate::remote::{Refresh, remote};
+use crate::remote::{Refresh, UNKNOWN, remote};
 use crate::restriction;
 use crate::strip::{lateness, standing};
 use crate::table::{Row, by_number, by_text, sortable, table, text_cell};
@@ -346,6 +346,9 @@ fn part_table(parts: &[&Part], now_ms: i64) -> AnyView {
 }
 
 fn parts(status: &Status) -> AnyView {
+    if status.safety.parts.is_empty() && !app().is_current.get() {
+        return panel("Picket's own health", vec![paragraph("empty", UNKNOWN)]);
+    }
     let clock = &status.clock;
     let (troubled, others): (Vec<&Part>, Vec<&Part>) =
         status.safety.parts.iter().partition(|part| part.is_trouble);

@@ -3,7 +3,9 @@
 use crate::app::app;
 use crate::controls::{button, checkbox, copy_button, options};
 use crate::dialog::{Field, Question};
-use crate::filters::{empty_text, filter, list_query, namespace_filter, page_end, search_box};
+use crate::filters::{
+    empty_text, filter, if_complete, list_query, namespace_filter, page_end, search_box,
+};
 use crate::http::Request;
 use crate::remote::{Refresh, remote_rows};
 use crate::router::filtered;
@@ -105,7 +107,10 @@ fn results(findings: &Findings, selection: Selection) -> AnyView {
     let empty = empty_text(
         "No risk is open. A lasting state that deserves a look appears here, such as a privileged container.",
     );
-    let empty = if_measured(empty, &findings.not_measured);
+    let empty = if_complete(
+        if_measured(empty, &findings.not_measured),
+        &findings.page.notice,
+    );
     let mut parts = if is_grouped() {
         let headers = ["Severity", "Check", "Findings", "Where"];
         let apart = format!(

@@ -2,8 +2,8 @@
 
 use crate::controls::options;
 use crate::filters::{
-    agent_filter, empty_text, filter, list_query, namespace_filter, page_end, period_filter,
-    search_box,
+    agent_filter, empty_text, filter, if_complete, list_query, namespace_filter, page_end,
+    period_filter, search_box,
 };
 use crate::remote::{Refresh, remote_rows};
 use crate::table::{Row, by_number, by_text, sortable, table, text_cell};
@@ -59,7 +59,10 @@ fn results(mut page: ListPage<Incident>) -> AnyView {
     let rows = page.items.iter().map(incident_row).collect();
     block(
         "panel",
-        vec![sortable(&headers, rows, empty), page_end(&page)],
+        vec![
+            sortable(&headers, rows, if_complete(empty, &page.notice)),
+            page_end(&page),
+        ],
     )
 }
 

@@ -4,7 +4,7 @@ use super::agent::judgement_prompt;
 use super::{agents, checklist, clusters, incidents};
 use crate::app::{Connection, app};
 use crate::entry::{approval_card, waits};
-use crate::remote::{Refresh, remote, remote_rows};
+use crate::remote::{Answered, Refresh, remote, shared_rows};
 use crate::restriction::hours;
 use crate::stop::restoration;
 use crate::widgets::{
@@ -34,7 +34,9 @@ pub fn in_cluster(route: Route) -> String {
 pub fn page() -> Vec<AnyView> {
     let current = RwSignal::new(Overview::default());
     let spots = Memo::new(move |_| current.with(|overview| overview.blind_spots.clone()));
-    let top = remote_rows(
+    let answered = Answered::default();
+    let top = shared_rows(
+        answered,
         || in_cluster(routes::OVERVIEW),
         Refresh::Incidents,
         ids,
@@ -47,7 +49,9 @@ pub fn page() -> Vec<AnyView> {
     let heading = vec![
         live(move || {
             current.with(|overview| {
-                let headline = app().status.with(|status| headline(status, overview));
+                let headline = app()
+                    .status
+                    .with(|status| headline(status, overview, answered));
                 block("line", vec![headline, checklist::reminder(overview)])
             })
         }),
@@ -58,7 +62,10 @@ pub fn page() -> Vec<AnyView> {
         ),
     ];
     let tables = vec![
-        live(move || current.with(open_incidents)),
+        live(move || {
+            provide_context(answered);
+            current.with(open_incidents)
+        }),
         clusters::summary(),
     ];
     vec![
@@ -94,7 +101,7 @@ fn ids(overview: &Overview) -> Vec<String> {
         .collect()
 }
 
-fn headline(status: &Status, overview: &Overview) -> AnyView {
+fn headline(status: &Status, overview: &Overview, answered: Answered) -> AnyView {
     if app().connection.get() != Connection::Live || overview.status.clock.now_ms == 0 {
         return title("", "Waiting for the dashboard's server");
     }
@@ -156,7 +163,8 @@ fn headline(status: &Status, overview: &Overview) -> AnyView {
         ),
     ];
     let text = match situations.into_iter().find(|(number, ..)| *number > 0) {
-        None => "No incident is open".to_owned(),
+        None if answered.is_current() => "No incident is open".to_owned(),
+        None => "Open incidents are unknown".to_owned(),
         Some((1, one, _)) => format!("One {one}"),
         // The server lists no more than these.
         Some((10, _, many)) => format!("At least 10 {many}"),

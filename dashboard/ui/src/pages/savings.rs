@@ -3,8 +3,8 @@
 use super::findings::{self, if_measured, unknown_checks};
 use crate::app::app;
 use crate::chart::{chart, time_scale};
-use crate::filters::{list_query, namespace_filter, page_end};
-use crate::remote::{Refresh, remote_rows};
+use crate::filters::{if_complete, list_query, namespace_filter, page_end};
+use crate::remote::{Refresh, absence, remote_rows};
 use crate::table::{Row, by_text, number_cell, sortable, table, text_cell};
 use crate::time::day;
 use crate::widgets::{
@@ -29,10 +29,7 @@ pub fn page() -> Vec<AnyView> {
         {
             true if is_list.get() => untrack(findings::list),
             true => untrack(|| tab("finops")),
-            false => paragraph(
-                "empty",
-                "The FinOps agent is not registered, or your role does not cover it.",
-            ),
+            false => absence("The FinOps agent is not registered, or your role does not cover it."),
         }
     });
     let views = live(move || {
@@ -140,7 +137,10 @@ fn nodes_panel(entries: &[NodeSaving]) -> AnyView {
 fn results(savings: Savings) -> AnyView {
     let empty =
         "The agent has found no saving. Oversized requests and unused resources appear here.";
-    let empty = if_measured(empty, &savings.not_measured);
+    let empty = if_complete(
+        if_measured(empty, &savings.not_measured),
+        &savings.page.notice,
+    );
     let headers = [
         "Object", "Cluster", "Advice", "Found", "Applied", "Realised", "Change",
     ];

@@ -5,7 +5,7 @@ use crate::app::app;
 use crate::entry::action_card;
 use crate::filters::{page_end, search_box};
 use crate::graph::{calls, picture, service_href, urgency};
-use crate::remote::{Refresh, remote};
+use crate::remote::{Refresh, absence, remote};
 use crate::request;
 use crate::router::filtered;
 use crate::table::{by_number, by_text, number_cell, sortable, table, text_cell};
@@ -45,7 +45,7 @@ pub fn page() -> Vec<AnyView> {
             } else {
                 "No cluster has reported yet. Its services appear here once its observer runs."
             };
-            return paragraph("empty", text);
+            return absence(text);
         }
         // These load by themselves, so they stand between the parts that each answer redraws.
         let current = RwSignal::new(None::<Graph>);
@@ -167,8 +167,7 @@ fn mark_chosen(graph: &mut Graph) -> Option<usize> {
 /// `is_fleet` leaves the table to [`fleet`].
 fn results(graph: Graph, is_fleet: bool) -> AnyView {
     if graph.nodes.is_empty() {
-        return paragraph(
-            "empty",
+        return absence(
             "No service is known in this cluster. Services appear once the observer has listed the workloads, and calls once traces or flows arrive.",
         );
     }

@@ -6,7 +6,7 @@ use crate::app::{allows, app};
 use crate::controls::{button, options};
 use crate::dialog::{Field, Question};
 use crate::http::{Request, request_id};
-use crate::remote::{Refresh, remote};
+use crate::remote::{Refresh, UNKNOWN, remote};
 use crate::table::table;
 use crate::time::timestamp;
 use crate::widgets::{block, link, live, nothing, panel, paragraph, prose, span, title};
@@ -44,6 +44,7 @@ pub fn page() -> Vec<AnyView> {
     let is_admin = Memo::new(|_| app().me.with(|me| allows(&me.can, "access")));
     let content = live(move || match is_admin.get() {
         true => block("stack", untrack(for_admins)),
+        false if app().me.with(|me| me.name.is_empty()) => paragraph("empty", UNKNOWN),
         false => paragraph("empty", "Only an admin can see and change who has access."),
     });
     vec![title("", "Access"), content]

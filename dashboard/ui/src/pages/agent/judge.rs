@@ -4,6 +4,7 @@ use crate::app::allows;
 use crate::controls::button_with_key;
 use crate::dialog::{announce, carry_out};
 use crate::entry::time_left;
+use crate::filters::if_complete;
 use crate::http::request_id;
 use crate::pages::incident::judgement::Seen;
 use crate::remote::{Refresh, remote_rows};
@@ -57,7 +58,7 @@ fn diagnoses(detail: &AgentDetail, judged: Judged) -> AnyView {
         "Right or wrong?",
         vec![
             paragraph("quiet", hint),
-            list("rows", rows.collect(), empty),
+            list("rows", rows.collect(), if_complete(empty, &detail.notice)),
         ],
     )
 }

@@ -5,7 +5,7 @@ use crate::controls::button;
 use crate::dialog::{Field, Question};
 use crate::filters::{empty_text, list_query, search_box};
 use crate::http::{Request, request_id};
-use crate::remote::{Refresh, remote_rows};
+use crate::remote::{Refresh, absence, remote_rows};
 use crate::table::table;
 use crate::time::{moment, timestamp};
 use crate::widgets::{
@@ -58,7 +58,7 @@ pub fn tab() -> AnyView {
     let render = |all: Vec<Playbook>| {
         let empty = "No playbook yet. After a repair that helped, press \"Do this next time\" on its incident.";
         match all.is_empty() {
-            true => paragraph("empty", empty_text(empty)),
+            true => absence(empty_text(empty)),
             false => block("stack", all.iter().map(playbook).collect()),
         }
     };

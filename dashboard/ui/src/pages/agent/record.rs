@@ -6,7 +6,7 @@ use crate::controls::button;
 use crate::dialog::{Field, Question};
 use crate::http::{Request, request_id};
 use crate::pages::agents::{next_phase, outlook};
-use crate::remote::{Refresh, remote};
+use crate::remote::{Refresh, absence, remote};
 use crate::strip::{PHASES, phase_sentence};
 use crate::widgets::{block, bullets, capitalized, facts, link, panel, paragraph};
 use leptos::prelude::AnyView;
@@ -86,10 +86,7 @@ fn record(detail: AgentDetail) -> AnyView {
 
 fn accuracy_chart(detail: &AgentDetail) -> AnyView {
     let (Some(first), Some(last)) = (detail.accuracy.first(), detail.accuracy.last()) else {
-        return paragraph(
-            "empty",
-            "The accuracy is drawn here once the first diagnosis is judged.",
-        );
+        return absence("The accuracy is drawn here once the first diagnosis is judged.");
     };
     let points = detail.accuracy.iter().map(|point| Point {
         at_ms: point.at_ms,

@@ -1,7 +1,7 @@
 //! The shadow report: what an agent in Observe would have done.
 
 use crate::controls::options;
-use crate::filters::{filter, list_query, page_end};
+use crate::filters::{filter, if_complete, list_query, page_end};
 use crate::remote::{Refresh, remote};
 use crate::table::table;
 use crate::time::{day, timestamp};
@@ -47,7 +47,7 @@ fn results(report: &ShadowReport, download: &str) -> AnyView {
     let empty = "The agent recorded nothing in this period. In Observe, each action that it would have taken appears here.";
     let parts = vec![
         bullets(&report.summary),
-        table(&headers, rows, empty),
+        table(&headers, rows, if_complete(empty, &report.page.notice)),
         page_end(&report.page),
         block(
             "line",
