@@ -10,6 +10,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::phase::HeldAutonomy;
 use picket_core::ports::Coordinator as _;
+use picket_core::words::ConclusionWords;
 use std::time::Duration;
 
 /// Number of finished ledger entries to fetch in addition to the unfinished ones.
@@ -29,6 +30,9 @@ pub enum ActCommand {
     Approve {
         /// Id of the ledger entry.
         id: String,
+        /// Approve although a model warns against the action. Without a terminal, only this does.
+        #[arg(long, short)]
+        yes: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -89,15 +93,13 @@ pub enum ActCommand {
 /// Returns an error if the coordinator does not answer or refuses.
 pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
     let (command, message, json) = match command {
-        ActCommand::Approve { id, json } => {
+        ActCommand::Approve { id, yes, json } => {
             let client = user_client(wiring)?;
             let entries = client.entries(FINISHED_ENTRIES_MAX).await?;
             let entry = entries
                 .into_iter()
                 .find(|e| e.id.as_str() == id)
                 .with_context(|| format!("no ledger entry `{id}`"))?;
-            let advice = super::conclusions::of_entry(wiring, &entry).await;
-            let advice = advice.as_ref().map(super::conclusions::format_advice);
             let stop_epoch = client.status().await?.stop.epoch;
             if !json {
                 if let Some(suggestion) = &entry.suggestion {
@@ -119,11 +121,21 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                 );
                 super::gitops::print_preview(&entry);
             }
-            match advice {
-                Some(advice) if *json => eprintln!("{advice}"),
-                Some(advice) => println!("{advice}"),
-                None => {}
-            }
+            let read = || super::conclusions::of_entry(wiring, &entry);
+            let agrees = |advice: &ConclusionWords| {
+                let text = super::conclusions::format_advice(advice);
+                if *json {
+                    eprintln!("{text}");
+                } else {
+                    println!("{text}");
+                }
+                Ok(advice.warning.is_none() || *yes || super::confirm("Approve it anyway?")?)
+            };
+            anyhow::ensure!(
+                review_advice(read, agrees).await?,
+                "not approved: a model warns against this action. To approve it anyway, run `picket \
+                 approve {id} --yes`"
+            );
             (
                 Command::Approve {
                     entry: entry.id,
@@ -236,6 +248,28 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Shows a model's advice through `agrees`, and returns false if the user does not agree. A question
+/// can stay open for long, so the advice is read again after it.
+async fn review_advice<F: Future<Output = Option<ConclusionWords>>>(
+    mut read: impl FnMut() -> F,
+    mut agrees: impl FnMut(&ConclusionWords) -> std::io::Result<bool>,
+) -> std::io::Result<bool> {
+    let mut seen = None;
+    while let Some(advice) = read().await {
+        if seen.is_some() && advice.warning == seen {
+            break;
+        }
+        if !agrees(&advice)? {
+            return Ok(false);
+        }
+        seen = advice.warning;
+        if seen.is_none() {
+            break;
+        }
+    }
+    Ok(true)
 }
 
 /// Says how far an approved action has got. `entry` is `None` if it could not be read.
@@ -387,6 +421,30 @@ fn describe_stop(stop: &StopView) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn each_new_warning_needs_agreement() {
+        for (warnings, answers, is_approved) in [
+            (vec![None], vec![true], true),
+            (vec![Some("harms")], vec![false], false),
+            (vec![Some("harms"), Some("harms")], vec![true], true),
+            (
+                vec![Some("useless"), Some("harms")],
+                vec![true, false],
+                false,
+            ),
+        ] {
+            let (mut warnings, mut answers) = (warnings.into_iter(), answers.into_iter());
+            let read = || {
+                std::future::ready(Some(ConclusionWords {
+                    warning: warnings.next().unwrap().map(str::to_owned),
+                    ..ConclusionWords::default()
+                }))
+            };
+            let result = review_advice(read, |_| Ok(answers.next().unwrap())).await;
+            assert_eq!((result.unwrap(), answers.len()), (is_approved, 0));
+        }
+    }
 
     #[test]
     fn reports_stop_progress() {

@@ -1,6 +1,7 @@
 //! Reads what models have concluded, for the commands that show an incident or an approval.
 
 use super::doctor::with_timeout;
+use super::login::session::{Login, read_json};
 use super::records::{RecordQuery, RecordSource};
 use super::role::on_one_line;
 use crate::setup::wiring::Wiring;
@@ -9,7 +10,9 @@ use picket_core::ids::{EntryId, IncidentId};
 use picket_core::investigation::{Investigation, PublishedInvestigation};
 use picket_core::ledger::EntryState;
 use picket_core::words::ConclusionWords;
+use picket_dashboard_api::{routes, wire};
 use picket_dashboard_server::advice_on;
+use reqwest::Method;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// No command fails for want of a conclusion, but silence must not pass for "no warning".
@@ -39,9 +42,24 @@ pub async fn of_entry(wiring: &Wiring, entry: &LedgerEntry) -> Option<Conclusion
     or_note(async {
         let source = RecordSource::connect(wiring).await?;
         let mut advice = read_advice(&source, std::slice::from_ref(entry)).await?;
-        Ok(advice.remove(&entry.id))
+        match (advice.remove(&entry.id), &source) {
+            (None, RecordSource::Dashboard(login)) => read_warning(login, &entry.id).await,
+            (found, _) => Ok(found),
+        }
     })
     .await
+}
+
+/// The dashboard also warns an approver who may not read the investigation.
+async fn read_warning(login: &Login, id: &EntryId) -> anyhow::Result<Option<ConclusionWords>> {
+    let request = login.request(Method::GET, &routes::ENTRY.of(id.as_str()));
+    let advice = read_json::<wire::Entry>(request).await?.advice;
+    let warning = advice.filter(|advice| !advice.warning.is_empty());
+    Ok(warning.map(|advice| ConclusionWords {
+        warning: Some(advice.warning),
+        lines: advice.lines,
+        note: advice.note,
+    }))
 }
 
 /// Like [`of_entry`], for several actions.

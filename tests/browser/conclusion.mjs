@@ -1,7 +1,8 @@
 // node conclusion.mjs BASE_URL NAME
 //
-// Reads a model's warning against act-1, and marks its conclusion about inc-1. PICKET_PICTURES and NAME are as in pages.mjs.
-import { CheckFailed, run, until } from "./browser.mjs";
+// Reads a model's warning against act-1, marks its conclusion about inc-1, and approves after a late warning.
+// PICKET_PICTURES and NAME are as in pages.mjs.
+import { CheckFailed, confirm, run, until } from "./browser.mjs";
 import { inspect, isLoaded, show } from "./looks.mjs";
 
 const [base, name] = process.argv.slice(2);
@@ -34,5 +35,26 @@ await run(async (page) => {
   await show(page, "/agents");
   await main.getByRole("row", { name: /scripted.*1.*0.*1/ }).waitFor();
   problems.push(...(await inspect(page, name, "agents")));
+
+  // The page shows the action as it was before the warning.
+  await page.route("**/api/entries/act-1", async (route) => {
+    const entry = await (await route.fetch()).json();
+    const advice = { note: "No conclusion from scripted: the model has not finished." };
+    await route.fulfill({ json: { ...entry, advice, version: entry.version.split("!")[0] } });
+  });
+  await show(page, "/actions/act-1");
+  await button("Approve").click();
+  const dialog = page.locator("dialog[open]");
+  await dialog.getByText("the model has not finished").waitFor();
+  await page.unrouteAll({ behavior: "wait" });
+  await dialog.locator("#confirm").click();
+  await dialog.getByText("will do harm").waitFor();
+  await dialog.getByRole("button", { name: "Approve anyway" }).waitFor();
+  await confirm(page);
+
+  // This request never gets an answer.
+  await page.route("**/api/overview*", () => {});
+  await page.goto(base, { waitUntil: "load" });
+  await main.locator(".panel", { hasText: "Open incidents" }).getByText("Unknown, because").waitFor();
   if (problems.length > 0) throw new CheckFailed(`\n${problems.join("\n")}`);
 });

@@ -217,7 +217,8 @@ async fn assert_assist_phase_asks_for_approval(run: &ReferenceRun) -> LedgerEntr
 }
 
 async fn assert_approval_applies_the_change(run: &ReferenceRun, entry: &LedgerEntry) {
-    run.run_json_command(&["approve", entry.id.as_str()]);
+    // The second model warns against it.
+    run.run_json_command(&["approve", entry.id.as_str(), "--yes"]);
     assert_eq!(
         wait_for_entry_in_state(run, EntryState::Observing).await.id,
         entry.id

@@ -153,6 +153,10 @@ async fn one_model_warns_against_an_offer_and_suggests_another_action() {
         "{slack}"
     );
 
+    let unseen = run.command(HUB, &["approve", offer.id.as_str()]).output();
+    let errors = String::from_utf8(unseen.unwrap().stderr).unwrap();
+    assert!(errors.contains("not approved: a model warns"), "{errors}");
+
     run_successfully(&mut run.command(HUB, &["approve", own.id.as_str(), "--json"]));
     let mut entries = run.operator.entries(50).await.unwrap().into_iter();
     let ended = entries.find(|entry| entry.id == offer.id).unwrap();

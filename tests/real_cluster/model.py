@@ -172,7 +172,7 @@ class Test:
         incident = self.pages(f"main/{LICENSED}/api")[0]["key"].partition("|")[0]
         fleet.check(not fleet.writes["main"].actions(LICENSED), "the cluster has changed before the approval")
         # A person may overrule the model. Here that shows that the offer is indeed useless.
-        for arguments in (["top"], ["incident", "show", incident], ["approve", offer["id"]]):
+        for arguments in (["top"], ["incident", "show", incident], ["approve", offer["id"], "--yes"]):
             fleet.check(warning in self.command(*arguments), f"`picket {arguments[0]}` lacks the warning")
         eventually(lambda: any(map(is_applied, fleet.entries(fleet.hub, LICENSED))), 60, "the rollback")
         eventually(lambda: self.is_crashing("1.4.0"), 60, "the earlier revision to crash too")

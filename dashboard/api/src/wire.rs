@@ -483,7 +483,7 @@ pub struct Entry {
     /// The digest of the action. An approval includes the digest, so it applies only to this exact
     /// action.
     pub digest: String,
-    /// Changes with the state of the entry and of its undo.
+    /// Changes with the state of the entry and of its undo, and with a model's warning.
     pub version: String,
     /// The effective severity: the more severe of the agent's and the coordinator's assessments.
     pub severity: u8,

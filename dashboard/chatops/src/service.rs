@@ -405,6 +405,7 @@ impl<A: Approver> ChatOps<A> {
                 approver,
                 client,
                 entry_cache: self.entry_cache.clone(),
+                surroundings: self.surroundings.subscribe(),
                 expected: AllowedSource {
                     team: some(&slack.team),
                     app: some(&slack.app),

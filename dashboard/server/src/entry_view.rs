@@ -2,12 +2,14 @@
 
 use crate::wire::{Change, Entry, Rule, State, Tone};
 use crate::{patch_diff, words};
+use picket_core::action::Digest;
 use picket_core::coordination::{Choice, LedgerEntry};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::outcome::{Containment, Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Work;
+use picket_dashboard_api::ask::Advice;
 
 /// Converts one ledger entry. `phase` is the agent's current autonomy phase, which is needed to
 /// explain why an approval is required.
@@ -123,6 +125,23 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
 pub(crate) fn version_of(entry: &LedgerEntry) -> String {
     let child = entry.child.as_ref().map_or("", |child| child.as_str());
     format!("{}/{child}/{}", entry.history.len(), entry.paging)
+}
+
+/// Separates the version of an entry from that of a model's warning against it.
+const WARNING_MARK: char = '!';
+
+/// Adds a model's words. A warning becomes part of the version, so that an approval can name it.
+pub(crate) fn add_advice(shown: &mut Entry, advice: Advice) {
+    if !advice.warning.is_empty() {
+        let digest = Digest::of(advice.warning.as_bytes());
+        shown.version = format!("{}{WARNING_MARK}{:.8}", shown.version, digest.0);
+    }
+    shown.advice = Some(Box::new(advice));
+}
+
+/// Returns the part of a version that [`version_of`] gave.
+pub(crate) fn without_warning(version: &str) -> &str {
+    version.split(WARNING_MARK).next().unwrap_or_default()
 }
 
 /// The ledger keeps a merged pull request in its old state until it has a grade.

@@ -14,6 +14,7 @@ use axum::http::Uri;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{any, get, post};
 use picket_dashboard_api::routes::{self as api, Route};
+use picket_sign_in::api::{CALLBACK, CONFIRM};
 use std::sync::Arc;
 
 /// Maximum size of the body of a command.
@@ -150,9 +151,18 @@ pub fn router(server: &Arc<ServerState>, more: Router, hosts: AllowedHosts) -> R
         .route_layer(from_fn(compression::compress))
         .merge(more);
     if let Some(sign_in) = server.sign_in.clone() {
-        let forward = move |request: Request| {
-            let sign_in = sign_in.clone();
-            async move { sign_in.forward(request).await }
+        let server = server.clone();
+        let forward = move |mut request: Request| {
+            let (server, sign_in) = (server.clone(), sign_in.clone());
+            async move {
+                // The sign-in process submits confirmed approvals itself, and does not read the bus.
+                if [CONFIRM, CALLBACK].contains(&request.uri().path()) {
+                    server.audience.arrive(&server.refresh).await;
+                    let warnings = conclusions::all_warnings(&server.polled.borrow());
+                    request.extensions_mut().insert(warnings);
+                }
+                sign_in.forward(request).await
+            }
         };
         router = router.route("/auth/{*path}", any(forward));
     } else if let Some(link) = server.link.clone() {

@@ -2,7 +2,7 @@
 //! none can forget a filter.
 
 use crate::inventory::Inventory;
-use crate::pages::conclusions::{advice_on, to_advice};
+use crate::pages::conclusions;
 use crate::pages::entries::made_at;
 use crate::pages::playbook_form;
 use crate::project::PolledState;
@@ -259,12 +259,9 @@ impl View {
             .get(service)
             .map(|one| &one.readings);
         shown.diff = diff::describe_change(&entry, present, record);
-        let published = self
-            .polled
-            .investigations
-            .get(entry.proposal.incident.as_str());
-        let words = published.and_then(|published| advice_on(&entry, published));
-        shown.advice = words.map(to_advice).map(Box::new);
+        if let Some(advice) = conclusions::advice_for_caller(self, &entry) {
+            entry_view::add_advice(&mut shown, advice);
+        }
         shown.who_else = self.who_else(&entry);
         shown.playbook_draft = playbook_form::draft(self, &entry, record);
         shown.title = picket_core::words::describe_entry(&entry, record);

@@ -6,11 +6,15 @@ use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, COOKIE, HOST, ORIGIN};
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures::future::BoxFuture;
+use picket_core::investigation::OfferVerdict;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Carries the `Host` header that the browser sent.
 pub(crate) const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-picket-host");
+/// Carries [`ModelWarnings`] as JSON.
+pub(crate) const WARNINGS_HEADER: HeaderName = HeaderName::from_static("x-picket-warnings");
 /// A page of another origin cannot send this header, because no preflight request is approved.
 pub(crate) const CSRF_HEADER: HeaderName = HeaderName::from_static("x-picket");
 
@@ -19,6 +23,11 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(5);
 const PAGE_TIMEOUT: Duration = Duration::from_secs(45);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
+
+/// The verdicts of models against the actions that wait for approval, by the entry's id. The
+/// dashboard adds them to the extensions of each request that can confirm an approval.
+#[derive(Clone, Debug, Default)]
+pub struct ModelWarnings(pub BTreeMap<String, OfferVerdict>);
 
 /// Why a request has no session.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -121,10 +130,13 @@ impl SignInClient {
             return Ok((StatusCode::PAYLOAD_TOO_LARGE, why).into_response());
         };
         let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
-        let request = self
+        let mut request = self
             .request(head.method.clone(), path)
             .headers(forwarded_headers(&head.headers))
             .body(body);
+        if let Some(ModelWarnings(all)) = head.extensions.get::<ModelWarnings>() {
+            request = request.header(WARNINGS_HEADER, serde_json::json!(all).to_string());
+        }
         let answer = picket_http::send(request, ANSWER_BYTES_MAX)
             .await
             .map_err(unavailable)?;

@@ -94,9 +94,17 @@ async fn confirmation_page(
     };
     let (user, approval) = (session.identity, Approval::of(&visit.query));
     match service.pending(&user, &approval).await {
-        Ok(pending) => {
+        Ok(mut pending) => {
+            let warning = visit.model_warning(&approval.confirmed.id);
+            let row = warning.map(|verdict| ("Warning", verdict.sentence().to_owned()));
+            pending.facts.extend(row);
             // Of two fields with one name, the last counts.
-            let action = format!("{}&stop_epoch={}", visit.path_and_query, pending.stop_epoch);
+            let action = format!(
+                "{}&stop_epoch={}&warning={}",
+                visit.path_and_query,
+                pending.stop_epoch,
+                serde_json::json!(warning).as_str().unwrap_or_default()
+            );
             html::confirm(&action, &user, &pending, &approval.next, failure)
         }
         Err(gone) => html::failed(failure.unwrap_or(&gone)),
@@ -313,6 +321,16 @@ async fn fulfil(
                     "This browser is signed in as {}, but you proved to be {}. Nothing was \
                      approved.",
                     shown_to.name, user.name
+                )));
+            }
+            let warning = visit.model_warning(&approval.confirmed.id);
+            if let Some(verdict) = warning
+                && warning > approval.warning
+            {
+                return Err(Failure::conflict(format!(
+                    "Nothing was approved, because a warning has arrived. {} Review the action, \
+                     and confirm again to approve it anyway.",
+                    verdict.sentence()
                 )));
             }
             service.confirm(&user, &approval).await?;

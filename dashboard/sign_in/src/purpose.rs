@@ -6,6 +6,7 @@ use crate::secret;
 use crate::visit::Fields;
 use picket_core::access::Confirmed;
 use picket_core::action::Digest;
+use picket_core::investigation::OfferVerdict;
 use picket_core::time::Timestamp;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,8 @@ pub(crate) struct Approval {
     pub is_request: bool,
     /// The STOP counter when the user saw the action.
     pub stop_epoch: Option<u64>,
+    /// The model's warning that the page showed.
+    pub warning: Option<OfferVerdict>,
     pub next: String,
 }
 
@@ -66,6 +69,7 @@ impl Approval {
             },
             is_request,
             stop_epoch: query.get("stop_epoch").parse().ok(),
+            warning: serde_json::from_value(query.get("warning").into()).ok(),
             next: local_path(query.get("next")),
         }
     }

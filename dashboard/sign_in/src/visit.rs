@@ -1,12 +1,13 @@
 //! What a request says about its sender.
 
-use crate::client::{CSRF_HEADER, FORWARDED_HOST};
+use crate::client::{CSRF_HEADER, FORWARDED_HOST, WARNINGS_HEADER};
 use crate::failure::Failure;
 use axum::http::header::{AUTHORIZATION, COOKIE, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method};
 use picket_core::config::is_private;
 use picket_core::ids::Principal;
+use picket_core::investigation::OfferVerdict;
 use std::collections::BTreeMap;
 
 pub(crate) const SESSION_COOKIE: &str = "picket_session";
@@ -87,6 +88,13 @@ impl Visit {
             "The request did not come from Picket's own page. A script must send the header \
              `x-picket: 1`.",
         ))
+    }
+
+    /// Returns a model's verdict against a ledger entry, as the dashboard knows it now.
+    pub(crate) fn model_warning(&self, entry: &str) -> Option<OfferVerdict> {
+        let json = self.header(&WARNINGS_HEADER)?;
+        let mut all: BTreeMap<String, OfferVerdict> = serde_json::from_str(json).ok()?;
+        all.remove(entry)
     }
 
     /// Returns the bearer token, or else the session's cookie.

@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// How long the result of a command stays on the screen.
 const NOTICE_DURATION: Duration = Duration::from_secs(8);
+/// A renewed question appears only after this time, so that a double click cannot confirm it.
+const RENEWAL_DELAY: Duration = Duration::from_millis(700);
 
 /// Something that the dialog asks for, with its label.
 #[derive(Clone)]
@@ -37,6 +39,9 @@ pub enum Field {
 type Compose = Arc<dyn Fn(&[String]) -> Request + Send + Sync>;
 
 type NextQuestion = fn(&str) -> Result<Question, String>;
+
+/// Builds a question from the present state of its subject, if the user must be asked again.
+type Renew = Arc<dyn Fn(&str) -> Option<Question> + Send + Sync>;
 
 /// A command that awaits confirmation. It holds what the user saw when the dialog opened.
 #[derive(Clone)]
@@ -63,6 +68,8 @@ pub struct Question {
     pub compose: Compose,
     /// Set if the request only reads. It builds the next question from the answer.
     pub next: Option<NextQuestion>,
+    /// After a refusal, the dialog reads this address, and passes the answer to the function.
+    pub renew: Option<(String, Renew)>,
 }
 
 impl Question {
@@ -97,6 +104,7 @@ impl Question {
             answer: None,
             compose,
             next: None,
+            renew: None,
         }
     }
 
@@ -255,7 +263,7 @@ fn form(question: Question) -> AnyView {
             return;
         }
         let (request, answer) = ((question.compose)(&answers), question.answer);
-        let next = question.next;
+        let (next, renew) = (question.next, question.renew.clone());
         let kept = question.fields.iter().filter_map(|field| match field {
             Field::LongText(label) => Some(drafts::on_this_page(label)),
             _ => None,
@@ -268,6 +276,18 @@ fn form(question: Question) -> AnyView {
                 Some(_) => request.send().await,
                 None => carry_out(request).await,
             };
+            if result.is_err()
+                && let Some((url, renew)) = renew
+                && let Ok(text) = Request::get(&url).send().await
+                && let Some(renewed) = renew(&text)
+            {
+                let show = move || match is_sending.try_set(false) {
+                    None => renewed.ask(),
+                    Some(_) => announce(renewed.warning),
+                };
+                set_timeout(show, RENEWAL_DELAY);
+                return;
+            }
             // The user may have closed this dialog meanwhile, and opened another.
             let is_open = is_sending.try_set(false).is_none();
             match result {

@@ -4,7 +4,7 @@ use crate::app::{allows, app};
 use crate::chart::{chart, time_scale};
 use crate::controls::{button, button_with_key};
 use crate::dialog::{Field, Question, command_body};
-use crate::http::Request;
+use crate::http::{Request, parse};
 use crate::widgets::{
     block, capitalized, card, details, diff, facts, gravity_badge, item, link, list, live, nothing,
     paragraph, patch, place, prose, severity_badge, span, state_badge,
@@ -17,6 +17,7 @@ use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_api::wire::{CommandRequest, Entry, Incident, Rule};
 use picket_dashboard_presentation::address::{AgentTab, Page};
 use picket_dashboard_presentation::figures::{count, duration, monthly};
+use std::sync::Arc;
 
 /// A command on an entry.
 struct Verb {
@@ -95,7 +96,7 @@ pub fn reversibility(entry: &Entry) -> &'static str {
     }
 }
 
-fn ask(verb: &Verb, entry: &Entry) {
+fn question(verb: &'static Verb, entry: &Entry) -> Question {
     let title = format!("{}: {}", verb.label, entry.title);
     let (url, mut body) = (verb.route.of(&entry.id), command_body(&entry.digest));
     body.seen.clone_from(&entry.version);
@@ -139,7 +140,12 @@ fn ask(verb: &Verb, entry: &Entry) {
                 format!("At most {pods} unavailable at a time"),
             ),
             ("Approval", entry.who_else.clone()),
+            ("Model", model_progress(entry).to_owned()),
         ]);
+        let seen = warning(entry).to_owned();
+        let renew =
+            move |text: &str| question_after_warning(verb, &seen, &parse::<Entry>(text).ok()?);
+        question.renew = Some((routes::ENTRY.of(&entry.id), Arc::new(renew)));
         match entry.reversibility.as_str() {
             "none" => "This action cannot be undone.".clone_into(&mut question.warning),
             _ => question
@@ -153,7 +159,30 @@ fn ask(verb: &Verb, entry: &Entry) {
         question.explanation = "Picket will not run this action.";
     }
     question.fields.extend(verb.field.clone());
-    question.ask();
+    question
+}
+
+/// Asks again if the action has a warning other than the one that the user has `seen`.
+fn question_after_warning(verb: &'static Verb, seen: &str, entry: &Entry) -> Option<Question> {
+    if [seen, ""].contains(&warning(entry)) || !allows(&entry.can, verb.id) {
+        return None;
+    }
+    let mut again = question(verb, entry);
+    again.verb = "Approve anyway";
+    again.warning = format!(
+        "Not approved yet, because a warning has arrived. {}",
+        again.warning
+    );
+    Some(again)
+}
+
+/// Says that a model is still at work, or why it has no conclusion; empty if it has one.
+fn model_progress(entry: &Entry) -> &str {
+    let unfinished = entry
+        .advice
+        .as_ref()
+        .filter(|advice| advice.lines.is_empty());
+    unfinished.map_or("", |advice| &advice.note)
 }
 
 /// Returns a model's warning against the action; empty if there is none.
@@ -185,7 +214,12 @@ pub fn buttons(entry: &Entry) -> AnyView {
         .map(|verb| {
             let class = if verb.id == "approve" { "primary" } else { "" };
             let (label, entry) = (verb.label, entry.clone());
-            button_with_key(class, label, verb.key, Box::new(move || ask(verb, &entry)))
+            button_with_key(
+                class,
+                label,
+                verb.key,
+                Box::new(move || question(verb, &entry).ask()),
+            )
         })
         .collect();
     if let Some(draft) = entry.playbook_draft.clone() {

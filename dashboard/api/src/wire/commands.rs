@@ -11,7 +11,7 @@ pub struct CommandRequest {
     /// The digest of the action that the operator saw. Used by approve, deny and undo.
     pub digest: String,
     /// The `version` of the entry that the operator saw. Unless it is empty, a command on an entry
-    /// that has changed since is refused.
+    /// that has changed since is refused. An approval against a model's warning needs it.
     pub seen: String,
     /// The stop epoch that the operator saw. Used by approve, undo and resume.
     pub stop_epoch: u64,

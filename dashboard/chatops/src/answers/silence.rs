@@ -310,6 +310,7 @@ impl<B: Bus + 'static> DiagnosisSender for SilenceProposer<B> {
             digest: proposal.digest.clone(),
             stop_epoch: 0,
             expires: (self.clock)().plus_ms(PROPOSAL_TTL_MS),
+            warning: None,
         };
         let button = key.as_ref().map(|key| (key, &question));
         let posted = message::silence_proposal_message(

@@ -3,6 +3,7 @@
 
 use picket_core::action::Digest;
 use picket_core::ids::EntryId;
+use picket_core::investigation::OfferVerdict;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use ring::hmac;
@@ -73,6 +74,8 @@ pub struct ApprovalRequest {
     pub stop_epoch: u64,
     /// When the approval request expires, on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
+    /// The model's warning that the message shows.
+    pub warning: Option<OfferVerdict>,
 }
 
 /// Why a button's `value` failed verification.
@@ -107,6 +110,8 @@ struct SignedButtonValue {
     digest: Digest,
     stop: u64,
     exp: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    warning: Option<OfferVerdict>,
     mac: String,
 }
 
@@ -161,6 +166,7 @@ impl ButtonKey {
             digest,
             stop_epoch,
             expires,
+            warning,
         } = question.clone();
         let mac = hex::encode(hmac::sign(&self.0, &signed_bytes(verb, question)));
         let value = serde_json::to_string(&SignedButtonValue {
@@ -169,6 +175,7 @@ impl ButtonKey {
             digest,
             stop: stop_epoch,
             exp: expires.0,
+            warning,
             mac,
         })
         .ok()?;
@@ -201,6 +208,7 @@ impl ButtonKey {
             digest: value.digest,
             stop_epoch: value.stop,
             expires: Timestamp(value.exp),
+            warning: value.warning,
         };
         hmac::verify(&self.0, &signed_bytes(verb, &question), &tag)
             .map_err(|_| ButtonError::Forged)?;
@@ -226,8 +234,10 @@ fn signed_bytes(verb: ButtonAction, question: &ApprovalRequest) -> Vec<u8> {
         &stop,
         &expires,
     ];
+    let warning = question.warning.map(|verdict| [verdict as u8]);
     parts
-        .iter()
+        .into_iter()
+        .chain(warning.as_ref().map(|byte| byte.as_slice()))
         .flat_map(|part| {
             (part.len() as u64)
                 .to_be_bytes()
@@ -248,6 +258,7 @@ mod tests {
             digest: Digest::of(b"work"),
             stop_epoch: 3,
             expires: Timestamp(1000),
+            warning: None,
         }
     }
 
@@ -280,6 +291,7 @@ mod tests {
             value.replace(&sample_approval_request().digest.0, &other),
             value.replace("\"stop\":3", "\"stop\":4"),
             value.replace("\"exp\":1000", "\"exp\":9000"),
+            value.replace("\"mac\"", "\"warning\":\"harms\",\"mac\""),
         ];
         for altered in altered {
             assert_ne!(altered, value);

@@ -32,7 +32,7 @@ impl ChannelSender for SlackDelivery {
         stop_epoch: u64,
         post: Option<&PostedMessageRef>,
     ) -> PortResult<Option<PostedMessageRef>> {
-        // An amended card gets the same buttons again, so a STOP since then still voids them.
+        // An amended card keeps the epoch of its buttons, so a STOP since then still voids them.
         let signed = post.and_then(|post| post.stop_epoch);
         let stop_epoch = signed
             .filter(|_| kind == MessageKind::Amend)
@@ -51,11 +51,10 @@ impl ChannelSender for SlackDelivery {
             MessageSubject::Entry(entry) => message::entry_message(kind, entry, context),
             MessageSubject::Conclusion(update) => match (kind, update.page.entry()) {
                 (MessageKind::Ask | MessageKind::Amend, Some(entry)) => {
-                    message::entry_message(MessageKind::Ask, entry, context)
+                    message::advised_request(entry, &update.advice, context)
                 }
-                _ => plain(),
-            }
-            .with_conclusion(&update.advice.words()),
+                _ => plain().with_conclusion(&update.advice.words()),
+            },
             MessageSubject::Problem(update)
                 if let (MessageKind::Page, Some(agent)) = (kind, update.agent()) =>
             {

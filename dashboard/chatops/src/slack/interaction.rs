@@ -6,6 +6,7 @@ use super::response_url::{ResponseOrigin, ResponseUrl};
 use crate::people::SlackUser;
 use picket_core::action::Digest;
 use picket_core::ids::{EntryId, RequestId};
+use picket_core::investigation::OfferVerdict;
 use picket_core::time::Timestamp;
 use serde::Deserialize;
 
@@ -71,6 +72,8 @@ pub struct VerifiedButtonClick {
     pub stop_epoch: u64,
     /// The approval deadline on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
+    /// The model's warning that the message showed.
+    pub warning: Option<OfferVerdict>,
     /// The address for the response.
     pub response_url: ResponseUrl,
     /// When the button was clicked, on Slack's clock.
@@ -99,6 +102,7 @@ impl UnverifiedButtonClick {
             digest,
             stop_epoch,
             expires,
+            warning,
         } = key.verify(self.verb, &self.value, now)?;
         let once = [
             self.action_ts.as_str(),
@@ -127,6 +131,7 @@ impl UnverifiedButtonClick {
             digest,
             stop_epoch,
             expires,
+            warning,
             response_url,
             pressed_at,
             request_id,
@@ -270,6 +275,7 @@ mod tests {
             digest: Digest::of(b"work"),
             stop_epoch: 3,
             expires: Timestamp(1000),
+            warning: None,
         }
     }
 

@@ -4,8 +4,9 @@
 //! `&<>` escaped and without emoji codes. The only `mrkdwn` text comes from Picket itself.
 
 use super::button::{ApprovalRequest, ButtonAction, ButtonKey};
-use super::interaction::OPEN_ACTION_ID;
+use super::interaction::{OPEN_ACTION_ID, VerifiedButtonClick};
 use crate::answers::silence::SilenceProposal;
+use crate::bridge::conclusion_update::Advice;
 use crate::bridge::decide::MessageKind;
 use crate::dashboard_link::DashboardLinks;
 use crate::summary::MessageContent;
@@ -14,6 +15,7 @@ use crate::words;
 use picket_core::action::Digest;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, EntryId};
+use picket_core::investigation::OfferVerdict;
 use picket_core::pages::ProblemPage;
 use picket_core::steering::IncidentRef;
 use picket_core::time::Timestamp;
@@ -66,10 +68,27 @@ pub fn entry_message(
 ) -> SlackMessage {
     let summary = MessageContent::for_entry(kind, entry, context.now);
     let buttons = match (kind, context.key) {
-        (MessageKind::Ask, Some(key)) => decision_buttons(key, entry, context),
+        (MessageKind::Ask, Some(key)) => decision_buttons(key, entry, context, None),
         _ => Vec::new(),
     };
     render_entry_summary(&summary, &entry.id, buttons, context.dashboard)
+}
+
+/// Builds an approval request with a model's words. Its buttons record the warning that it shows.
+#[must_use]
+pub fn advised_request(
+    entry: &LedgerEntry,
+    advice: &Advice,
+    context: MessageContext<'_>,
+) -> SlackMessage {
+    let summary = MessageContent::for_entry(MessageKind::Ask, entry, context.now);
+    let words = advice.words();
+    let verdict = advice.run.verdict_on(entry.work.action());
+    let warning = verdict.filter(|_| words.warning.is_some());
+    let buttons = context.key.map_or_else(Vec::new, |key| {
+        decision_buttons(key, entry, context, warning.map(|(_, verdict)| verdict))
+    });
+    render_entry_summary(&summary, &entry.id, buttons, context.dashboard).with_conclusion(&words)
 }
 
 /// Builds the page about an incident of `agent`, with a button that acknowledges it.
@@ -89,6 +108,7 @@ pub fn page_message(
         digest: Digest(String::new()),
         stop_epoch: 0,
         expires: context.now.plus_ms(ACKNOWLEDGE_TTL_MS),
+        warning: None,
     };
     let (verb, text) = (
         ButtonAction::Acknowledge,
@@ -265,6 +285,7 @@ fn decision_buttons(
     key: &ButtonKey,
     entry: &LedgerEntry,
     context: MessageContext<'_>,
+    warning: Option<OfferVerdict>,
 ) -> Vec<Value> {
     let question = ApprovalRequest {
         entry: entry.id.clone(),
@@ -273,6 +294,7 @@ fn decision_buttons(
         expires: entry
             .deadline
             .unwrap_or(context.now.plus_ms(DEFAULT_APPROVAL_TTL_MS)),
+        warning,
     };
     let button = |verb: ButtonAction, text: &str, style: &str| {
         let value = key.sign(verb, &question)?;
@@ -385,6 +407,38 @@ pub fn ephemeral_response_body(text: &str) -> Value {
     );
     let block = json!({ "type": "section", "text": { "type": "plain_text", "emoji": false, "text": text } });
     json!({ "response_type": "ephemeral", "replace_original": false, "text": text, "blocks": [block], "mrkdwn": false, "parse": "none" })
+}
+
+/// Builds the body that shows a warning to a person who has approved without seeing it, and asks
+/// them again. The new button expires with the old one, and the same STOP voids it.
+#[must_use]
+pub fn warned_response_body(
+    press: &VerifiedButtonClick,
+    entry: &LedgerEntry,
+    verdict: OfferVerdict,
+    key: &ButtonKey,
+) -> Value {
+    let mut body = ephemeral_response_body(&format!(
+        "⚠ Warning: {} Not approved yet: {}",
+        verdict.sentence(),
+        crate::summary::describe_action(entry)
+    ));
+    let question = ApprovalRequest {
+        entry: press.entry.clone(),
+        digest: press.digest.clone(),
+        stop_epoch: press.stop_epoch,
+        expires: press.expires,
+        warning: Some(verdict),
+    };
+    let verb = ButtonAction::Approve;
+    if let Some(value) = key.sign(verb, &question)
+        && let Some(blocks) = body["blocks"].as_array_mut()
+    {
+        let text = plain_text_object("Approve anyway", 75);
+        let button = json!({ "type": "button", "action_id": verb.action_id(), "text": text, "style": "danger", "value": value });
+        blocks.push(json!({ "type": "actions", "elements": [button] }));
+    }
+    body
 }
 
 /// Builds the body that tells the whole channel. The page keeps its button, so that another person

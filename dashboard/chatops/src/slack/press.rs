@@ -13,6 +13,7 @@ use crate::bridge::entry_cache::EntryCache;
 use crate::dashboard_link::DashboardLinks;
 use crate::people::{ApproverName, PeopleDirectory};
 use crate::retry::RetryLimits;
+use crate::routing::surroundings::Surroundings;
 use crate::summary;
 use picket_core::coordination::{Answer, Decision};
 use picket_core::ledger::EntryState;
@@ -24,7 +25,7 @@ use picket_core::time::Clock;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 /// Verifies Slack button clicks, submits the decisions to the coordinator and responds in Slack.
 pub struct ButtonClickHandler<A> {
@@ -39,6 +40,8 @@ pub struct ButtonClickHandler<A> {
     pub client: Arc<SlackClient>,
     /// The newest known state of the ledger entries.
     pub entry_cache: Arc<EntryCache>,
+    /// Has what models say of the entries.
+    pub surroundings: watch::Receiver<Surroundings>,
     /// The Slack workspace, app and response origin that a button click must match.
     pub expected: AllowedSource,
     pub dashboard: DashboardLinks,
@@ -110,6 +113,8 @@ enum ButtonClickReply {
     /// Respond only to the person who clicked the button. Contains the label
     /// for metrics and the text.
     Ephemeral(&'static str, String),
+    /// Ask the person again with this body, because they have not seen a model's warning.
+    Warned(Value),
     /// No response is needed.
     Silent,
 }
@@ -151,6 +156,7 @@ impl<A: Approver> ButtonClickHandler<A> {
                 ButtonClickReply::Ephemeral(result, text) => {
                     (result, Some(message::ephemeral_response_body(&text)))
                 }
+                ButtonClickReply::Warned(body) => ("warned", Some(body)),
                 ButtonClickReply::Silent => ("repeat", None),
             },
         };
@@ -203,6 +209,10 @@ impl<A: Approver> ButtonClickHandler<A> {
                 );
             }
             ButtonClickStatus::New => {}
+        }
+        if let Some(body) = self.ask_again(press) {
+            tracing::info!(person = %person.person(), entry = %press.entry, "asking again, because the button did not show a model's warning");
+            return ButtonClickReply::Warned(body);
         }
         let response = self.submit_decision(person, press).await;
         let (result, reply) = match response {
@@ -259,6 +269,16 @@ impl<A: Approver> ButtonClickHandler<A> {
         };
         tracing::info!(person = %person.person(), entry = %press.entry, verb = press.verb.as_str(), result, "a button was clicked in Slack");
         reply
+    }
+
+    /// Returns the response to an approval whose message lacked a model's warning. An incoming
+    /// webhook cannot edit a message, and an edit may come after the person has read it.
+    fn ask_again(&self, press: &VerifiedButtonClick) -> Option<Value> {
+        let entry = self.entry_cache.get(&press.entry)?;
+        let around = self.surroundings.borrow();
+        let verdict = entry.model_warning(around.investigations.get(&entry.proposal.incident)?)?;
+        (press.verb == ButtonAction::Approve && press.warning < Some(verdict))
+            .then(|| message::warned_response_body(press, &entry, verdict, &self.key))
     }
 
     /// Retries until the coordinator answers. The request id ensures that the

@@ -217,7 +217,7 @@ async fn each_run_follows_the_page_once_also_after_a_restart() {
 }
 
 #[tokio::test]
-async fn the_card_gets_the_warning_above_the_same_buttons() {
+async fn the_card_gets_the_warning_above_buttons_that_record_it() {
     let mut notifier = Notifier::new().await;
     notifier.ledger.set_stop(false, 4);
     notifier.ledger.put(entry_awaiting_approval("act-1"));
@@ -243,9 +243,14 @@ async fn the_card_gets_the_warning_above_the_same_buttons() {
     assert!(all_text(warning).contains(WARNING), "{amended}");
     assert!(all_text(&buttons["elements"][0]["confirm"]).contains("will do harm"));
     let approval = |card: &Value| {
-        find_button_value(&card["blocks"], ButtonAction::Approve.action_id()).unwrap()
+        let value = find_button_value(&card["blocks"], ButtonAction::Approve.action_id());
+        serde_json::from_str::<Value>(&value.unwrap()).unwrap()
     };
-    assert_eq!(approval(&amended), approval(&card));
+    let (old, new) = (approval(&card), approval(&amended));
+    for field in ["entry", "digest", "stop", "exp"] {
+        assert_eq!(old[field], new[field]);
+    }
+    assert!(old["warning"].is_null() && new["warning"] == "harms");
     assert!(all_text(&notifier.nth("/teams", 2).await).contains(WARNING));
     assert!(all_text(&notifier.nth(CHANGE_EVENTS, 1).await).contains(CAUSE));
     assert_eq!(notifier.mock.requests_to("/pagerduty").len(), 1);

@@ -4,6 +4,7 @@
 mod acknowledge;
 mod coordinator;
 mod rejections;
+mod warnings;
 
 use super::entries::{APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval};
 use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT, http_with_short_backoff};
@@ -15,6 +16,7 @@ use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::people::{ChatRole, PeopleDirectory, PersonName, SlackUser};
 use picket_chatops::retry::RetryLimits;
+use picket_chatops::routing::surroundings::Surroundings;
 use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{SlackClient, SlackTransport};
 use picket_chatops::slack::interaction::AllowedSource;
@@ -38,6 +40,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::watch;
 
 const SIGNING_SECRET: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
@@ -56,6 +59,7 @@ pub struct ButtonServerFixture {
     address: SocketAddr,
     now: Arc<AtomicI64>,
     entry_cache: Arc<EntryCache>,
+    surroundings: watch::Sender<Surroundings>,
     blocks: Value,
     http: reqwest::Client,
 }
@@ -92,7 +96,9 @@ impl ButtonServerFixture {
             http_with_short_backoff(),
             SlackTransport::webhook(&Secret::new(slack.url("/hook"))).unwrap(),
         );
+        let surroundings = watch::Sender::new(Surroundings::default());
         let handler = ButtonClickHandler {
+            surroundings: surroundings.subscribe(),
             signing: Secret::new(SIGNING_SECRET),
             key: key.clone(),
             directory: PeopleDirectory::new([
@@ -145,6 +151,7 @@ impl ButtonServerFixture {
             address,
             now,
             entry_cache,
+            surroundings,
             blocks,
             http: reqwest::Client::new(),
         }

@@ -5,6 +5,7 @@ use super::incidents;
 use crate::caller::Caller;
 use crate::commands::done;
 use crate::failure::{Failure, Reply};
+use crate::project::PolledState;
 use crate::view::View;
 use crate::wire::CommandResult;
 use axum::Json;
@@ -19,6 +20,7 @@ use picket_core::time::Timestamp;
 use picket_core::words::ConclusionWords;
 use picket_dashboard_api::ask::{self as api, Advice, MarkRequest, ModelRecord};
 use picket_dashboard_api::incidents::Judgement;
+use picket_sign_in::client::ModelWarnings;
 use picket_store::{
     ConclusionMark, IncidentParts, StoreClient as _, StoreRequest, investigation_of,
     sees_investigation,
@@ -63,6 +65,32 @@ pub fn advice_on(
     });
     let run = published.about(&entry.id, action).or(pending)?;
     Some(ConclusionWords::of(run, Some(action)))
+}
+
+/// Like [`advice_on`]. Whoever may not read the investigation still learns of its warning.
+pub fn advice_for_caller(view: &View, entry: &LedgerEntry) -> Option<Advice> {
+    let incident = entry.proposal.incident.as_str();
+    if let Some(readable) = view.polled.investigations.get(incident) {
+        return advice_on(entry, readable).map(to_advice);
+    }
+    let verdict = entry.model_warning(view.whole_investigation(incident)?)?;
+    Some(Advice {
+        warning: verdict.sentence().to_owned(),
+        lines: Vec::new(),
+        note: "The model has read namespaces outside your role, so its reasons are hidden."
+            .to_owned(),
+    })
+}
+
+/// Returns the warnings against all actions that wait for approval.
+pub fn all_warnings(polled: &PolledState) -> ModelWarnings {
+    let warned = polled.entries.iter().filter_map(|entry| {
+        let found = polled
+            .investigations
+            .get(entry.proposal.incident.as_str())?;
+        Some((entry.id.to_string(), entry.model_warning(found)?))
+    });
+    ModelWarnings(warned.collect())
 }
 
 /// Returns the incident's investigation if the caller may read it. The bus is ahead of the store.

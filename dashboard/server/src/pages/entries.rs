@@ -4,7 +4,7 @@ use super::lists::{self, StoredList};
 use super::search::words_of_entry;
 use crate::caller::Caller;
 use crate::commands::{COMMAND_TIMEOUT, reason_or, saying, submit};
-use crate::entry_view::{present_state, version_of};
+use crate::entry_view::{present_state, version_of, without_warning};
 use crate::failure::{Failure, Reply};
 use crate::mesh::with_timeout;
 use crate::wire::{CommandRequest, CommandResult, Entry};
@@ -155,7 +155,8 @@ async fn check(
     let entry = read_from_ledger(caller, &EntryId(id)).await?;
     let entry = entry.ok_or_else(|| Failure::not_found("entry in the ledger"))?;
     caller.require(permission, &Target::entry(&entry))?;
-    if entry.digest.0 != act.digest || !(act.seen.is_empty() || act.seen == version_of(&entry)) {
+    let seen = without_warning(&act.seen);
+    if entry.digest.0 != act.digest || !(seen.is_empty() || seen == version_of(&entry)) {
         let message = format!(
             "This action has changed since the page showed it. Its state is \"{}\". Review it again.",
             present_state(&entry).words
@@ -165,14 +166,28 @@ async fn check(
     Ok(entry)
 }
 
+/// Refuses an approval that does not name the version with the model's warning.
+fn check_warning_seen(shown: &Entry, seen: &str) -> Result<(), Failure> {
+    let warning = shown.advice.as_ref().map_or("", |advice| &advice.warning);
+    if warning.is_empty() || seen == shown.version {
+        return Ok(());
+    }
+    let message = format!(
+        "Not approved: {warning} Review the action again. To approve it anyway, a script sends the \
+         action's `version` as `seen`."
+    );
+    Err(Failure::new(StatusCode::CONFLICT, message))
+}
+
 pub async fn approve(
     caller: Caller,
     Path(id): Path<String>,
     Json(act): Json<CommandRequest>,
 ) -> Reply<CommandResult> {
-    let entry = check(&caller, id, Permission::Approve, &act).await?.id;
+    let entry = check(&caller, id, Permission::Approve, &act).await?;
+    check_warning_seen(&caller.view().entry(&entry), &act.seen)?;
     let command = Command::Approve {
-        entry,
+        entry: entry.id,
         digest: Digest(act.digest),
         stop_epoch: act.stop_epoch,
     };

@@ -1,14 +1,15 @@
 //! A model's conclusion on the incident's page and the approval's card, and people's marks of it.
 
-use super::pages::{get_as, post_as, wait_for};
+use super::pages::{get_as, parse, post_as, wait_for};
 use super::roles::{call, start_with_teams};
 use super::*;
 use fake::scenes::{publish_investigation, warning_against};
-use picket_core::investigation::InvestigationEnd;
+use picket_core::investigation::{InvestigationEnd, OfferVerdict};
 use picket_dashboard_api::approvals::Approvals;
 use picket_dashboard_api::ask::ModelRecord;
 use picket_dashboard_api::incidents::IncidentDetail;
 use picket_dashboard_api::routes::{self, ROUTES};
+use picket_dashboard_api::wire;
 use picket_store::RecordBatch;
 use serde_json::json;
 
@@ -119,4 +120,35 @@ async fn an_operator_marks_a_conclusion_that_only_the_store_has_and_changes_the_
     // No mark reaches the coordinator, so none counts towards a phase.
     assert_eq!(running.mesh.take_sent(), []);
     running.shut_down().await;
+}
+
+#[tokio::test]
+async fn an_approval_must_name_the_warning_also_if_its_reasons_are_hidden() {
+    for (user, also_read) in [("admin", "shop"), ("shopper", "treasury")] {
+        let running = start_with_teams().await;
+        let path = routes::ENTRY.of("act-1");
+        let approve = async |shown: &wire::Entry, seen: &str| {
+            let body = json!({ "request_id": "approve-01", "digest": shown.digest, "seen": seen });
+            post_as(&running, user, &routes::APPROVE.of("act-1"), &body).await
+        };
+        let mut shown: wire::Entry = parse(get_as(&running, user, &path).await);
+        let mut found = warning_against(&running.coordinator.entry("act-1"), "It leaks", also_read);
+        for (verdict, words) in [
+            (OfferVerdict::Useless, "will not help"),
+            (OfferVerdict::Harms, "will do harm"),
+        ] {
+            found.investigation.conclusion.as_mut().unwrap().offer = Some(verdict);
+            publish_investigation(&running, &found).await;
+            let warned = wait_for(&running, user, &path, words).await;
+            for seen in [shown.version.as_str(), ""] {
+                let (status, text) = approve(&shown, seen).await;
+                assert!(status == 409 && text.contains(words), "{status} {text}");
+            }
+            shown = serde_json::from_str(&warned).unwrap();
+        }
+        assert_eq!(running.mesh.take_sent(), []);
+        let (status, text) = approve(&shown, &shown.version).await;
+        assert_eq!(status, 200, "{text}");
+        running.shut_down().await;
+    }
 }

@@ -174,6 +174,11 @@ pub async fn call(
         wait_for(running, "admin", &path_of(&routes::INCIDENT, team), &shown).await;
         body["started_at_ms"] = json!(started_at_ms);
     }
+    if *route == routes::APPROVE {
+        // An earlier call may have published a warning, which an approval must name.
+        let (_, shown) = get_as(running, "admin", &path_of(&routes::ENTRY, team)).await;
+        body["seen"] = serde_json::from_str::<serde_json::Value>(&shown).unwrap()["version"].take();
+    }
     body["wanted"] = json!({ "kind": "restart" });
     post_as(running, name, &path, &body).await
 }

@@ -11,6 +11,7 @@ use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::ids::{AgentKind, Principal, ServiceId};
+use picket_core::investigation::OfferVerdict;
 use picket_core::limits::LimitRule;
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
@@ -118,6 +119,23 @@ async fn submit_as_dashboard(mesh: &Mesh, browser: &mut Browser, command: Comman
             confirmation: None,
         });
     user.submit_once(command).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_warning_that_arrives_while_the_page_is_open_asks_again() {
+    let mesh = Mesh::start().await;
+    let mut kim = mesh.add_user("kim", Role::Approver).await;
+    let (entry, target) = half_approved_action(&mesh).await;
+    let (page, proof) = (
+        kim.get(&target).await,
+        format!("name=kim&password={PASSWORD}"),
+    );
+    mesh.warnings.lock().unwrap().0 = [(entry.id.to_string(), OfferVerdict::Harms)].into();
+    let again = kim.submit(&page.action(), &proof).await;
+    again.assert(409, "will do harm");
+    assert_eq!(read_entry(&mesh).await.approved_by, None);
+    kim.submit(&again.action(), &proof).await;
+    assert_eq!(read_entry(&mesh).await.approved_by.unwrap(), "user:kim");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

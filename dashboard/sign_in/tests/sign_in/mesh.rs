@@ -12,7 +12,7 @@ use picket_core::config::SignInSettings;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::time::Timestamp;
-use picket_sign_in::client::{SignIn as _, SignInClient};
+use picket_sign_in::client::{ModelWarnings, SignIn as _, SignInClient};
 use picket_sign_in::listen::{self, Identify};
 use picket_sign_in::{ServiceSettings, SignInService, api, router};
 use picket_state_machine::Settings;
@@ -21,8 +21,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use std::num::NonZeroU32;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -48,6 +48,8 @@ pub struct Mesh {
     pub url: String,
     /// Added to the clock of the sign-in process.
     pub ahead_ms: Arc<AtomicI64>,
+    /// What the dashboard says of the waiting actions.
+    pub warnings: Arc<Mutex<ModelWarnings>>,
     sign_in_address: String,
     node_address: String,
     tasks: JoinSet<()>,
@@ -89,6 +91,7 @@ impl Mesh {
         let mut mesh = Self {
             url: String::new(),
             ahead_ms: Arc::default(),
+            warnings: Arc::default(),
             sign_in_address: String::new(),
             node_address,
             tasks: JoinSet::new(),
@@ -151,7 +154,10 @@ impl Mesh {
                 never = service.follow_roles() => match never {},
             }
         });
-        let dashboard = stand_in_for_dashboard(self.sign_in_client(&Principal::Dashboard));
+        let dashboard = stand_in_for_dashboard(
+            self.sign_in_client(&Principal::Dashboard),
+            self.warnings.clone(),
+        );
         self.tasks
             .spawn(async move { axum::serve(front, dashboard).await.unwrap() });
         configured
@@ -228,8 +234,14 @@ impl Mesh {
 }
 
 /// Every page outside the sign-in process shows the name of the user.
-fn stand_in_for_dashboard(sign_in: SignInClient) -> axum::Router {
-    axum::Router::new().fallback(move |request: Request| {
+fn stand_in_for_dashboard(
+    sign_in: SignInClient,
+    warnings: Arc<Mutex<ModelWarnings>>,
+) -> axum::Router {
+    axum::Router::new().fallback(move |mut request: Request| {
+        request
+            .extensions_mut()
+            .insert(warnings.lock().unwrap().clone());
         let sign_in = sign_in.clone();
         async move {
             if request.uri().path().starts_with(api::PREFIX) {
