@@ -7,6 +7,7 @@ pub mod decide;
 pub mod entry_cache;
 pub mod follow;
 pub mod health;
+mod model_outage;
 pub mod notice;
 pub mod parts;
 pub mod pending;

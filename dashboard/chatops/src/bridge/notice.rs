@@ -8,6 +8,8 @@ use picket_core::ids::EntryId;
 pub enum NoticeKind {
     Stop,
     Test,
+    /// A language model that fails, or whose spending cap is reached.
+    Model,
     /// A suspended playbook.
     Playbook,
     /// The end of a page whose workload the receiver may not know.
@@ -22,6 +24,7 @@ impl NoticeKind {
         match self {
             Self::Stop => "stop",
             Self::Test => "test",
+            Self::Model => "model",
             Self::Playbook => "playbook",
             Self::Incident => "incident",
             Self::ChannelCheck => "component",

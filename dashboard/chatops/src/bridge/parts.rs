@@ -3,6 +3,7 @@
 
 use super::conclusions::ConclusionNotifier;
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
+use super::model_outage::{self, ModelOutage};
 use super::pending::MessageSubject;
 use super::problems::{self, ProblemsView};
 use super::queue::ChannelQueue;
@@ -105,6 +106,7 @@ impl HealthNotifier {
     /// Runs until it is dropped.
     pub async fn run(self) {
         let mut in_trouble_since: BTreeMap<Part, Instant> = BTreeMap::new();
+        let mut model = ModelOutage::default();
         let mut ticker = tokio::time::interval(POLL_INTERVAL);
         ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -129,6 +131,9 @@ impl HealthNotifier {
                     // Health messages have no deadline, so any timestamp gives the same result.
                     queue.offer(&subject, is_routed, &self.store, Timestamp::default(), 0);
                 }
+            }
+            if let Some(notice) = model.follow(&(self.parts)(), self.grace_period) {
+                model_outage::announce(notice, &self.store, &self.queues, &self.routes);
             }
             let (needs, surroundings) = ((self.problems)(), self.surroundings.borrow());
             problems::enqueue(

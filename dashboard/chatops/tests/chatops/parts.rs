@@ -9,6 +9,7 @@ use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::NotificationChannel;
 use picket_chatops::bridge::sent_log::{EntryMessages, SentMessageLogFile};
 use picket_chatops::service::{ChatOps, ServiceClocks};
+use picket_core::blind_spot::{BlindSpot, MODEL_FAILS};
 use picket_core::ids::AgentKind;
 use picket_core::parts::{FailureStreak, Part, PartHealth, PartState};
 use picket_core::ports::{HealthReporter, PortError};
@@ -158,6 +159,25 @@ async fn reports_silent_component_once_then_resolves() {
     mock.wait_for_requests("/teams", 2).await;
     run.stop().await;
     assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
+}
+
+#[tokio::test]
+async fn a_failing_model_causes_one_message_and_none_to_pagerduty() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let run = RunningService::start(folder.path(), &mock, PartHealth::Working).await;
+    let spot = BlindSpot::new(MODEL_FAILS, "The key is wrong.", "Renew it.");
+    run.parts.lock().unwrap()[0].blind_spots = vec![spot];
+    let text = all_text(&mock.wait_for_requests("/api/chat.postMessage", 1).await[0].body);
+    assert!(text.contains("The key is wrong. Renew it."), "{text}");
+    mock.wait_for_requests("/teams", 1).await;
+
+    run.parts.lock().unwrap()[0].blind_spots.clear();
+    let text = all_text(&mock.wait_for_requests("/api/chat.update", 1).await[0].body);
+    assert!(text.contains("investigates incidents again"), "{text}");
+    mock.wait_for_requests("/teams", 2).await;
+    run.stop().await;
+    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
+    assert!(mock.requests_to("/pagerduty").is_empty());
 }
 
 #[tokio::test]
