@@ -2,7 +2,7 @@
 
 use picket_coordinator::pki;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3_600);
 
@@ -19,7 +19,7 @@ pub fn keep_current(dir: PathBuf) {
 
 /// Renews what is due if the folder holds the CA's key, and reports what is left.
 fn check(dir: &Path) {
-    let now = SystemTime::now();
+    let now = picket_adapters::clock::system_time();
     if dir.join("ca.key").exists()
         && let Err(error) = pki::renew(dir, &[], now)
     {

@@ -3,7 +3,7 @@
 use crate::roles::hub::link::ClusterBus;
 use crate::setup::side_files;
 use crate::setup::wiring::Wiring;
-use picket_adapters::clock::wall_clock;
+use picket_adapters::clock::{ClockJumps, wall_clock};
 use picket_adapters::work_report::{BusProgressReporter, record_last_success};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::blind_spot::BlindSpot;
@@ -124,7 +124,7 @@ pub fn watch_health_reports(
     let (sender, receiver) = watch::channel(Vec::new());
     let (config, mut known) = (wiring.config.clone(), None);
     tokio::spawn(async move {
-        let mut counts = BlindSpotCounts::new();
+        let (mut counts, mut jumps) = (BlindSpotCounts::new(), ClockJumps::from_now());
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         while !sender.is_closed() {
@@ -135,6 +135,7 @@ pub fn watch_health_reports(
                 with_timeout(coordinator.status())
             );
             let now = wall_clock();
+            roll.follow_clock_jump(jumps.take().unwrap_or(0));
             roll.record_bus_poll(reports.ok().as_deref(), now);
             if let Ok(members) = members {
                 roll.record_members(&members, now);

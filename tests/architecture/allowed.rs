@@ -171,6 +171,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "picket-coordinator",
         &[
+            "picket-adapters",
             "picket-tls",
             "picket-core",
             "picket-state-machine",

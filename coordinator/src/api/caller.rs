@@ -7,14 +7,13 @@ use crate::pki;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method};
+use picket_adapters::clock::wall_clock;
 use picket_core::access::token::{
     CHAT_USER_HEADER, CONFIRMATION_HEADER, TokenClaims, TokenError, verify_user,
 };
 use picket_core::access::{User, UserKind, check_name};
 use picket_core::ids::Principal;
-use picket_core::time::Timestamp;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 const CALL_NAME: &str = "the coordinator";
 
@@ -101,6 +100,7 @@ fn user_of_token(
             ));
         }
     };
+    // Tokens expire in real time, also where a demonstration speeds up the node's clock.
     let user = match TokenClaims::verify_read_only(token, &key, wall_clock()) {
         Err(TokenError::Signature) => {
             match TokenClaims::verify_suggesting(token, &key, wall_clock()) {
@@ -118,11 +118,4 @@ fn user_of_token(
         let why = format!("the user's token or confirmation is not valid: {error}");
         Problem::unauthenticated(CALL_NAME, why)
     })
-}
-
-/// Tokens expire in real time, also where a demonstration speeds up the node's clock.
-fn wall_clock() -> Timestamp {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
-    let ms = since_epoch.unwrap_or_default().as_millis();
-    Timestamp(i64::try_from(ms).unwrap_or(i64::MAX))
 }

@@ -4,12 +4,12 @@
 use crate::process::parts::{expected_components, without_removed_clusters};
 use crate::roles::notifier::pager::SecretUrl;
 use crate::roles::notifier::pages::PAGER_FAILS;
-use picket_adapters::clock::wall_clock;
+use picket_adapters::clock::{ClockJumps, wall_clock};
 use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::config::Config;
 use picket_core::ids::AgentKind;
-use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState};
+use picket_core::parts::{CLOCKS_DIFFER, HealthTracker, Part, PartHealth, PartReport, PartState};
 use picket_core::ports::{Bus, Coordinator, HealthReporter};
 use picket_core::time::Timestamp;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 const LOOKS_PER_CALL: u32 = 6;
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 /// The blind spots with which a component works, but an outage may still reach nobody.
-const FATAL_SPOTS: [&str; 2] = [PAGER_FAILS, "cluster_api"];
+const FATAL_SPOTS: [&str; 3] = [PAGER_FAILS, "cluster_api", CLOCKS_DIFFER];
 
 /// Runs until it is dropped. One process of each replica calls: that of the first agent.
 pub async fn keep_calling(
@@ -42,6 +42,7 @@ pub async fn keep_calling(
     let mut looks = tokio::time::interval(LOOK_INTERVAL);
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let (mut known, mut looks_left) = (None, 0_u32);
+    let mut jumps = ClockJumps::from_now();
     loop {
         looks.tick().await;
         if let Ok(status) = coordinator.status().await {
@@ -50,6 +51,7 @@ pub async fn keep_calling(
         }
         let reports = bus.latest(PartReport::TOPIC_PREFIX, tracker.revision());
         let (reports, now) = (reports.await.ok(), wall_clock());
+        tracker.follow_clock_jump(jumps.take().unwrap_or(0));
         tracker.record_bus_poll(reports.as_deref(), now);
         looks_left = looks_left.saturating_sub(1);
         if looks_left > 0 || reports.is_none() {

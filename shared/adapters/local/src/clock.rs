@@ -1,10 +1,16 @@
 //! The clock that Picket uses for event time. It normally equals the wall clock, but a demo can
 //! speed it up. All processes share it through an environment variable.
 
+mod process;
+mod steady;
+
+pub(crate) use process::with_clock;
+pub use process::{ClockJumps, system_time, wall_clock};
+pub use steady::SteadyClock;
+
 use picket_core::time::Timestamp;
 use std::fmt;
 use std::str::FromStr;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Computes event time as `event0 + (real - real0) * speed`. A clock that starts now at speed 1
 /// equals the wall clock.
@@ -41,7 +47,7 @@ impl RunClock {
         );
         Self {
             event0_ms: event0.0,
-            real0_ms: real_now_ms(),
+            real0_ms: wall_clock().0,
             speed,
         }
     }
@@ -49,7 +55,7 @@ impl RunClock {
     /// Returns a clock that equals the wall clock.
     #[must_use]
     pub fn real() -> Self {
-        let now = real_now_ms();
+        let now = wall_clock().0;
         Self {
             event0_ms: now,
             real0_ms: now,
@@ -102,7 +108,7 @@ impl RunClock {
     /// Returns the real time to wait until `event`, or zero if it has passed.
     #[must_use]
     pub fn real_time_until(&self, event: Timestamp) -> std::time::Duration {
-        let wait_ms = self.real_ms_for(event.0).saturating_sub(real_now_ms());
+        let wait_ms = self.real_ms_for(event.0).saturating_sub(wall_clock().0);
         std::time::Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0))
     }
 
@@ -139,18 +145,6 @@ impl FromStr for RunClock {
             speed,
         })
     }
-}
-
-#[must_use]
-pub fn wall_clock() -> Timestamp {
-    Timestamp(real_now_ms())
-}
-
-fn real_now_ms() -> i64 {
-    // A clock set before 1970 is treated as 0.
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Reports a component's progress on the bus and in its metrics.
 
-use crate::clock::wall_clock;
+use crate::clock::{wall_clock, with_clock};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::parts::{Part, PartReport, REPORT_EVERY_MS};
 use picket_core::ports::{Bus, HealthReporter, PortError, PortResult};
@@ -72,8 +72,12 @@ impl BusProgressReporter {
 
 impl HealthReporter for BusProgressReporter {
     fn record_step(&self, outcome: Result<(), &PortError>) {
-        let now = wall_clock();
+        let instance = self.newest.borrow().instance.clone();
+        let (now, doubted_ms, spot) =
+            with_clock(|clock| (clock.now(), clock.doubted_ms(), clock.blind_spot(&instance)));
+        self.set_blind_spots("clock", Vec::from_iter(spot));
         self.newest.send_modify(|report| {
+            report.is_clock_in_doubt = doubted_ms.is_some();
             report.record_step_result(outcome, now);
             if outcome.is_ok() {
                 record_last_success(&report.part, now);
@@ -96,23 +100,41 @@ impl HealthReporter for BusProgressReporter {
 }
 
 /// Publishes the newest progress report whenever the component has finished a step since the last
-/// report.
+/// report. While the clock is in doubt, it also lets the clock hear the reports of the others.
 async fn send_reports<B: Bus, F: Future<Output = PortResult<B>> + Send>(
     mut reports: watch::Receiver<PartReport>,
     mut connect: impl FnMut() -> F,
     pauses: ReportPauses,
 ) {
     let (mut connected, mut told) = (None, Told::default());
-    while reports.changed().await.is_ok() {
-        let report = reports.borrow_and_update().clone();
-        let sent = match &connected {
-            Some(bus) => publish_report(bus, &report, &mut told).await,
-            None => match connect().await {
-                Ok(bus) => publish_report(connected.insert(bus), &report, &mut told).await,
-                Err(error) => Err(error),
-            },
+    let mut heard_revision = None;
+    loop {
+        // A replica that stands by reports nothing, but its clock can jump too.
+        let has_news = match tokio::time::timeout(pauses.sent, reports.changed()).await {
+            Ok(Err(_)) => return,
+            news => news.is_ok(),
         };
-        let pause = match sent {
+        let is_in_doubt = with_clock(|clock| clock.doubted_ms().is_some());
+        heard_revision = heard_revision.filter(|_| is_in_doubt);
+        if !has_news && !is_in_doubt {
+            continue;
+        }
+        let report = reports.borrow_and_update().clone();
+        let sending = async {
+            let bus = match &mut connected {
+                Some(bus) => bus,
+                none => none.insert(connect().await?),
+            };
+            if has_news {
+                publish_report(bus, &report, &mut told).await?;
+            }
+            if is_in_doubt {
+                // A joined cluster may not read the reports, and then has no witnesses.
+                heard_revision = hear_others(bus, heard_revision).await.ok();
+            }
+            PortResult::Ok(())
+        };
+        let pause = match sending.await {
             Ok(()) => pauses.sent,
             Err(error) => {
                 // Readers of the bus notice the missing report, so a debug message is enough.
@@ -122,6 +144,22 @@ async fn send_reports<B: Bus, F: Future<Output = PortResult<B>> + Send>(
         };
         tokio::time::sleep(pause).await;
     }
+}
+
+/// Passes the reports after `revision` to the clock, and returns the newest revision. The first read
+/// passes none, because they can have any age.
+async fn hear_others<B: Bus>(bus: &B, revision: Option<u64>) -> PortResult<u64> {
+    let known = revision.unwrap_or_default();
+    let values = bus.latest(PartReport::TOPIC_PREFIX, known).await?;
+    for value in values.iter().filter(|_| revision.is_some()) {
+        if let Ok(report) = serde_json::from_slice(&value.value) {
+            with_clock(|clock| clock.hear(&report));
+        }
+    }
+    Ok(values
+        .iter()
+        .map(|value| value.revision)
+        .fold(known, u64::max))
 }
 
 /// What this process has put on topics other than its component's.

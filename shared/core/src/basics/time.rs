@@ -10,6 +10,11 @@ use std::sync::Arc;
 /// Returns the current time. Tests and simulations supply their own.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
+/// A clock that changes by this much at once has jumped. Picket follows a smaller change directly.
+pub const CLOCK_JUMP_MIN_MS: i64 = 10_000;
+/// Two clocks that differ by more than this cannot both be right, whatever the delay of messages.
+pub const CLOCK_SKEW_MAX_MS: i64 = 60_000;
+
 /// A point in time: milliseconds since the Unix epoch.
 ///
 /// Each use documents its clock: event time for telemetry, or the coordinator's replicated clock

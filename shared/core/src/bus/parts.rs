@@ -5,9 +5,11 @@
 //! [`HealthTracker`]. All times are real wall-clock times.
 
 mod blind_spots;
+mod clocks;
 mod part;
 
 pub use blind_spots::merged_blind_spots;
+pub use clocks::CLOCKS_DIFFER;
 pub use part::Part;
 
 use crate::blind_spot::BlindSpot;
@@ -70,6 +72,9 @@ pub struct PartReport {
     /// What this process cannot see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blind_spots: Vec<BlindSpot>,
+    /// True while the process ignores a jump of its machine's clock.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_clock_in_doubt: bool,
 }
 
 impl PartReport {
@@ -87,11 +92,14 @@ impl PartReport {
             succeeded_at: None,
             failure: None,
             blind_spots: Vec::new(),
+            is_clock_in_doubt: false,
         }
     }
 
     /// Records whether an operation of the component succeeded.
     pub fn record_step_result(&mut self, outcome: Result<(), &PortError>, now: Timestamp) {
+        // After the clock has gone back, a success in the future would hide every failure.
+        self.shift_times(now.since_ms(self.at).min(0));
         self.at = now;
         let Err(error) = outcome else {
             self.succeeded_at = Some(now);
@@ -300,6 +308,9 @@ impl HealthTracker {
             } else {
                 report.at.min(now)
             };
+            // A report that was already on the bus can be old, but not from the future.
+            let skew = report.clock_skew(before.unwrap_or(report.at), now);
+            report.blind_spots.extend(skew);
             report.shift_times(sent_at.since_ms(report.at));
             let replicas = self.blind_spots.entry(report.part.clone()).or_default();
             replicas.take_from(&mut report, now);

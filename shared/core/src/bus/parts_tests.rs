@@ -342,3 +342,49 @@ fn blind_spots_are_merged_kept_to_their_cluster_and_end_with_their_process() {
     );
     assert!(merged_blind_spots(&tracker.states(at_second(30))).is_empty());
 }
+
+#[test]
+fn silence_is_measured_across_a_jump_of_the_listeners_clock() {
+    for jump_s in [-3_600, 3_600] {
+        let mut tracker = tracker_with_agent_report();
+        tracker.follow_clock_jump(jump_s * 1000);
+        for (later_s, expected) in [(5, PartHealth::Working), (35, PartHealth::Silent)] {
+            let now = at_second(jump_s + later_s);
+            let state = state_of_component(&tracker, &sre_agent_component(), now);
+            assert_eq!(state.unwrap().standing, expected, "{jump_s} {later_s}");
+        }
+    }
+}
+
+#[test]
+fn success_before_the_clock_went_back_hides_no_failure() {
+    let mut report = success_report(sre_agent_component(), 3_600);
+    for second in [0, 40] {
+        report.record_step_result(Err(&token_refused_error()), at_second(second));
+    }
+    let mut tracker = tracker_with_agent_report();
+    tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at_second(40));
+    let state = state_of_component(&tracker, &sre_agent_component(), at_second(40));
+    assert_eq!(state.unwrap().standing, PartHealth::Failing);
+}
+
+#[test]
+fn part_with_another_time_is_a_blind_spot() {
+    for (sent_s, is_reported) in [(-3_600, true), (-30, false), (30, false), (3_600, true)] {
+        let mut tracker = tracker_with_agent_report();
+        let report = success_report(sre_agent_component(), sent_s);
+        tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at_second(2));
+        let spots = merged_blind_spots(&tracker.states(at_second(2)));
+        let has_spot = spots.iter().any(|spot| spot.kind == CLOCKS_DIFFER);
+        assert_eq!(has_spot, is_reported, "{sent_s}");
+    }
+}
+
+#[test]
+fn single_check_finds_a_part_whose_clock_is_ahead() {
+    let mut tracker = HealthTracker::new([sre_agent_component()].into(), START_TIME);
+    let report = success_report(sre_agent_component(), 3_600);
+    tracker.record_bus_poll(Some(&[topic_value(&report, 1)]), START_TIME);
+    let spots = merged_blind_spots(&tracker.states(START_TIME));
+    assert_eq!(spots[0].kind, CLOCKS_DIFFER);
+}

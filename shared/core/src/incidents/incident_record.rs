@@ -9,7 +9,7 @@ use crate::incident::{Incident, IncidentStatus};
 use crate::investigation::Investigation;
 use crate::pages::{Quiet, Trouble};
 use crate::steering::{IncidentRef, Mute, Steering};
-use crate::time::Timestamp;
+use crate::time::{CLOCK_JUMP_MIN_MS, Timestamp};
 use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
@@ -70,6 +70,31 @@ impl IncidentRecord {
     #[must_use]
     pub fn is_from_api(&self) -> bool {
         self.incident.id.as_str().starts_with(Self::API_ID_PREFIX)
+    }
+
+    /// Moves the times that lie in the future to `now`, if a clock that was ahead has written the
+    /// record. Waits that count from them would not end. Returns true if it has changed the record.
+    pub fn backdate(&mut self, now: Timestamp) -> bool {
+        let incident = &mut self.incident;
+        if incident.updated_at.since_ms(now) < CLOCK_JUMP_MIN_MS {
+            return false;
+        }
+        let of_anomalies = incident.anomalies.iter_mut();
+        let times = [
+            &mut incident.opened_at,
+            &mut incident.onset,
+            &mut incident.updated_at,
+        ]
+        .into_iter()
+        .chain(of_anomalies.flat_map(|anomaly| [&mut anomaly.onset, &mut anomaly.last_seen]))
+        .chain(&mut self.needs_person_since)
+        .chain(&mut self.worsened_at)
+        .chain(self.trouble.as_mut().map(|trouble| &mut trouble.since))
+        .chain(self.diagnosis.as_mut().map(|diagnosis| &mut diagnosis.at));
+        for at in times {
+            *at = now.min(*at);
+        }
+        true
     }
 
     /// Returns the mute that holds back its pages.

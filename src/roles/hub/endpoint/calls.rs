@@ -5,13 +5,14 @@ use crate::roles::hub::link::wire::{
     self, CALL_BYTES_MAX, Call, CertificateRequest, Certificates, Reply,
 };
 use axum::body::{Body, Bytes};
+use picket_adapters::clock::system_time;
 use picket_coordinator::pki::{self, ClusterIdentity, ClusterIssuer};
 use picket_core::action::Digest;
 use picket_core::coordination::Answer;
 use picket_core::fleet::{FleetChange, JoinStage};
 use picket_core::ports::{Coordinator as _, PortError, PortResult};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 
 /// Enough for a request to join.
@@ -170,7 +171,7 @@ fn certify(hub: &Hub, request: &CertificateRequest) -> PortResult<Certificates> 
         Ok(Certificates {
             ca_pem: hub.wiring.read_ca_pem()?,
             permit_verifying_key: hex::encode(pki::read_verifying_key(dir)?.to_bytes()),
-            of_roles: issuer.certify(&request.cluster, &request.keys, SystemTime::now())?,
+            of_roles: issuer.certify(&request.cluster, &request.keys, system_time())?,
         })
     };
     sign().map_err(|error| refused(format!("{error:#}")))

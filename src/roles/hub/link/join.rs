@@ -13,7 +13,7 @@ use picket_core::ids::{ClusterName, Principal};
 use picket_core::ports::PortError;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 const STATE_FILE: &str = "joined.json";
 /// A new pod's network, and the hub's own start, may take a moment.
@@ -154,7 +154,7 @@ impl Applicant<'_> {
     }
 
     async fn renew_if_due(&self) -> anyhow::Result<()> {
-        let (cluster, now) = (&self.cluster, SystemTime::now());
+        let (cluster, now) = (&self.cluster, picket_adapters::clock::system_time());
         let role = Principal::Observer(cluster.clone());
         let mut certificates = pki::list_certificates(self.dir).into_iter();
         let Some(own) = certificates.find(|one| one.principal == role) else {

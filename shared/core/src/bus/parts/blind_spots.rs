@@ -72,6 +72,12 @@ impl ReplicaSpots {
         }
     }
 
+    pub fn shift_times(&mut self, ms: i64) {
+        for (at, _) in self.0.values_mut() {
+            *at = at.plus_ms(ms);
+        }
+    }
+
     pub fn current(&self, now: Timestamp) -> Vec<BlindSpot> {
         let all = self.0.values();
         let running = all.filter(|(at, _)| now.since_ms(*at) < SILENT_AFTER_MS);
