@@ -41,12 +41,12 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         ));
     }
     let at = fault_hooks::node_local_time_if_planted(state, at);
-    let extension_ms = state.clock.advance(
-        attributed.proposer,
-        command,
-        at,
-        state.settings.clock_jump_ms,
-    );
+    let (proposer, jump_ms) = (attributed.proposer, state.settings.clock_jump_ms);
+    let mut extension_ms = 0;
+    if state.rule_level() >= RuleLevel::LEADER_CLOCK_JUMPS {
+        extension_ms = state.clock.allow_for_jump(proposer, at, jump_ms);
+    }
+    extension_ms += state.clock.advance(proposer, command, at, jump_ms);
     if extension_ms > 0 {
         state.leases.extend_expiries(extension_ms);
         state.waiting.extend_expiries(extension_ms);

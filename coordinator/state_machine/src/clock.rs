@@ -9,10 +9,18 @@
 //! - If it is ahead, the replicated clock jumps forward, because permits, evidence and facts must
 //!   never look newer than they are. Leases of external clients are extended by the part of the
 //!   jump that exceeds ε.
+//! - The same holds if the clock of one leader jumps, unless the jump only takes back an earlier one.
 
 use picket_core::coordination::{Command, Proposer};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
+
+/// Ticks follow each other much faster, so a step of this size is a jump or a stall of the leader.
+const STEP_MAX_MS: i64 = 10_000;
+/// A step that is this close to the offset is the correction of a clock that was behind.
+const CORRECTION_TOLERANCE_MS: u64 = 3_000;
+/// A smaller offset could equal the length of a stall by chance, and does little harm.
+const CORRECTED_OFFSET_MIN_MS: i64 = 60_000;
 
 /// A monotonic clock, driven by the times that the leaders propose.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +73,28 @@ impl ReplicatedClock {
         }
         self.now = self.now.max(proposed.plus_ms(self.offset_ms));
         0
+    }
+
+    /// Allows for a jump ahead under the same leader. Call it before [`Self::advance`], and extend
+    /// leases by the result too.
+    pub(crate) fn allow_for_jump(
+        &mut self,
+        proposer: Option<Proposer>,
+        proposed: Timestamp,
+        jump_ms: i64,
+    ) -> i64 {
+        let step_ms = proposed.plus_ms(self.offset_ms).since_ms(self.now);
+        if proposer.is_none_or(|proposer| proposer.term != self.term) || step_ms < STEP_MAX_MS {
+            return 0;
+        }
+        if self.offset_ms >= CORRECTED_OFFSET_MIN_MS
+            && step_ms.abs_diff(self.offset_ms) <= CORRECTION_TOLERANCE_MS
+        {
+            // Otherwise the replicated clock would stay ahead by the offset for ever.
+            self.offset_ms = self.now.since_ms(proposed).max(0);
+        }
+        let step_ms = proposed.plus_ms(self.offset_ms).since_ms(self.now);
+        step_ms.saturating_sub(jump_ms).max(0)
     }
 
     fn switch_to_new_leader(&mut self, term: u64, proposed: Timestamp, jump_ms: i64) -> i64 {

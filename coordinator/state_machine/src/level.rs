@@ -92,6 +92,7 @@ switches! {
     30 WEBHOOK_TOKEN "The facts say if alerts and security events lack a token of their own."
     30 JUDGED_PREVIEWS "An unattended repair waits for a model once its preview asks for no person."
     30 SINGLE_VERDICTS "Only the first verdict on an incident counts."
+    30 LEADER_CLOCK_JUMPS "A jump of the leader's clock shortens no lease, and its correction moves no time."
 }
 
 impl RuleLevel {

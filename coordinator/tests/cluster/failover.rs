@@ -205,7 +205,14 @@ async fn ticks_advance_the_clock_and_expire_leases() {
     let group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
     acquire_lease(&client, "r1", "a").await.unwrap();
-    group.clock.fetch_add(61_000, Ordering::Relaxed);
+    // One long step would be a jump of the clock, which extends leases.
+    for step_ms in [9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 7_000] {
+        let now = group.clock.fetch_add(step_ms, Ordering::Relaxed) + step_ms;
+        eventually("a tick advances the clock", || async {
+            (client.status().await.unwrap().now.0 == now).then_some(())
+        })
+        .await;
+    }
     eventually("the lease expires without another command", || async {
         let status = client.status().await.unwrap();
         status.leases.is_empty().then_some(())

@@ -149,3 +149,30 @@ fn clock_jump_at_leader_change_expires_permit() {
     w.advance_ms(0);
     assert_eq!(w.entry_state(&id), picket_core::ledger::EntryState::Expired);
 }
+
+#[test]
+fn clock_jump_under_one_leader_shortens_leases_within_bound() {
+    for jump_ms in [3_600_000, 365 * 86_400_000] {
+        let mut w = world_in_term(1);
+        acquire_lease(&mut w, 10_000);
+        w.skew_ms = jump_ms;
+        w.advance_ms(0);
+        w.advance_ms(10_000 - demo_settings().clock_jump_ms - 1);
+        assert!(w.state.lease(&test_scope()).is_some());
+        w.advance_ms(1);
+        assert!(w.state.lease(&test_scope()).is_none());
+    }
+}
+
+#[test]
+fn leader_clock_that_goes_back_and_is_corrected_leaves_the_time_right() {
+    for jump_ms in [-3_600_000, -365 * 86_400_000] {
+        let mut w = world_in_term(1);
+        for skew_ms in [jump_ms, 0] {
+            w.skew_ms = skew_ms;
+            w.advance_ms(0);
+            w.advance_ms(1_000);
+            assert_eq!(w.state.now(), w.now);
+        }
+    }
+}
