@@ -11,12 +11,14 @@ use super::rest::{REST_MAX, Rest};
 use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
+use picket_adapters::clock::ClockJumps;
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::access::{Bindings, Permission, Target};
 use picket_core::config::VectorDb;
 use picket_core::ids::Principal;
 use picket_core::ports::{Coordinator as _, HealthReporter, PortResult};
+use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
@@ -170,6 +172,8 @@ pub async fn run(
         wiring.clock_fn(),
         Arc::new(signer_of),
     );
+    // Nothing expires until the coordinator has confirmed the time.
+    owner.limit_expiry(Timestamp(0));
     let mut follower = LedgerAndBusReader::default();
     let mut oversight = OversightReader::default();
     let copy_commands = async || {
@@ -215,6 +219,8 @@ async fn follow_people(
         ledger.roles()
     )?;
     bindings.send_replace(roles.bindings);
+    // Where all clocks have jumped ahead, the coordinator's has too.
+    owner.limit_expiry(status.now.plus_ms(-ClockJumps::total_ms().max(0)));
     reader.store(&commands, &status, owner).await
 }
 
@@ -254,7 +260,9 @@ async fn answer_query(owner: &StoreService<AnyStore>, writers: &Writers, asked: 
 }
 
 async fn prune_periodically(owner: &StoreService<AnyStore>) {
-    let mut hours = tokio::time::interval(PRUNE_INTERVAL);
+    // By then the coordinator has confirmed the time.
+    let first = tokio::time::Instant::now() + 2 * REST_MAX;
+    let mut hours = tokio::time::interval_at(first, PRUNE_INTERVAL);
     hours.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         hours.tick().await;

@@ -85,6 +85,7 @@ impl<S: Store> StoreService<S> {
             // Baselines and audit records bypass the journal, because their senders keep them and
             // retry after an error.
             StoreRequest::PutBaselines { agent, services } => {
+                self.remove_future_baselines(*agent, services).await?;
                 baselines::put_baselines(store, *agent, services).await?;
                 StoreResponse::Accepted
             }

@@ -2,6 +2,7 @@
 //! database is unavailable, and answers queries from other processes.
 
 mod answers;
+mod clocks;
 
 use crate::migrations::SELECT_UPGRADE_TO_SIGNED_WRITES;
 use crate::sql::Statement;
@@ -14,7 +15,7 @@ use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OwnedMutexGuard;
 
@@ -29,6 +30,8 @@ pub struct StoreService<S> {
     place: String,
     retention: Retention,
     clock: Clock,
+    /// The latest time from which retention may count.
+    expiry_limit: AtomicI64,
     verify_signature: SignatureVerifier,
     journal: Arc<tokio::sync::Mutex<BatchJournal>>,
     journal_bytes_max: u64,
@@ -83,6 +86,7 @@ impl<S: Store> StoreService<S> {
             place,
             retention,
             clock,
+            expiry_limit: AtomicI64::new(i64::MAX),
             verify_signature,
             journal: Arc::new(tokio::sync::Mutex::new(journal)),
             journal_bytes_max,
@@ -100,14 +104,14 @@ impl<S: Store> StoreService<S> {
     /// Returns an error if neither the store nor the journal accepts the batch. Pass the same batch
     /// again after an error.
     pub async fn write(&self, batch: RecordBatch) -> PortResult<()> {
-        let batch = batch.without_expired(&self.retention, (self.clock)());
+        let batch = batch.without_expired(&self.retention, self.expiry_time());
         if batch.is_empty() {
             return Ok(());
         }
         let journal = Arc::clone(&self.journal).lock_owned().await;
         // Preserves the order: while older batches wait in the journal, new ones go there too.
         if journal.pending_bytes() == 0 {
-            let written = self.store.write(&batch).await;
+            let written = self.write_to_store(&batch).await;
             self.record_write_result(written.as_ref().err());
             if written.is_ok() {
                 return Ok(());
@@ -161,7 +165,7 @@ impl<S: Store> StoreService<S> {
             .with_journal(journal().await, BatchJournal::peek_oldest)
             .await?
         {
-            let written = self.store.write(&batch).await;
+            let written = self.write_to_store(&batch).await;
             self.record_write_result(written.as_ref().err());
             written?;
             self.with_journal(journal().await, move |journal| journal.remove_oldest(bytes))
@@ -175,7 +179,7 @@ impl<S: Store> StoreService<S> {
     /// # Errors
     /// Returns an error if the store does not answer.
     pub async fn prune(&self) -> PortResult<PrunedCounts> {
-        self.store.prune(&self.retention, (self.clock)()).await
+        self.store.prune(&self.retention, self.expiry_time()).await
     }
 
     /// Prepares the incidents of earlier releases for reports and searches, which are slow until then.

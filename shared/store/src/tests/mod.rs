@@ -1,4 +1,5 @@
 mod benchmark;
+mod clocks;
 mod conformance;
 mod copy;
 mod documents;
