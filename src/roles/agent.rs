@@ -28,6 +28,7 @@ use anyhow::Context as _;
 use clusters::WatchedClusters;
 use duty::ReporterOnDuty;
 use investigations::{Desk, Duty};
+use picket_adapters::clock::ClockJumps;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentPorts, AgentProfile};
 use picket_assembly::AgentProcess;
@@ -208,6 +209,7 @@ async fn run_together(
         wiring.clock.speed(),
         reporter.clone(),
     ));
+    let mut jumps = ClockJumps::from_now();
     let step = async || {
         // Without the coordinator, the agents go on with the settings that they have.
         let read_settings = async {
@@ -271,7 +273,13 @@ async fn run_together(
             (term.must_publish, term.unattributed) = (false, UnattributedPublisher::default());
         }
         let revision = agents.ledger_revision();
-        let stepped = agents.step(wiring.clock.now()).await;
+        let now = wiring.clock.now();
+        if jumps.take().is_some() {
+            // Every timer, window and baseline has a time from before the jump.
+            lease.start_over();
+            return Ok(Duration::ZERO);
+        }
+        let stepped = agents.step(now).await;
         reporter.set_blind_spots("agents", agents.blind_spots());
         let signals = agents.used_signal_count();
         let before = std::mem::replace(&mut term.signals, signals);

@@ -16,6 +16,7 @@ use crate::roles::notifier::{deliveries, pages};
 use crate::setup::prometheus::PrometheusConnection;
 use crate::setup::wiring::Wiring;
 use observer_reader::ObserverReader;
+use picket_adapters::clock::ClockJumps;
 use picket_core::config::Cluster;
 use picket_core::ids::Principal;
 use picket_core::pages::{Author, PageUrlSender};
@@ -119,21 +120,23 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let saving = tokio::spawn(history_file.clone().save_regularly());
     // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
     // oldest message and learns the baselines again.
-    let name = format!("observer-{}", rand::random::<u32>());
-    let mut observer = picket_assembly::observer(
+    let new_name = || format!("observer-{}", rand::random::<u32>());
+    let mut current = Some(picket_assembly::observer(
         config,
         cluster.into(),
-        &name,
+        &new_name(),
         bus.clone(),
         FailFast::new(InstrumentedPort(client)),
         source,
-    );
+    ));
+    let mut jumps = ClockJumps::from_now();
     let mut marker = BusMarker::new(topics::MARKER.of(&cluster.into()).name);
     let mut webhook_token: Option<TokenFile> = None;
     let mut ingest_token: Option<TokenFile> = None;
     crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &*reporter, async || {
+        let observer = current.as_mut().expect("each step leaves an observer");
         reporter.set_blind_spots("observer", observer.blind_spots());
         if marker.shows_loss(&bus).await? {
             observer.forget_published();
@@ -148,9 +151,14 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         let webhook = webhook_token.as_ref().map(TokenFile::current);
         let ingest = ingest_token.as_ref().map(TokenFile::current);
         observer.set_tokens(webhook.as_deref(), ingest.as_deref());
-        observer.step(wiring.clock.now()).await?;
+        let now = wiring.clock.now();
+        if jumps.take().is_some() {
+            current = current.take().map(|old| old.start_over(new_name()));
+            return Ok(Duration::ZERO);
+        }
+        observer.step(now).await?;
         let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());
-        while Instant::now() < until && observer.read_backlog(wiring.clock.now()).await? {}
+        while Instant::now() < until && observer.read_backlog(now).await? {}
         let idle_ms = observer.idle_ms(wiring.clock.now()).unsigned_abs();
         Ok(Duration::from_millis(idle_ms).div_f64(wiring.clock.speed()))
     })

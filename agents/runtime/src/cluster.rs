@@ -9,7 +9,7 @@ use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::degraded::DegradedServices;
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
-use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
+use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS, is_far_ahead};
 use super::open_intrusions::OpenIntrusions;
 use super::requests::RequestRecords;
 use super::suspects::{clears_rollout, problem_anomaly};
@@ -343,6 +343,9 @@ impl ClusterView {
         if seq != self.last_report.map(|(seq, _)| seq) {
             self.last_report = seq.map(|seq| (seq, now));
         }
+        if !settings.replay {
+            self.intake.set_time(now);
+        }
         let mut backlog = (!self.is_telemetry_current(now))
             .then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
         let (detector, cache) = (&mut self.detector, &self.facts_cache);
@@ -522,6 +525,8 @@ impl ClusterView {
             correlator.check_recoveries(&self.detector, now);
             correlator
                 .hold_open(|a| self.unproven.covers(a) || self.intrusions.is_being_contained(a));
+            let is_ahead = is_far_ahead(self.facts_cache.facts.as_deref(), now);
+            correlator.hold_open(|a| is_ahead && a.alert.is_some());
             let known = correlator.blind_spots(now);
             events.extend(correlator.ingest(
                 &anomalies,

@@ -9,7 +9,7 @@ mod restart;
 
 use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
-use crate::left_open::InheritedIncidents;
+use crate::left_open::{InheritedIncidents, is_far_ahead};
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::RemediationKind;
 use picket_core::blind_spot::BlindSpot;
@@ -419,7 +419,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             view.read_at = Some(now);
         }
         if !self.settings.replay {
-            self.take_over_incidents(cluster).await?;
+            self.take_over_incidents(cluster, now).await?;
             self.apply_acceptances(cluster, now).await?;
         }
         let changes_requests = self.changes_requests();
@@ -472,7 +472,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
             }
         }
         result?;
-        if is_current && inherited.has_waited {
+        if is_current && inherited.has_waited && !is_far_ahead(view.facts(), now) {
             let bus = &self.agents[0].ports.bus;
             inherited
                 .resolve_recovered(bus, &view.detector, now)
@@ -483,7 +483,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
 
     /// Reads the incidents of earlier processes: at the start, and again before any is resolved,
     /// because the previous process may have run for a while longer.
-    async fn take_over_incidents(&mut self, cluster: &ClusterName) -> PortResult<()> {
+    async fn take_over_incidents(
+        &mut self,
+        cluster: &ClusterName,
+        now: Timestamp,
+    ) -> PortResult<()> {
         let Some(view) = self.clusters.get_mut(cluster) else {
             return Ok(());
         };
@@ -497,7 +501,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> AgentGr
         let known: Vec<IncidentId> = cases.cloned().collect();
         let bus = &self.agents[0].ports.bus;
         inherited
-            .read(bus, cluster, &kinds, &known, &mut view.detector)
+            .read(bus, cluster, &kinds, &known, &mut view.detector, now)
             .await?;
         if has_waited {
             inherited.has_waited = true;

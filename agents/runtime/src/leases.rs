@@ -190,6 +190,11 @@ impl ReplicaLease {
         };
     }
 
+    /// Makes the agents start over at their next step, as they do under a new lease.
+    pub fn start_over(&self) {
+        self.state().working = FencingToken::default();
+    }
+
     /// Returns true once after a write was dropped, if writes are possible again.
     #[must_use]
     pub fn has_missed_writes(&self) -> bool {

@@ -3,6 +3,7 @@
 
 use crate::findings::is_episode_of_check;
 use picket_core::anomaly::Anomaly;
+use picket_core::facts::ClusterFacts;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
@@ -19,6 +20,14 @@ pub(super) const REDETECTION_WAIT_MS: i64 = 60_000;
 /// After a restart, the agent also waits for this many telemetry reports before it resolves old
 /// incidents, because a baseline needs twelve to detect anomalies.
 pub(super) const REDETECTION_WAIT_REPORTS: i64 = 12;
+/// An alert expires when it has not been repeated for a little over this time.
+const AHEAD_MAX_MS: i64 = 24 * 3_600_000;
+
+/// Returns true if this process's clock may be so far ahead that alerts which still fire look expired.
+/// The facts bear the coordinator's time.
+pub(super) fn is_far_ahead(facts: Option<&ClusterFacts>, now: Timestamp) -> bool {
+    facts.is_some_and(|facts| now.since_ms(facts.echo) > AHEAD_MAX_MS)
+}
 
 /// The incidents of one cluster that an earlier process left open.
 #[derive(Debug, Default)]
@@ -44,8 +53,9 @@ impl InheritedIncidents {
         agents: &[AgentKind],
         known: &[IncidentId],
         detector: &mut Detector,
+        now: Timestamp,
     ) -> PortResult<()> {
-        for record in topics::INCIDENT.all().read(bus).await? {
+        for mut record in topics::INCIDENT.all().read(bus).await? {
             let incident = &record.incident;
             let is_ours = !record.is_from_api()
                 && agents.contains(&incident.agent)
@@ -57,6 +67,11 @@ impl InheritedIncidents {
                 self.records.remove(&incident.id);
                 continue;
             }
+            if record.backdate(now) {
+                let topic = topics::INCIDENT.at(&record.incident.id);
+                topic.put(bus, &record).await?;
+            }
+            let incident = &record.incident;
             if !self.records.contains_key(&incident.id) && !is_episode_of_check(&incident.id) {
                 for anomaly in &incident.anomalies {
                     if !is_deleted(bus, &anomaly.service).await? {
@@ -266,6 +281,7 @@ mod tests {
                 &[mine],
                 &["known".into()],
                 &mut detector,
+                Timestamp(9),
             )
             .await
             .unwrap();

@@ -6,12 +6,14 @@ pub(crate) mod changes;
 pub(crate) mod counter;
 pub(crate) mod distribution;
 pub mod exporters;
+mod future;
 pub(crate) mod keys;
 pub mod measure;
 pub(crate) mod processes;
 
 use crate::detector::limits::{Limit, ReachedLimits};
 use crate::intake::exporters::PrometheusSampleConverter;
+use crate::intake::future::FutureSignals;
 use crate::settings::DetectionSettings;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::ids::ClusterName;
@@ -30,6 +32,7 @@ pub struct TelemetryConsumer {
     subscription: Subscription,
     /// Translates Prometheus samples, in the same way for every consumer.
     exporters: PrometheusSampleConverter,
+    future: FutureSignals,
     newest: Option<Timestamp>,
     /// Whether metrics, spans or flows have arrived. Senders report these periodically, so from
     /// then on, silence means that telemetry is missing.
@@ -101,6 +104,7 @@ impl TelemetryConsumer {
         Self {
             subscription,
             exporters: PrometheusSampleConverter::default(),
+            future: FutureSignals::default(),
             newest: None,
             is_measured: false,
             is_drained: false,
@@ -116,6 +120,11 @@ impl TelemetryConsumer {
         self.exporters = PrometheusSampleConverter::new(&settings.request_metrics)
             .with_queue_metrics(&settings.queue_metrics);
         self
+    }
+
+    /// Sets the present time, so that a sender whose clock jumps ahead does no lasting harm.
+    pub fn set_time(&mut self, now: Timestamp) {
+        self.future.set_time(now);
     }
 
     /// Passes every new signal to `each`, with Prometheus samples translated, and then acknowledges
@@ -173,8 +182,15 @@ impl TelemetryConsumer {
         let dropped = self.exporters.dropped_points();
         self.received += signals.len() as u64;
         for signal in signals {
-            self.newest = self.newest.max(Some(signal.at()));
-            self.is_measured |= !matches!(signal, Signal::Log(_) | Signal::Event(_));
+            let is_measurement = !matches!(signal, Signal::Log(_) | Signal::Event(_));
+            let present = self.future.present_if_ahead(signal.at());
+            let at = present.unwrap_or_else(|| signal.at());
+            if is_measurement && present.is_some() && !self.future.is_steadily_ahead(signal, at) {
+                self.limits.record(Limit::Future, at, "");
+                continue;
+            }
+            self.newest = self.newest.max(Some(at));
+            self.is_measured |= is_measurement;
             if !self.exporters.convert(signal, each) {
                 each(signal);
             }
@@ -315,5 +331,45 @@ mod tests {
             [10],
             "future timestamps are ignored"
         );
+    }
+
+    /// Sends a point a minute with these offsets, and returns the minutes whose points are passed on.
+    async fn minutes_passed_on(offsets_ms: &[i64]) -> (Vec<i64>, TelemetryConsumer) {
+        let (bus, mut passed) = (InMemoryBus::default(), Vec::new());
+        let mut intake = TelemetryConsumer::new("test", &"east".into(), false);
+        for (minute, offset_ms) in (0_i64..).zip(offsets_ms) {
+            let now = Timestamp(minute * 60_000);
+            let point = MetricPoint {
+                resource: Resource::default(),
+                at: now.plus_ms(*offset_ms),
+                name: "queue.depth".into(),
+                unit: String::new(),
+                attributes: Default::default(),
+                value: MetricValue::Gauge { value: 1.0 },
+            };
+            let batch = SignalBatch {
+                cluster: "east".into(),
+                namespace: "shop".into(),
+                kind: SignalKind::Metrics,
+                signals: vec![Signal::Metric(point)],
+                replay: false,
+            };
+            let key = Digest::of(&minute.to_be_bytes());
+            bus.publish(&batch, &key).await.unwrap();
+            intake.set_time(now);
+            intake.drain(&bus, |_| passed.push(minute)).await.unwrap();
+        }
+        (passed, intake)
+    }
+
+    #[tokio::test]
+    async fn leaves_out_measurements_from_the_future_unless_their_sender_stays_ahead() {
+        const HOUR_MS: i64 = 3_600_000;
+        let (passed, intake) = minutes_passed_on(&[0, HOUR_MS, 0, 0]).await;
+        assert_eq!(passed, [0, 2, 3]);
+        assert_eq!(intake.blind_spots()[0].kind, "future_telemetry");
+        let (passed, intake) = minutes_passed_on(&[HOUR_MS; 5]).await;
+        assert_eq!(passed, [3, 4]);
+        assert!(!intake.is_caught_up(Timestamp(HOUR_MS), 20_000));
     }
 }

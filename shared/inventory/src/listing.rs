@@ -54,9 +54,12 @@ impl ProblemTracker {
                 },
             );
         }
-        self.problems
-            .retain(|_, listed| now.since_ms(listed.last_seen) < UNSEEN_PROBLEM_EXPIRY_MS);
-        self.first_update.get_or_insert(now);
+        // The clock may have gone back since these times were taken.
+        self.problems.retain(|_, listed| {
+            listed.last_seen = listed.last_seen.min(now);
+            now.since_ms(listed.last_seen) < UNSEEN_PROBLEM_EXPIRY_MS
+        });
+        self.first_update = Some(self.first_update.map_or(now, |first| first.min(now)));
     }
 
     /// Returns true if a workload with an old problem has lost its route, or its runs now fail in a

@@ -50,7 +50,8 @@ impl FirstScan {
             None => {
                 let known = topic().get_new(bus, &mut 0).await?.or(oldest);
                 is_first = known.is_none();
-                known.unwrap_or(now)
+                // If a clock that was ahead has written it, every problem would count as old.
+                known.map_or(now, |known| known.min(now))
             }
         };
         if self

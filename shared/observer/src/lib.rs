@@ -5,6 +5,7 @@
 //! `step`.
 
 mod activity;
+mod clocks;
 mod containment;
 mod duty;
 mod evidence;
@@ -42,6 +43,7 @@ pub use settings::ObserverSettings;
 
 use crate::grading::WatchedAction;
 use activity::ActivityPublisher;
+use clocks::mark_if_due;
 use containment::SuspectPod;
 use failures::{Observations, SuspectedFailures};
 use foreign_changes::ExternalChangeTracker;
@@ -352,6 +354,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         spots.extend(self.detector.blind_spots());
         spots.extend(self.edges.blind_spots());
         spots.extend(self.problems.blind_spot());
+        spots.extend(clocks::coordinator_skew(self.clock_offset_ms));
         spots.extend(self.failures.blind_spot());
         spots.extend(self.logs.iter().flat_map(logs::LogSchedule::blind_spots));
         spots.extend(self.published.lost_graph.clone());
@@ -479,6 +482,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Returns the time of the update of the baselines, if one was due.
     async fn read_telemetry(&mut self, now: Timestamp) -> PortResult<Option<Timestamp>> {
+        self.intake.set_time(now);
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
         let (activity, signed) = (&mut self.activity, &mut self.triggers.signed);
@@ -556,15 +560,6 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         Ok(())
     }
-}
-
-/// Returns true, and sets `last` to `now`, if `last` is unset or at least `period_ms` ago.
-fn mark_if_due(last: &mut Option<Timestamp>, now: Timestamp, period_ms: i64) -> bool {
-    let is_due = last.is_none_or(|last| now.since_ms(last) >= period_ms);
-    if is_due {
-        *last = Some(now);
-    }
-    is_due
 }
 
 fn to_json_bytes<T: serde::Serialize>(value: &T) -> Vec<u8> {

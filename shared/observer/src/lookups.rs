@@ -102,6 +102,10 @@ impl<B: Bus, C, R> Observer<B, C, R> {
 }
 
 impl Lookups {
+    pub(super) fn start_over(self) -> Self {
+        Self::new(self.sources)
+    }
+
     const fn new(sources: Sources) -> Self {
         Self {
             sources,

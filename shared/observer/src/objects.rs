@@ -29,7 +29,7 @@ const STEP_BYTES: usize = 1_000_000;
 #[derive(Debug)]
 pub struct ObjectPublisher {
     cluster: ClusterName,
-    source: Arc<dyn ObjectSource>,
+    pub(super) source: Arc<dyn ObjectSource>,
     /// When the last request for each kind was read.
     requested: BTreeMap<Kind, Timestamp>,
     requests_revision: u64,

@@ -172,7 +172,7 @@ impl ProblemIncidents {
         has_telemetry: bool,
         now: Timestamp,
     ) -> PortResult<()> {
-        self.read_incidents(bus, cluster).await?;
+        self.read_incidents(bus, cluster, now).await?;
         self.follow_problems(problems, facts, now);
         let earlier = |workload: &ServiceId| Some(self.open.get(workload)?.was_there_before);
         self.first_scan
@@ -371,10 +371,16 @@ impl ProblemIncidents {
 
     /// Reads the agents' incidents, and after a start also those that an earlier observer has left
     /// open.
-    async fn read_incidents<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
+    async fn read_incidents<B: Bus>(
+        &mut self,
+        bus: &B,
+        cluster: &ClusterName,
+        now: Timestamp,
+    ) -> PortResult<()> {
         let is_first = !self.has_read;
         let incidents = topics::INCIDENT.all();
-        for record in incidents.read_new(bus, &mut self.revision).await? {
+        for mut record in incidents.read_new(bus, &mut self.revision).await? {
+            let is_backdated = record.backdate(now);
             let incident = &record.incident;
             let is_open = incident.status == IncidentStatus::Open;
             if incident.service.cluster != *cluster {
@@ -386,6 +392,10 @@ impl ProblemIncidents {
                         .map_or(incident.opened_at, |oldest| oldest.min(incident.opened_at)),
                 );
                 if is_first && is_open {
+                    if is_backdated {
+                        let topic = IncidentRecord::topic(&incident.id);
+                        self.outbox.add(topic, to_json_bytes(&record));
+                    }
                     self.open.insert(incident.service.clone(), record);
                 }
             } else if !record.incident.is_episode() {

@@ -286,3 +286,59 @@ async fn clusters_that_are_behind_take_turns() {
         assert_eq!(left_out.count(), waiting);
     }
 }
+
+#[tokio::test]
+async fn incident_from_a_clock_that_was_ahead_goes_on_and_resolves_at_the_right_time() {
+    for ahead_s in [3_600, 365 * 86_400] {
+        let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+        let mut agents = start_agents("first", &idle, &bus);
+        report_and_detect(
+            &mut agents,
+            ahead_s..ahead_s + 30,
+            DAYS_LEFT_BEFORE_RENEWAL,
+            0,
+        )
+        .await;
+        agents.start_over("second".into(), 1);
+        report_and_detect(&mut agents, 30..200, DAYS_LEFT_BEFORE_RENEWAL, 0).await;
+        assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
+        let opened_at = agents.cases().next().unwrap().1.incident.opened_at;
+        assert_eq!(opened_at, Timestamp(30_000));
+        report_and_detect(&mut agents, 200..400, DAYS_LEFT_AFTER_RENEWAL, 0).await;
+        assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
+    }
+}
+
+#[tokio::test]
+async fn alert_expires_only_if_the_coordinator_agrees_on_the_time() {
+    let year_s = 365 * 86_400;
+    for (echo_s, expected) in [
+        (0, IncidentStatus::Open),
+        (year_s, IncidentStatus::Resolved),
+    ] {
+        let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+        let mut published = picket_core::topics::PublishedFacts {
+            facts: Default::default(),
+            readings: Default::default(),
+            services_apart: false,
+        };
+        published.facts.echo = Timestamp(echo_s * 1000);
+        let topic = picket_core::topics::FACTS.of(&"east".into());
+        topic.put(&bus, &published).await.unwrap();
+        let alert = br#"{"alerts": [{"status": "firing", "labels": {"alertname": "Slow",
+            "severity": "critical", "namespace": "shop", "deployment": "web"}}]}"#;
+        let batches = picket_otlp::normalise_alerts(alert, &"east".into(), Timestamp(0)).unwrap();
+        bus.publish(&batches[0], &Digest::of(alert)).await.unwrap();
+        for (name, start_s) in [("first", 0), ("second", year_s)] {
+            let mut agents = start_agents(name, &idle, &bus);
+            for second in (start_s..start_s + 300).step_by(REPORT_INTERVAL_S) {
+                let now = Timestamp(second * 1000);
+                agents
+                    .detect_incidents(&mut BTreeSet::new(), now)
+                    .await
+                    .unwrap();
+            }
+        }
+        assert_eq!(published_statuses(&bus).await, [expected]);
+    }
+}

@@ -9,7 +9,7 @@ use picket_core::severity::Severity;
 use picket_core::topics;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest pause after another process has written first.
@@ -130,8 +130,7 @@ async fn read_record(bus: &impl Bus) -> Result<(SpendRecord, u64), UnusableReaso
 
 /// Providers bill in real time, whatever the speed of the mesh's clock.
 fn current_minute() -> u64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    now.as_secs() / 60
+    picket_adapters::clock::wall_clock().0.unsigned_abs() / 60_000
 }
 
 fn spend_topic() -> String {

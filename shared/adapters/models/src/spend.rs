@@ -53,7 +53,7 @@ impl SpendRecord {
     /// Returns true if a tenth of the hourly cap is free. With less, an investigation would pay for
     /// its first round and then be refused.
     pub(super) fn has_room(&self, minute: u64, caps: Caps) -> bool {
-        let recent = self.minutes.range(minute.saturating_sub(60)..);
+        let recent = self.minutes.range(minute.saturating_sub(60)..=minute + 1);
         let spent = recent.fold(0, |sum: u64, (_, cost)| sum.saturating_add(*cost));
         spent < caps.hour - caps.hour / 10
     }
@@ -64,6 +64,12 @@ impl SpendRecord {
         wanted: &Reservation,
         caps: Caps,
     ) -> Result<(), UnusableReason> {
+        // What a clock that was ahead has booked counts for one more hour, not until its time comes.
+        let ahead = self.minutes.split_off(&wanted.minute.saturating_add(2));
+        for cost in ahead.into_values() {
+            let current = self.minutes.entry(wanted.minute).or_default();
+            *current = current.saturating_add(cost);
+        }
         // 61 minutes cover every hour that ends in the current one.
         self.minutes
             .retain(|minute, _| minute.saturating_add(60) >= wanted.minute);
@@ -128,6 +134,14 @@ mod tests {
             minute,
             micro_usd,
         }
+    }
+
+    #[test]
+    fn spending_under_a_clock_that_was_ahead_counts_for_one_hour() {
+        let mut record = SpendRecord::default();
+        record.reserve(&call("one", 525_600, 600), CAPS).unwrap();
+        assert!(record.reserve(&call("two", 0, 600), CAPS).is_err());
+        record.reserve(&call("two", 61, 600), CAPS).unwrap();
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::blind_spots;
 use super::follower::PrometheusPoller;
 use super::server::{Prometheus, Transport};
 use super::usage::publish_usage;
-use picket_adapters::clock::RunClock;
+use picket_adapters::clock::{ClockJumps, RunClock};
 use picket_core::blind_spot::BlindSpot;
 use picket_core::config::{Cluster, OwnRequestMetric};
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -67,19 +67,29 @@ pub async fn poll_prometheus<T, F, B>(
             }
         }
     };
-    let follower = PrometheusPoller::new(
-        Prometheus::new(Arc::clone(&transport)),
-        bus.clone(),
-        cluster.name.as_str().into(),
-        &cluster.prometheus_matchers,
-    )
-    .with_cluster_label(&cluster.prometheus_cluster_label);
     let samples = Vec::from_iter(samples.iter().map(String::as_str));
-    let live = poll(follower.with_metrics(&own, &samples), clock, |spots| {
-        tell(0, spots)
-    });
-    let usage = publish_usage(transport, cluster, bus, clock, |spots| tell(1, spots));
-    futures::future::join(live, usage).await;
+    let mut jumps = ClockJumps::from_now();
+    // Both readers remember how far they have read, so they start over when the clock jumps.
+    loop {
+        let follower = PrometheusPoller::new(
+            Prometheus::new(Arc::clone(&transport)),
+            bus.clone(),
+            cluster.name.as_str().into(),
+            &cluster.prometheus_matchers,
+        )
+        .with_cluster_label(&cluster.prometheus_cluster_label);
+        let live = poll(follower.with_metrics(&own, &samples), clock, |spots| {
+            tell(0, spots)
+        });
+        let (transport, cluster) = (Arc::clone(&transport), cluster.clone());
+        let usage = publish_usage(transport, cluster, bus.clone(), clock, |spots| {
+            tell(1, spots)
+        });
+        tokio::select! {
+            _ = futures::future::join(live, usage) => return,
+            () = jumps.wait() => {}
+        }
+    }
 }
 
 async fn poll<T: Transport, B: Bus>(

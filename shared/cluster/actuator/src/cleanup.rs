@@ -96,7 +96,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             || self
                 .cleanup
                 .not_before
-                .is_some_and(|not_before| clock() < not_before);
+                // A longer wait means that the clock has gone back.
+                .is_some_and(|at| (1..=RETRY_DELAY_MS).contains(&at.since_ms(clock())));
         if waits {
             return;
         }

@@ -81,7 +81,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let left_ms = self.settings.deadline_ms - now.since_ms(sent.sent_at);
         let locked_ms =
             i64::try_from(self.locks.remaining_ms(sent.journal.entry())).unwrap_or(i64::MAX);
-        let what = if left_ms < self.settings.write_timeout_ms {
+        let what = if now < sent.sent_at {
+            "the clock has gone back, so the time that is left for the action is unknown"
+        } else if left_ms < self.settings.write_timeout_ms {
             "too little time is left before the action's deadline to start a write"
         } else if locked_ms < self.settings.write_timeout_ms {
             "the write was not started, because the outer lock may expire before it finishes"

@@ -22,6 +22,7 @@ pub(crate) enum Limit {
     RemoteWrite,
     Unreadable,
     Objectives,
+    Future,
 }
 
 impl Limit {
@@ -99,6 +100,11 @@ impl Limit {
                 "unreadable_telemetry",
                 "Some telemetry on the bus cannot be read",
                 "Upgrade all of Picket's components to one release.",
+            ],
+            Self::Future => [
+                "future_telemetry",
+                "Some measurements were left out, because their time is far ahead of Picket's clock",
+                "Synchronise the clocks of the senders' and Picket's nodes, for example with NTP.",
             ],
             Self::Objectives => [
                 "unmatched_objectives",

@@ -1,4 +1,5 @@
 mod certificates;
+mod clocks;
 mod page_settings;
 
 use super::*;

@@ -404,6 +404,7 @@ async fn one_observer_publishes_facts_without_the_coordinator() {
     }
     assert!(second.seq > 0, "it must replace the one that has stopped");
     second.coordinator.lock().is_down = false;
+    second.coordinator.lock().status.now = at(35);
     Box::pin(second.step(at(35))).await.unwrap();
     assert!(second.posted.is_some() && second.blind_spots().is_empty());
 }

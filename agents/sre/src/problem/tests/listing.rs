@@ -40,4 +40,9 @@ fn marks_preexisting_problems() {
     assert_eq!(listing.current_problems().len(), 2);
     listing.update(cluster.problems(), NOW.plus_ms(80_000));
     assert_eq!(listing.current_problems().len(), 1);
+    // A problem also ends after the clock has gone back.
+    for earlier_ms in [3_600_000, 3_540_000] {
+        listing.update(Vec::new(), NOW.plus_ms(-earlier_ms));
+    }
+    assert!(listing.current_problems().is_empty());
 }

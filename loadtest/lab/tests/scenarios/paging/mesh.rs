@@ -1,6 +1,7 @@
 //! Runs the roles through a night, on virtual time.
 
 use super::Outcome;
+use super::clocks::Clocks;
 use super::cluster::{self, at};
 use super::heartbeat::Installations;
 use super::night::{CLUSTER, END_AT, Kind, Night, STEP_S, STORM_AT};
@@ -153,6 +154,8 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         .clone()
         .map(|plan| Receiver::new(plan, second.clone()));
     let [of_channels @ .., page_url] = &receivers;
+    let mut clocks = Clocks::new(&night.clocks);
+    let clock = clocks.of_notifier();
     let mut channels = Channels::new(of_channels, operator.clone(), &clock, folder.path());
     let mut installations = Installations::new(&operator, &clock, &second, folder.path());
     let mut senders = [
@@ -190,9 +193,16 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
             actuator.step(&move || at(now), 0).await.unwrap();
             steering = operator.status().await.unwrap().steering;
         }
+        let [agent_time, observer_time] = clocks.advance(now);
+        if agent_time.has_jumped {
+            agents.start_over(format!("night{now}"), now.unsigned_abs());
+        }
+        if observer_time.has_jumped {
+            observer = observer.start_over(format!("observer{now}"));
+        }
         let mutes = Some((&steering, at(now)));
         if has_coordinator || planted != Some(Planted::StepsNeedCoordinator) {
-            observer.step(at(now)).await.unwrap();
+            observer.step(observer_time.now).await.unwrap();
             if planted == Some(Planted::PagerHoldsUpAgents)
                 && now >= STORM_AT
                 && senders[0].is_due(mutes)
@@ -201,7 +211,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
                 held_until.get_or_insert(now + backlog_s);
             }
             if held_until.is_none_or(|until| until <= now) {
-                agents.step(at(now)).await.unwrap();
+                agents.step(agent_time.now).await.unwrap();
             }
         }
         channels.step(&bus, mutes, now).await;
@@ -230,9 +240,17 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
                 .filter(|victim| **victim != incident.service);
             blamed.extend(victims.map(|victim| (victim.clone(), incident.service.clone())));
         }
+        // A deadline is on the clock of the record's author.
+        let time_of = |record: &IncidentRecord| {
+            if record.is_from_api() {
+                observer_time.now
+            } else {
+                agent_time.now
+            }
+        };
         for record in incidents
             .values()
-            .filter(|record| is_unexplained(record, at(now)))
+            .filter(|record| is_unexplained(record, time_of(record)))
         {
             let (id, quiet) = (&record.incident.id, &record.quiet);
             unexplained
@@ -254,6 +272,6 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
         incidents: incidents.into_values().collect(),
         blamed,
         repairs,
-        unexplained: unexplained.into_values().collect(),
+        unexplained: unexplained.into_values().chain(clocks.violations).collect(),
     }
 }

@@ -1,6 +1,7 @@
 //! A seeded night of the real observer, agents, coordinator, actuator and notifier. Every urgent fault
 //! must reach each receiver of its route, or be repaired, or have an incident with a true reason.
 
+mod clocks;
 mod cluster;
 mod heartbeat;
 mod mesh;

@@ -99,6 +99,7 @@ pub struct ReceiverPlan {
 pub struct Night {
     pub faults: Vec<Fault>,
     pub storm: Storm,
+    pub clocks: super::clocks::WrongClocks,
     pub without_coordinator: Option<Range<i64>>,
     pub blind: Option<Range<i64>>,
     pub receivers: [ReceiverPlan; 4],
@@ -180,6 +181,7 @@ impl Night {
         Self {
             faults,
             storm,
+            clocks: Default::default(),
             blind,
             without_coordinator: outage(&mut rng, 60..400),
             receivers: ["default", "pay", "pager", "page_url"].map(|name| ReceiverPlan {

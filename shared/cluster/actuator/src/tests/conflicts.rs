@@ -67,10 +67,12 @@ async fn does_not_write_to_a_changed_target() {
 
 #[tokio::test]
 async fn does_not_write_again_after_failover_stop_or_deadline() {
-    let events: [fn(&FakePorts); 3] = [
+    let events: [fn(&FakePorts); 4] = [
         |world| *actuator_epoch(&mut world.ledger.lock()) += 1,
         |world| world.ledger.lock().status.stop.epoch += 1,
         |world| world.advance_time_ms(22_001),
+        // The clock goes back.
+        |world| world.now_ms.store(0, Ordering::SeqCst),
     ];
     for (index, during_refresh) in events.into_iter().enumerate() {
         let world = FakePorts {
