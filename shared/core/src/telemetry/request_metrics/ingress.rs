@@ -60,9 +60,11 @@ const ENVOY: Ingress = Ingress {
     naming: Naming::Joined {
         labels: &["envoy_cluster_name"],
         forms: &[
-            // Envoy Gateway. The last form is that of merged backends.
+            // Envoy Gateway. The forms with `service` are those of merged backends.
             "httproute/NAMESPACE/ROUTE/rule/RULE",
             "httproute/NAMESPACE/ROUTE/rule/RULE/backend/NUMBER",
+            "service/NAMESPACE/SERVICE/NUMBER/WORD",
+            "service/NAMESPACE/SERVICE/NUMBER",
             "NAMESPACE/SERVICE",
             // Contour.
             "NAMESPACE_SERVICE_NUMBER",
@@ -257,6 +259,9 @@ mod tests {
             (envoy("httproute/my-shop/web/rule/2"), "my-shop web 2"),
             (envoy("httproute/shop/web/rule/0/backend/1"), "shop web 0"),
             (envoy("shop/cart"), "shop cart"),
+            (envoy("service/shop/cart/8080/http"), "shop cart"),
+            (envoy("service/shop/cart/8080"), "shop cart"),
+            (envoy("backend/shop/outside/443/http"), ""),
             (envoy("my-shop_cart-v2_80"), "my-shop cart-v2"),
             (envoy("xds_cluster"), ""),
             (envoy("extension_auth_server"), ""),
