@@ -8,6 +8,7 @@ use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_core::config::Span;
+use picket_core::dates::parse_deadline;
 use picket_core::finding::FindingSeverity;
 use picket_core::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord, FindingState};
 use picket_core::ids::{AgentKind, ClusterName};
@@ -87,10 +88,12 @@ pub enum Until {
 }
 
 fn parse_until(text: &str) -> Result<Until, String> {
-    let end_of_day = || Timestamp::parse(&format!("{}T23:59:59Z", text.trim()));
-    let time = Timestamp::parse(text).or_else(end_of_day).map(Until::At);
-    time.or_else(|| Some(Until::AfterMs(text.parse::<Span>().ok()?.ms())))
-        .ok_or_else(|| "give a day such as 2027-03-31, or a period such as 30d".to_owned())
+    if let Ok(span) = text.parse::<Span>() {
+        return Ok(Until::AfterMs(span.ms()));
+    }
+    parse_deadline(text)
+        .map(Until::At)
+        .map_err(|why| format!("it {why}; give a day such as 2027-03-31, or a period such as 30d"))
 }
 
 impl FindingFilter {
@@ -479,8 +482,9 @@ mod tests {
             parse_until("2027-03-31T12:00:00+02:00"),
             at("2027-03-31T10:00:00Z")
         );
+        assert_eq!(parse_until("31 Mar 2027"), at("2027-03-31T23:59:59Z"));
         assert_eq!(parse_until("2d"), Ok(Until::AfterMs(172_800_000)));
-        for text in ["", "soon", "2027-02-30", "31.03.2027", "30"] {
+        for text in ["", "soon", "2027-02-30", "3/4/2027", "30"] {
             assert!(parse_until(text).is_err(), "{text}");
         }
     }

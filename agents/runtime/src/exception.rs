@@ -1,8 +1,8 @@
 //! Reads exceptions from the annotations of a finding's subject.
 
 use crate::{Check, CheckInputs, Found};
+use picket_core::dates::parse_deadline;
 use picket_core::finding::Exception;
-use picket_core::time::Timestamp;
 use picket_inventory::Kind;
 use serde_json::Value;
 
@@ -36,17 +36,16 @@ pub(crate) fn apply_exception(found: &mut Found, check: &Check, inputs: &CheckIn
             continue;
         }
         let (reason, expiry) = (text("reason"), text("expiry"));
-        let end_of_day = || Timestamp::parse(&format!("{expiry}T23:59:59Z"));
-        let why_not = match Timestamp::parse(expiry).or_else(end_of_day) {
+        let why_not = match parse_deadline(expiry) {
             _ if reason.is_empty() => format!("{prefix}reason is missing"),
-            None => format!("{prefix}expiry must be a day such as 2027-03-31"),
-            Some(expires) if expires <= inputs.now => format!("it expired on {expiry}"),
-            Some(expires) if expires.since_ms(inputs.now) > DURATION_MAX_MS => {
+            Err(why) => format!("{prefix}expiry must be a day such as 2027-03-31; it {why}"),
+            Ok(expires) if expires <= inputs.now => format!("it expired on {expiry}"),
+            Ok(expires) if expires.since_ms(inputs.now) > DURATION_MAX_MS => {
                 // The finding is open, but its owner has still objected to a change.
                 found.symptom = None;
                 format!("{prefix}expiry must be within a year from today")
             }
-            Some(expires) => {
+            Ok(expires) => {
                 let reason = reason.to_owned();
                 found.exception = Some(Exception { reason, expires });
                 found.symptom = None;
@@ -63,6 +62,7 @@ mod tests {
     use super::*;
     use picket_core::finding::FindingSeverity;
     use picket_core::ids::AgentKind;
+    use picket_core::time::Timestamp;
     use picket_inventory::ClusterObjects;
     use serde_json::json;
 
@@ -84,6 +84,8 @@ mod tests {
         for ((prefix, list), names, reason, expiry, expected) in [
             (own, "one, any", "a driver", "2027-03-31", "a driver"),
             (other, "C-1", "a driver", "2027-03-31T12:00:01Z", "a driver"),
+            (own, "any", "a driver", "31 Mar 2027", "a driver"),
+            (own, "any", "a driver", "3/4/2027", "order of day, month"),
             (own, "anything", "a driver", "2027-03-31", "open"),
             (own, "any", " ", "2027-03-31", "skip-reason is missing"),
             (own, "any", "a driver", "never", "skip-expiry must be"),

@@ -3,6 +3,7 @@
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
 use picket_core::config::Span;
+use picket_core::dates::{DateError, to_iso};
 use picket_core::freeze::{FreezeTime, UtcInterval, Weekday};
 use picket_core::policy::{PREVIEW_DAYS_MAX, PolicyProblem};
 use picket_core::time::Timestamp;
@@ -79,9 +80,17 @@ impl WrittenFreezeTime {
         let (from, until, name) = (self.from.trim(), self.until.trim(), self.timezone.trim());
         let zone = find_zone(name).map_err(|why| PolicyProblem::about("timezone", why))?;
         if self.days.is_empty() {
-            let why = "must be a date such as 2030-12-20, or a time such as \"2030-12-20 17:00\"";
-            let start =
-                time_in(&zone, from, false).ok_or_else(|| PolicyProblem::about("from", why))?;
+            let refuse = |key: &str, text: &str| {
+                let cause = match to_iso(text, None) {
+                    Err(why @ DateError::Ambiguous) => format!("{why}: it "),
+                    _ => String::new(),
+                };
+                let why = format!(
+                    "{cause}must be a date such as 2030-12-20, or a time such as \"2030-12-20 17:00\""
+                );
+                PolicyProblem::about(key, why)
+            };
+            let start = time_in(&zone, from, false).ok_or_else(|| refuse("from", from))?;
             let after = || {
                 until
                     .parse::<Span>()
@@ -97,7 +106,7 @@ impl WrittenFreezeTime {
                     "until",
                     "must be after `from`, or the freeze would never apply",
                 )),
-                None => Err(PolicyProblem::about("until", why)),
+                None => Err(refuse("until", until)),
             };
         }
         let from_minute = minute_of_day(from)
@@ -170,6 +179,7 @@ fn time_in(zone: &TimeZone, text: &str, is_end: bool) -> Option<Timestamp> {
     if let Ok(ms) = text.parse::<i64>() {
         return (ms >= 100_000_000_000 || (ms == 0 && !is_end)).then_some(Timestamp(ms));
     }
+    let text = &to_iso(text, None).ok()?;
     let pieces = Pieces::parse(text).ok()?;
     if pieces.offset().is_some() {
         return Timestamp::parse(text);
@@ -347,6 +357,10 @@ mod tests {
                 between("2030-07-01T15:00Z", "2030-07-02T22:00Z"),
             ),
             (
+                written(&[], "1 Jul 2030 5:00 PM", "July 2, 2030", "Europe/Berlin"),
+                between("2030-07-01T15:00Z", "2030-07-02T22:00Z"),
+            ),
+            (
                 written(&[], "2030-07-01T17:00:00.5Z", "2d", "Asia/Tokyo"),
                 between("2030-07-01T17:00:00.5Z", "2030-07-03T17:00:00.5Z"),
             ),
@@ -362,6 +376,7 @@ mod tests {
                 "until",
             ),
             (written(&[Friday], "18:00", "6:00", "Berlin"), "timezone"),
+            (written(&[], "3/4/2030", "2030-05-05", ""), "from"),
             (written(&[], "2030-02-30", "2030-03-05", ""), "from"),
             (written(&[], "2030-03-06", "2030-03-05", ""), "until"),
         ] {

@@ -1,6 +1,8 @@
 //! The time that a tool looks at.
 
 use crate::ToolError;
+use picket_core::config::Span;
+use picket_core::dates::{parse_deadline, parse_start};
 use picket_core::time::Timestamp;
 
 pub(crate) const HOUR_MS: i64 = 3_600_000;
@@ -22,7 +24,12 @@ impl Period {
     ) -> Result<Self, ToolError> {
         let point = |name: &str, text: &str| {
             let age = || parse_age_ms(text).map(|ms| now.plus_ms(-ms));
-            Timestamp::parse(text).or_else(age).ok_or_else(|| {
+            // A day without a time belongs to the period.
+            let written = match name {
+                "until" => parse_deadline(text),
+                _ => parse_start(text, None),
+            };
+            written.ok().or_else(age).ok_or_else(|| {
                 ToolError::BadArguments(format!(
                     "`{name}` must be an age, such as 6h, or a time, such as 2026-07-01T10:15:00Z"
                 ))
@@ -76,7 +83,7 @@ pub(crate) fn parse_age_ms(text: &str) -> Option<i64> {
         return Some(0);
     }
     let text = text.trim_end_matches(" ago");
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
     let unit_ms = match unit.trim() {
         "m" | "min" | "minute" | "minutes" => 60_000,
         "h" | "hour" | "hours" => HOUR_MS,
@@ -84,7 +91,8 @@ pub(crate) fn parse_age_ms(text: &str) -> Option<i64> {
         "w" | "week" | "weeks" => 7 * DAY_MS,
         _ => return None,
     };
-    number.parse::<i64>().ok()?.checked_mul(unit_ms)
+    let seconds: Span = format!("{number}s").parse().ok()?;
+    seconds.ms().checked_mul(unit_ms / 1000)
 }
 
 #[cfg(test)]
@@ -103,6 +111,11 @@ mod tests {
         assert_eq!(hours(Some("Last night"), None), Some([-6, 8]));
         assert_eq!(hours(Some("yesterday"), Some("now")), Some([-24, 12]));
         assert_eq!(hours(Some("1970-01-11T05:00+02:00"), None), Some([3, 12]));
+        assert_eq!(hours(Some("1.5d"), None), Some([-24, 12]));
+        assert_eq!(
+            hours(Some("10 Jan 1970"), Some("11 Jan 1970")),
+            Some([-24, 12])
+        );
         for bad in [
             "soon",
             "-1h",

@@ -1,11 +1,13 @@
 //! Sums up FOCUS billing files. It keeps no rows, and of all resources only the nodes.
 
-use super::cells::{AMBIGUOUS, DayOrder, Numbers, parse_time};
+use super::cells::{parse_amount, parse_time};
 use super::exports::Charges;
 use super::money::Currency;
 use super::nodes::resource_key_of;
 use super::rows::{Column, FileError, read_rows};
 use super::{DAY_MS, HOUR_MS};
+use picket_core::dates::DayOrder;
+use picket_core::numbers::Numbers;
 use picket_core::time::Timestamp;
 use picket_inventory::{ClusterObjects, Kind};
 use rust_decimal::Decimal;
@@ -103,23 +105,24 @@ impl Bill {
         input: &mut (impl Read + Seek),
         left_out: &BTreeSet<i64>,
     ) -> Result<Charges, FileError> {
-        let read = |input: &mut dyn Read, order| {
+        let read = |input: &mut dyn Read, (order, mut numbers): (Option<DayOrder>, Numbers)| {
             let (mut bill, mut charges) = (self.clone(), Charges::default());
-            read_rows(input, COLUMNS, 3, |row, numbers| {
-                bill.add_row(row, numbers, (order, left_out), &mut charges)
+            read_rows(input, COLUMNS, 3, |row| {
+                bill.add_row(row, &mut numbers, (order, left_out), &mut charges)
             })?;
+            numbers
+                .finish()
+                .map_err(|why| FileError::Whole(why.to_string()))?;
             Ok((bill, charges))
         };
-        let (bill, charges) = match read(input, None) {
-            Err(FileError::Row { row, why }) if why.contains(AMBIGUOUS) => {
-                let order = input.rewind().ok().and_then(|()| day_order_of(input));
-                match order.filter(|_| input.rewind().is_ok()) {
-                    None => Err(FileError::Row { row, why }),
-                    order => read(input, order),
-                }
+        // A provider's export needs one pass. In a spreadsheet's, a later row may explain a cell.
+        let (bill, charges) = read(input, Default::default()).or_else(|error: FileError| {
+            let forms = input.rewind().ok().and_then(|()| survey(input));
+            match forms.filter(|_| input.rewind().is_ok()) {
+                Some(forms) => read(input, forms),
+                None => Err(error),
             }
-            done => done,
-        }?;
+        })?;
         *self = bill;
         Ok(charges)
     }
@@ -147,7 +150,7 @@ impl Bill {
             return Ok(());
         }
         let within = |column: &'static str| move |why: String| format!("{column}: {why}");
-        let cost = numbers.parse(cost).map_err(within("EffectiveCost"))?;
+        let cost = parse_amount(cost, numbers).map_err(within("EffectiveCost"))?;
         Currency::agree(&mut self.currency, currency).map_err(within("BillingCurrency"))?;
         let start = parse_time(start, order).map_err(within("ChargePeriodStart"))?;
         let end = match end {
@@ -236,17 +239,18 @@ impl Bill {
     }
 }
 
-/// Returns the order that the dates of a file show, if they all agree.
-fn day_order_of(input: &mut dyn Read) -> Option<DayOrder> {
-    let mut shown = BTreeSet::new();
-    let read = read_rows(input, [COLUMNS[2], COLUMNS[3]], 1, |cells, _| {
-        shown.extend(cells.into_iter().filter_map(DayOrder::shown_by));
+/// Returns the order of day and month and the form of numbers that a file shows, if it shows any.
+fn survey(input: &mut dyn Read) -> Option<(Option<DayOrder>, Numbers)> {
+    let (mut shown, mut numbers) = (BTreeSet::new(), Numbers::default());
+    let columns = [COLUMNS[0], COLUMNS[2], COLUMNS[3]];
+    read_rows(input, columns, 2, |[cost, dates @ ..]| {
+        numbers.survey(cost);
+        shown.extend(dates.into_iter().filter_map(DayOrder::shown_by));
         Ok(())
-    });
-    shown
-        .first()
-        .copied()
-        .filter(|_| read.is_ok() && shown.len() == 1)
+    })
+    .ok()?;
+    let order = DayOrder::agreed(shown);
+    (order.is_some() || numbers.has_thousands()).then_some((order, numbers))
 }
 
 fn widen(period: &mut Option<(Timestamp, Timestamp)>, start: Timestamp, end: Timestamp) {

@@ -1,6 +1,5 @@
 //! Reads a CSV file row by row, so that its size does not matter.
 
-use super::cells::Numbers;
 use std::borrow::Cow;
 use std::io::{Cursor, Read};
 
@@ -48,7 +47,7 @@ pub(super) fn read_rows<const N: usize>(
     input: &mut dyn Read,
     columns: [Column; N],
     required: usize,
-    mut take: impl FnMut([&str; N], &mut Numbers) -> Result<(), String>,
+    mut take: impl FnMut([&str; N]) -> Result<(), String>,
 ) -> Result<(), FileError> {
     let mut input = decompress(input)?;
     let head = read_up_to(&mut input, HEAD_BYTES)?;
@@ -63,7 +62,7 @@ pub(super) fn read_rows<const N: usize>(
                 .chain(END_MARK)
                 .take(ROW_BYTES_MAX),
         );
-    let (mut record, mut numbers) = (csv::ByteRecord::new(), Numbers::default());
+    let mut record = csv::ByteRecord::new();
     let mut header: Option<(usize, [Option<usize>; N])> = None;
     loop {
         row += 1;
@@ -75,7 +74,7 @@ pub(super) fn read_rows<const N: usize>(
             return Err(failed(why.to_owned()));
         }
         if !has_row {
-            return numbers.finish().map_err(FileError::Whole);
+            return Ok(());
         }
         if record.as_slice().ends_with(END_MARK) {
             let why = "a quote is never closed; if the file is cut off, download it again";
@@ -98,7 +97,7 @@ pub(super) fn read_rows<const N: usize>(
             )));
         }
         let cells = places.map(|place| text_of(place.map_or(&[][..], |place| &record[place])));
-        take(cells.each_ref().map(|cell| &**cell), &mut numbers).map_err(failed)?;
+        take(cells.each_ref().map(|cell| &**cell)).map_err(failed)?;
     }
 }
 

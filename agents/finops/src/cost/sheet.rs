@@ -1,7 +1,9 @@
 //! Price sheets: the hourly price of each instance type.
 
+use super::cells::parse_amount;
 use super::money::Currency;
 use super::rows::{Column, FileError, read_rows};
+use picket_core::numbers::Numbers;
 use rust_decimal::Decimal;
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -29,9 +31,11 @@ impl PriceSheet {
     /// Returns an error that names the row and the cause.
     pub fn read(input: &mut dyn Read) -> Result<Self, FileError> {
         let (mut currency, mut hourly) = (None, BTreeMap::new());
-        read_rows(input, COLUMNS, 2, |[name, price, code, region], numbers| {
+        let mut numbers = Numbers::default();
+        read_rows(input, COLUMNS, 2, |[name, price, code, region]| {
             Currency::agree(&mut currency, if code.is_empty() { "USD" } else { code })?;
-            let price = numbers.parse(price)?;
+            numbers.survey(price);
+            let price = parse_amount(price, &mut numbers)?;
             if name.is_empty() || name.len() + region.len() > NAME_BYTES_MAX {
                 return Err("the instance type is empty or too long".to_owned());
             }
@@ -44,6 +48,9 @@ impl PriceSheet {
                 _ => Ok(()),
             }
         })?;
+        numbers
+            .finish()
+            .map_err(|why| FileError::Whole(why.to_string()))?;
         let currency = currency.ok_or_else(|| FileError::Whole("has no prices".to_owned()))?;
         Ok(Self { currency, hourly })
     }

@@ -110,6 +110,27 @@ fn every_way_to_save_a_bill_gives_the_same_sums() {
 }
 
 #[test]
+fn amounts_with_one_meaning_load() {
+    for (cells, total) in [
+        (&["1,234", "1,234,567", "1.0E-30"][..], "1235801"),
+        (&["1 234,56", "1\u{a0}000", "1,5E-1"], "2234.71"),
+        (&["1.000", "1.234.567"], "1235567"),
+        (&["1.2345678901234567E-13", "2.5e3"], "2500"),
+    ] {
+        let rows: Vec<_> = cells
+            .iter()
+            .map(|cell| format!("{cell};USD;3 Nov 2026"))
+            .collect();
+        let text = format!(
+            "EffectiveCost;BillingCurrency;ChargePeriodStart\n{}",
+            rows.join("\n")
+        );
+        let bill = read_bill(text.as_bytes(), &ClusterObjects::default()).unwrap();
+        assert_eq!(bill.total.round_dp(9), amount(total), "{cells:?}");
+    }
+}
+
+#[test]
 fn a_bad_bill_names_the_cause() {
     let cut_off =
         include_str!("../../../../tests/fixtures/cases/61-bill-cut-off-in-its-last-cell/bill.csv");
@@ -128,7 +149,6 @@ fn a_bad_bill_names_the_cause() {
         (rows("1.234;USD;2024-09-01\n0,5;USD;2024-09-01"), "marks"),
         (rows("1.2.3;USD;2024-09-01"), "`1.2.3` is not an amount"),
         (rows("1.2,5;USD;2024-09-01"), "`1.2,5` is not an amount"),
-        (rows("1,234,567;USD;2024-09-01"), "is not an amount"),
         (rows("$5;USD;2024-09-01"), "`$5` is not an amount"),
         (rows("1e20;USD;2024-09-01"), "above the limit"),
         (rows("1;USD;9/8/2024 10:00"), "order of day, month"),

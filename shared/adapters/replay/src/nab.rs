@@ -3,8 +3,10 @@
 
 use super::recording::Point;
 use super::{ReplayError, is_gap};
+use picket_core::dates::{DayOrder, parse_start};
+use picket_core::numbers::Numbers;
 use picket_core::time::Timestamp;
-use picket_files::table::{Row, Table, parse_number};
+use picket_files::table::{Row, Table};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -51,7 +53,14 @@ pub(super) fn parse_points(
     let namespace = name(path.parent().and_then(Path::file_name));
     let mut first_ms = None;
     let mut points = Vec::new();
-    for row in &table.rows[columns.header + 1..] {
+    let rows = &table.rows[columns.header + 1..];
+    let cells_in = |column: usize| rows.iter().filter_map(move |row| row.cells.get(column));
+    let order = DayOrder::agreed(cells_in(columns.at).filter_map(|at| DayOrder::shown_by(at)));
+    let mut numbers = Numbers::default();
+    for value in cells_in(columns.value) {
+        numbers.survey(value);
+    }
+    for row in rows {
         let malformed = |why: String| ReplayError::Malformed {
             path: path.to_owned(),
             line: row.line,
@@ -73,12 +82,17 @@ pub(super) fn parse_points(
         if is_gap(value) {
             continue;
         }
-        let Timestamp(at) = Timestamp::parse(at).ok_or_else(|| {
+        let Timestamp(at) = parse_start(at, order).map_err(|why| {
             malformed(format!(
-                "`{at}` is not a valid time: expected YYYY-MM-DD HH:MM:SS"
+                "`{at}` is not a valid time: it {why}; write YYYY-MM-DD HH:MM:SS"
             ))
         })?;
-        let value = parse_number(value).map_err(malformed)?;
+        let plain = numbers
+            .rewrite(value)
+            .map_err(|why| malformed(why.to_string()))?;
+        let value = plain
+            .parse::<f64>()
+            .map_err(|why| malformed(why.to_string()))?;
         let offset_ms = at - *first_ms.get_or_insert(at);
         points.push(Point {
             at: Timestamp(at),
@@ -91,6 +105,11 @@ pub(super) fn parse_points(
             value,
         });
     }
+    numbers.finish().map_err(|why| ReplayError::Malformed {
+        path: path.to_owned(),
+        line: table.rows[columns.header].line,
+        why: why.to_string(),
+    })?;
     // Drops points that are earlier than the first row. In a few series, a clock change makes time
     // go backwards.
     points.retain(|point| point.offset_ms >= 0);

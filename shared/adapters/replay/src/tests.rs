@@ -124,6 +124,7 @@ fn reads_all_spreadsheet_formats() {
         plain
             .replace("timestamp", "Queue\n\ntimestamp")
             .into_bytes(),
+        b"timestamp;value\n1 Dec 2026 9:00;7\n1.12.2026 9:05;8,5\n".to_vec(),
         b"value,host,timestamp\n7,a,\"2026-12-01 09:00\"\n8.5,a,\"2026-12-01 09:05\"\n".to_vec(),
     ] {
         assert_eq!(
@@ -135,7 +136,7 @@ fn reads_all_spreadsheet_formats() {
     }
     for (bad, named) in [
         ("at,value\n1,2\n", "begins with `at, value`"),
-        ("timestamp;value\n2026-12-01 09:00;8,5\n", "decimal point"),
+        ("timestamp;value\n2026-12-01 09:00;8,500\n", "decimal point"),
         ("timestamp,value\n2026-12-01 09:00,8,5\n", "decimal point"),
         (
             "timestamp,value\n01/12/2026 09:00,7\n",

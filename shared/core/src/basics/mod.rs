@@ -1,7 +1,9 @@
 //! Names, times and quantities, on which all other modules build.
 
+pub mod dates;
 pub mod ids;
 pub mod name;
+pub mod numbers;
 pub mod pattern;
 pub mod planted;
 pub mod quantity;

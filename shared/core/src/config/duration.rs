@@ -1,12 +1,11 @@
 //! Durations with a unit, such as `30s`.
 
-use jiff::SpanRelativeTo;
 use jiff::fmt::friendly::SpanParser;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A duration: `250ms`, `30s`, `15m`, `2h`, `7d`, or a sum as Go prints it, such as `1h0m1.5s`.
+/// A duration: `250ms`, `30s`, `15m`, `2h`, `1.5d`, or a sum as Go prints it, such as `1h0m1.5s`.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Span {
@@ -40,6 +39,8 @@ impl Span {
     }
 }
 
+/// 20,000 years. Callers add and multiply durations, so this stays far below the limit of an `i64`.
+const MS_MAX: i64 = 20_000 * 365 * 86_400_000;
 const MS_PER_UNIT: [(&str, i64); 5] = [
     ("d", 86_400_000),
     ("h", 3_600_000),
@@ -70,7 +71,7 @@ impl TryFrom<String> for Span {
     fn try_from(text: String) -> Result<Self, Self::Error> {
         parse_ms(&text).map(Self::from_ms).ok_or_else(|| {
             let fractions = if text.contains('.') {
-                "; only a last h, m or s may have a fraction, of whole milliseconds"
+                "; a fraction must come to whole milliseconds"
             } else {
                 ""
             };
@@ -84,13 +85,30 @@ impl TryFrom<String> for Span {
 
 fn parse_ms(text: &str) -> Option<i64> {
     // jiff would also read `1,500s` as 1.5 seconds, and the time of day `06:00:00` as six hours.
-    if !text.chars().all(|c| "0123456789.dhms".contains(c)) {
+    if text.is_empty() || !text.chars().all(|c| "0123456789.dhms".contains(c)) {
         return None;
     }
-    let span = SpanParser::new().parse_span(text).ok()?;
-    let exact = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
-    let ms = i64::try_from(exact.as_millis()).ok()?;
-    (exact.subsec_nanos() % 1_000_000 == 0).then_some(ms)
+    // jiff allows a fraction only in the last term, and none of a day, so it gets each number alone.
+    let terms = text
+        .as_bytes()
+        .chunk_by(|left, right| !left.is_ascii_alphabetic() || right.is_ascii_alphabetic());
+    let (mut nanos, mut last_unit_ms) = (0, i64::MAX);
+    for term in terms {
+        let term = str::from_utf8(term).ok()?;
+        let (number, unit) = term.split_at(term.find(char::is_alphabetic)?);
+        let (_, unit_ms) = MS_PER_UNIT
+            .into_iter()
+            .find(|(name, size)| *name == unit && *size < last_unit_ms)?;
+        let as_seconds = SpanParser::new()
+            .parse_duration(format!("{number}s"))
+            .ok()?;
+        nanos += as_seconds.as_nanos() * i128::from(unit_ms) / 1000;
+        last_unit_ms = unit_ms;
+    }
+    let ms = i64::try_from(nanos / 1_000_000)
+        .ok()
+        .filter(|ms| *ms <= MS_MAX)?;
+    (nanos % 1_000_000 == 0).then_some(ms)
 }
 
 impl std::str::FromStr for Span {
@@ -117,7 +135,13 @@ mod tests {
             let span = Span::try_from(text.to_owned()).unwrap();
             assert_eq!((span.ms(), span.to_string().as_str()), (ms, text));
         }
-        for (text, ms) in [("0h15m0s", 900_000), ("1m30.5s", 90_500), ("0s", 0)] {
+        for (text, ms) in [
+            ("0h15m0s", 900_000),
+            ("1m30.5s", 90_500),
+            ("1.5d", 129_600_000),
+            ("0.1d1.5h1ms", 14_040_001),
+            ("0s", 0),
+        ] {
             assert_eq!(text.parse(), Ok(Span::from_ms(ms)), "{text}");
         }
         for bad in [
@@ -128,6 +152,7 @@ mod tests {
             "1.5ms",
             "1..5s",
             "1h30",
+            "1m1m",
             "30 s",
             "1,500s",
             "06:00:00",
