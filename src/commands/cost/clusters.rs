@@ -194,7 +194,7 @@ async fn read_use(cluster: &Cluster) -> PortResult<ContainerUse> {
     let server = Prometheus::new(PrometheusConnection::new(cluster).await?);
     require_one_cluster(&server, cluster).await?;
     let selector = format!(
-        r#"{{container!="",container!="POD",{}}}[1h]"#,
+        r#"{{pod!="",container!="POD",{}}}[1h]"#,
         cluster.prometheus_matchers
     );
     let mut used = ContainerUse::new();

@@ -2,6 +2,7 @@
 //! pays for what it requests or uses, whichever is more, and the rest of the node is idle.
 
 use super::bill::{Bill, resource_key};
+use super::gpus::Gpus;
 use super::money::{Currency, PLACES, split};
 use super::nodes::{
     NodeSize, PriceSources, instance_type, is_billed_by_pod, label, machines, note_on_spot_nodes,
@@ -119,7 +120,11 @@ pub fn allocate(
         }
         for (node, cost) in machines(&cluster.objects).zip(costs.by_ref()) {
             let pods = pods_on.remove(node.name.as_str()).unwrap_or_default();
-            let sizes: Vec<_> = pods.iter().map(|pod| taken(pod, &cluster.used)).collect();
+            let gpus = Gpus::of(node);
+            let sizes: Vec<_> = pods
+                .iter()
+                .map(|pod| taken(pod, &gpus, &cluster.used))
+                .collect();
             let shares = share_node(cost, &NodeSize::of(node), &sizes);
             report.idle += shares[pods.len()];
             for (pod, share) in pods.into_iter().zip(shares) {
@@ -129,13 +134,16 @@ pub fn allocate(
                 report.allocated += share;
             }
         }
-        pods_on.retain(|node, _| cluster.objects.get(Kind::Node, "", node).is_some());
+        let on_other_nodes = pods_on.into_iter().filter_map(|(node, pods)| {
+            let node = cluster.objects.get(Kind::Node, "", node)?;
+            Some(pods.into_iter().map(move |pod| (node, pod)))
+        });
         let prices = sources.prices(&cluster.objects);
         // A bill has such pods under ids that no object shows.
         let has_price = report.basis != PriceBasis::Bill && prices.currency == report.currency;
-        for pod in pods_on.into_values().flatten().filter(|_| has_price) {
-            let size =
-                NodeSize::provisioned(pod).unwrap_or_else(|| taken(pod, &ContainerUse::new()));
+        for (node, pod) in on_other_nodes.flatten().filter(|_| has_price) {
+            let size = NodeSize::provisioned(pod)
+                .unwrap_or_else(|| taken(pod, &Gpus::of(node), &ContainerUse::new()));
             let cost = prices.node(&size).amount.round_dp(PLACES);
             let workload = cluster.objects.workload_of(pod).subject();
             let group = group_of(&workload, Some(pod), cluster, by, clusters.len() > 1);
@@ -284,11 +292,19 @@ fn share_node(cost: Decimal, node: &NodeSize, pods: &[NodeSize]) -> Vec<Decimal>
 }
 
 /// Returns what the scheduler reserves for a pod, or what its containers use if that is more.
-fn taken(pod: &Object, used: &ContainerUse) -> NodeSize {
+fn taken(pod: &Object, gpus: &Gpus<'_>, used: &ContainerUse) -> NodeSize {
+    let use_of = |container: &str| {
+        let key = [pod.namespace.as_str(), pod.name.as_str(), container];
+        used.get(&key.map(str::to_owned)).copied()
+    };
     let statuses = ["/status/containerStatuses", "/status/initContainerStatuses"];
     let (mut running, mut starting) = (NodeSize::default(), NodeSize::default());
     for container in pod.containers() {
-        let mut size = NodeSize::read(&container.fields["resources"]["requests"]);
+        let requests = &container.fields["resources"]["requests"];
+        let mut size = NodeSize {
+            gpus: gpus.cards_in(requests),
+            ..NodeSize::read(requests)
+        };
         // During a resize, the node reserves the larger of the old and the new request.
         let mut all = statuses.iter().flat_map(|list| array_at(&pod.fields, list));
         if let Some(status) = all.find(|status| status["name"] == container.name) {
@@ -297,10 +313,15 @@ fn taken(pod: &Object, used: &ContainerUse) -> NodeSize {
         if container.role == ContainerRole::Init {
             starting = starting.max(running.plus(size));
         } else {
-            let key = [pod.namespace.as_str(), pod.name.as_str(), container.name];
-            let usage = used.get(&key.map(str::to_owned)).copied();
-            running = running.plus(size.max(usage.unwrap_or_default()));
+            running = running.plus(size.max(use_of(container.name).unwrap_or_default()));
         }
+    }
+    // With Docker as the runtime, cAdvisor reports only whole pods.
+    if pod
+        .containers()
+        .all(|container| use_of(container.name).is_none())
+    {
+        running = running.max(use_of("").unwrap_or_default());
     }
     let spec = pod.pod_spec();
     let whole_pod = NodeSize::read(&spec["resources"]["requests"]);

@@ -4,6 +4,7 @@ mod allocation;
 mod bill;
 mod cells;
 mod exports;
+mod gpus;
 mod jump;
 mod money;
 mod nodes;

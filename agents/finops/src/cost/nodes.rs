@@ -1,6 +1,7 @@
 //! Finds the price of each node: in the bill, in the price sheet, or from the default prices.
 
 use super::bill::{Bill, ResourceSpend, resource_key};
+use super::gpus::Gpus;
 use super::money::{Currency, PLACES, split};
 use super::sheet::PriceSheet;
 use super::{DAY_MS, HOUR_MS};
@@ -13,7 +14,6 @@ use rust_decimal::Decimal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-const GPU_RESOURCES: [&str; 2] = ["nvidia.com/gpu", "amd.com/gpu"];
 const SPOT_LABELS: [(&str, &str); 7] = [
     ("karpenter.sh/capacity-type", "spot"),
     ("eks.amazonaws.com/capacityType", "spot"),
@@ -30,6 +30,7 @@ const MONTH_MS: i64 = HOURS_PER_MONTH as i64 * HOUR_MS;
 pub struct NodeSize {
     pub cores: f64,
     pub bytes: f64,
+    /// Physical cards.
     pub gpus: f64,
 }
 
@@ -38,7 +39,10 @@ impl NodeSize {
     #[must_use]
     pub fn of(node: &Object) -> Self {
         let status = &node.fields["status"];
-        Self::read(&status["capacity"]).max(Self::read(&status["allocatable"]))
+        Self {
+            gpus: Gpus::of(node).cards,
+            ..Self::read(&status["capacity"]).max(Self::read(&status["allocatable"]))
+        }
     }
 
     /// Returns the size for which Fargate bills a pod. It states that as `0.25vCPU 0.5GB`.
@@ -50,13 +54,13 @@ impl NodeSize {
         ))
     }
 
-    /// Reads a list of resources, such as a container's requests.
+    /// Reads the CPU and memory in a list of resources, such as a container's requests.
     pub(super) fn read(list: &Value) -> Self {
         let amount = |name: &str| parse_json_field(&list[name]).unwrap_or(0.0).max(0.0);
         Self {
             cores: amount("cpu"),
             bytes: amount("memory"),
-            gpus: GPU_RESOURCES.into_iter().map(amount).sum(),
+            gpus: 0.0,
         }
     }
 

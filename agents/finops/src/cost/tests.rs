@@ -167,6 +167,112 @@ fn a_bad_bill_names_the_cause() {
 }
 
 #[test]
+fn a_shared_gpu_costs_what_the_card_costs() {
+    let costs = |labels: &Value, capacity: &Value, asked: &str| {
+        let (mut machine, mut user) = (node("a", ""), pod("lab", "train", "a", "0", "0"));
+        machine["metadata"]["labels"] = labels.clone();
+        for (name, count) in capacity.as_object().unwrap() {
+            machine["status"]["capacity"][name] = count.clone();
+        }
+        user["spec"]["containers"][0]["resources"]["requests"][asked] = "1".into();
+        let east = [cluster(&[machine, user])];
+        let report = allocate(&east, &PriceSources::default(), &Grouping::Namespace).unwrap();
+        // A card costs 700, and the rest of the node 97.60.
+        [report.nodes - amount("97.6"), report.allocated].map(|cost| to_f64(cost).round())
+    };
+    let (gpu, shared) = ("nvidia.com/gpu", "nvidia.com/gpu.shared");
+    let (small, large) = ("nvidia.com/mig-1g.5gb", "nvidia.com/mig-3g.20gb");
+    let gfd = |count: &str, replicas: &str, product: &str| json!({"nvidia.com/gpu.count": count, "nvidia.com/gpu.replicas": replicas, "nvidia.com/gpu.product": product});
+    let gke = json!({"cloud.google.com/gke-gpu-partition-size": "1g.5gb", "cloud.google.com/gke-max-shared-clients-per-gpu": "2"});
+    for (labels, capacity, asked, expected) in [
+        (json!({}), json!({gpu: "2"}), gpu, [1400.0, 700.0]),
+        (
+            json!({}),
+            json!({"amd.com/gpu": "1"}),
+            "amd.com/gpu",
+            [700.0, 700.0],
+        ),
+        (
+            gfd("1", "1", "Tesla-T4"),
+            json!({gpu: "1"}),
+            gpu,
+            [700.0, 700.0],
+        ),
+        // Time slicing and MPS have the same labels.
+        (
+            gfd("1", "10", "Tesla-T4-SHARED"),
+            json!({gpu: "10"}),
+            gpu,
+            [700.0, 70.0],
+        ),
+        (
+            gfd("2", "4", "Tesla-T4"),
+            json!({gpu: "0", shared: "8"}),
+            shared,
+            [1400.0, 175.0],
+        ),
+        (
+            gfd("2", "4", "Tesla-T4"),
+            json!({gpu: "1", shared: "4"}),
+            gpu,
+            [1400.0, 700.0],
+        ),
+        (json!({}), json!({shared: "4"}), shared, [700.0, 175.0]),
+        (
+            gfd("7", "1", "A100-SXM4-40GB-MIG-1g.5gb"),
+            json!({gpu: "7"}),
+            gpu,
+            [700.0, 100.0],
+        ),
+        (
+            gfd("16", "1", "A100-SXM4-40GB-MIG-3g.20gb"),
+            json!({gpu: "16"}),
+            gpu,
+            [5600.0, 350.0],
+        ),
+        (
+            gfd("32", "1", "A100-SXM4-40GB-MIG-1g.10gb"),
+            json!({gpu: "32"}),
+            gpu,
+            [5600.0, 175.0],
+        ),
+        (
+            gfd("8", "5", "NVIDIA-A30-MIG-1g.6gb-SHARED"),
+            json!({gpu: "40"}),
+            gpu,
+            [1400.0, 35.0],
+        ),
+        (
+            gfd("2", "1", "A100-SXM4-40GB"),
+            json!({gpu: "1", small: "4", large: "1"}),
+            large,
+            [1400.0, 300.0],
+        ),
+        (json!({}), json!({small: "7"}), small, [700.0, 100.0]),
+        (gke, json!({gpu: "14"}), gpu, [700.0, 50.0]),
+    ] {
+        assert_eq!(
+            costs(&labels, &capacity, asked),
+            expected,
+            "{labels} {capacity}"
+        );
+    }
+}
+
+#[test]
+fn a_pod_pays_for_its_use_without_the_names_of_its_containers() {
+    let mut east = cluster(&[node("a", ""), pod("lab", "busy", "a", "100m", "0")]);
+    let used = NodeSize {
+        cores: 1.0,
+        ..NodeSize::default()
+    };
+    east.used
+        .insert(["lab", "busy", ""].map(str::to_owned), used);
+    let found = groups(&east, &PriceSources::default(), &Grouping::Namespace);
+    assert_eq!(found[0], "lab 16");
+}
+
+#[test]
 fn a_price_sheet_prices_nodes_and_mixes_no_currencies() {
     let plain = read_sheet("instance_type,hourly_price,currency\nm5.xlarge,0.2,EUR\n").unwrap();
     let saved = read_sheet("Prices\nInstance Type;Price per hour;CURRENCY\nM5.XLarge;0,20;eur");
