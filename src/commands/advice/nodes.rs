@@ -7,7 +7,7 @@ use picket_inventory::pluralise;
 use serde_json::{Value, json};
 
 pub(super) fn to_json(nodes: &Result<RemovableNodes, String>) -> Value {
-    let blocker = |blocker: &Blocker| json!({"kind": blocker.kind, "subject": blocker.subject, "why": blocker.to_string(), "fix": blocker.kind.fix()});
+    let blocker = |blocker: &Blocker| json!({"kind": blocker.kind, "subject": blocker.subject, "why": blocker.to_string(), "fix": blocker.fix()});
     let kept = |node: &KeptNode| {
         let blockers: Value = node.blockers.iter().map(blocker).collect();
         json!({"node": node.name, "monthly_cost": node.cost.value(), "could_go": node.could_go, "blockers": blockers})
@@ -61,7 +61,7 @@ pub(super) fn print(nodes: &Result<RemovableNodes, String>) {
         ];
         for blocker in &node.blockers {
             let [name, cost, room] = std::mem::take(&mut about);
-            let why = printable(&format!("{blocker}. {}", blocker.kind.fix()));
+            let why = printable(&format!("{blocker}. {}", blocker.fix()));
             rows.push([name, cost, room, why]);
         }
     }

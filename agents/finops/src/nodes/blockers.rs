@@ -56,7 +56,7 @@ impl BlockerKind {
             ),
             Self::OperatorBudget => (
                 "allows no eviction, and belongs to an operator",
-                "Add a replica or loosen the budget in the operator's object",
+                "Loosen or switch off the budget, or let the operator fail over to a pod on another node",
             ),
             Self::SeveralBudgets => (
                 "has several disruption budgets, so Kubernetes refuses to evict it",
@@ -120,11 +120,6 @@ impl BlockerKind {
             ),
         }
     }
-
-    #[must_use]
-    pub const fn fix(self) -> &'static str {
-        self.words().1
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -134,14 +129,33 @@ pub struct Blocker {
     pub subject: String,
     /// The annotation, the volume or the owner; empty for other kinds.
     pub detail: String,
+    /// The object from which an operator makes the subject.
+    owner: Option<String>,
 }
 
 impl Blocker {
+    #[must_use]
+    pub fn fix(&self) -> String {
+        let fix = self.kind.words().1;
+        match &self.owner {
+            Some(owner) => {
+                format!("{fix}. Make the change in {owner}, or its operator will undo it")
+            }
+            None => fix.to_owned(),
+        }
+    }
+
     pub(super) fn of_pod(kind: BlockerKind, pod: &Pod<'_>) -> Self {
+        let is_operator = |owner: &Owner| {
+            Kind::from_name(&owner.kind).is_none()
+                && !KNOWN_CONTROLLERS.contains(&owner.kind.as_str())
+        };
+        let owner = Owner::read(&pod.template.fields).filter(is_operator);
         Self {
             kind,
             subject: pod.workload.clone(),
             detail: String::new(),
+            owner: owner.map(|owner| owner.to_string()),
         }
     }
 
@@ -150,6 +164,7 @@ impl Blocker {
             kind,
             subject: object.subject().to_string(),
             detail: detail.to_owned(),
+            owner: None,
         }
     }
 }
@@ -214,8 +229,10 @@ pub(super) fn left_by_autoscaler(model: &Model<'_>, requests: Requests) -> BTree
     found
 }
 
-/// Returns each node's blockers that do not depend on the other nodes.
-pub(super) fn of_nodes(model: &Model<'_>, objects: &ClusterObjects) -> Vec<Vec<Blocker>> {
+/// Returns each node's blockers that do not depend on the other nodes. The second list has the
+/// budgets that stop an autoscaler, but not a person who drains the node.
+pub(super) fn of_nodes(model: &Model<'_>, objects: &ClusterObjects) -> [Vec<Vec<Blocker>>; 2] {
+    let mut switchovers = vec![Vec::new(); model.nodes.len()];
     let own = |node: &Object| {
         protection(node).map(|name| Blocker::of_object(BlockerKind::Annotation, node, name))
     };
@@ -268,16 +285,21 @@ pub(super) fn of_nodes(model: &Model<'_>, objects: &ClusterObjects) -> Vec<Vec<B
         for budget in budgets {
             let is_closed = bool_at(&budget.fields, "/isUsedUp")
                 || budget.allows_no_eviction(covered[&(&budget.namespace, &budget.name)]);
-            let is_of_operator = controller_of(budget) == controller_of(pod.object);
-            if !is_closed || (is_of_operator && switches_over(pod, model)) {
+            if !is_closed {
                 continue;
             }
-            found.push(match Owner::read(&budget.fields) {
-                Some(owner) => {
-                    Blocker::of_object(BlockerKind::OperatorBudget, budget, &owner.to_string())
-                }
+            let closed = match Owner::read(&budget.fields).map(|owner| owner.to_string()) {
+                Some(owner) => Blocker {
+                    owner: Some(owner.clone()),
+                    ..Blocker::of_object(BlockerKind::OperatorBudget, budget, &owner)
+                },
                 None => Blocker::of_object(BlockerKind::DisruptionBudget, budget, ""),
-            });
+            };
+            if controller_of(budget) == controller_of(pod.object) && switches_over(pod, model) {
+                switchovers[home].push(closed);
+            } else {
+                found.push(closed);
+            }
         }
         for (name, volume) in claims_of(pod.object, objects) {
             let claim = objects.get(Kind::PersistentVolumeClaim, &pod.object.namespace, name);
@@ -300,7 +322,7 @@ pub(super) fn of_nodes(model: &Model<'_>, objects: &ClusterObjects) -> Vec<Vec<B
             found.push(blocker((kind, name)));
         }
     }
-    all
+    [all, switchovers]
 }
 
 /// Returns the blockers in a pod's specification, each with its detail.

@@ -84,7 +84,7 @@ impl RemovableNodes {
             return Err(why);
         }
         let model = Model::new(objects, advice);
-        let mut blockers = blockers::of_nodes(&model, objects);
+        let [mut blockers, mut switchovers] = blockers::of_nodes(&model, objects);
         let mut order = Packing::new(&model, Requests::Now).emptiest_first();
         let mut movable: Vec<usize> = order
             .iter()
@@ -110,9 +110,11 @@ impl RemovableNodes {
         let mut kept = Vec::new();
         for node in order {
             let mut own = std::mem::take(&mut blockers[node]);
-            own.sort();
-            own.dedup();
             if !own.is_empty() {
+                // Without its other blockers, the node would still wait for these.
+                own.append(&mut switchovers[node]);
+                own.sort();
+                own.dedup();
                 kept.push(KeptNode {
                     name: name(&node),
                     cost: prices.node(&size(&node)),
@@ -209,11 +211,7 @@ impl KeptNode {
 
     #[must_use]
     pub fn fixes(&self) -> String {
-        let mut fixes: Vec<_> = self
-            .blockers
-            .iter()
-            .map(|blocker| blocker.kind.fix())
-            .collect();
+        let mut fixes: Vec<_> = self.blockers.iter().map(Blocker::fix).collect();
         fixes.dedup();
         fixes.join(". ")
     }

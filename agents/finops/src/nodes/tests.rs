@@ -270,6 +270,20 @@ fn a_primary_can_be_drained_by_hand_if_it_has_a_replica() {
     manifests.push(instance("replica", "a"));
     let found = find(&manifests, &[]);
     assert_eq!([found.now, found.drain_by_hand], [["x"], ["x"]]);
+
+    // A node that is kept anyway names the budget too, and each fix names the operator's object.
+    let primary = manifests.len() - 3;
+    manifests[primary]["metadata"]["annotations"] = json!({});
+    let found = find(&manifests, &[]);
+    let kept = found.kept.iter().find(|node| node.name == "x").unwrap();
+    let kinds: Vec<_> = kept.blockers.iter().map(|blocker| blocker.kind).collect();
+    assert_eq!(
+        kinds,
+        [BlockerKind::OperatorBudget, BlockerKind::CustomController]
+    );
+    for blocker in &kept.blockers {
+        assert!(blocker.fix().contains("in the Cluster db"), "{blocker}");
+    }
 }
 
 #[test]
