@@ -9,6 +9,7 @@ use crate::cost::{NodeSize, machines};
 use crate::pod_size;
 use crate::price::{Monthly, Prices};
 use picket_agent_runtime::CheckInputs;
+use picket_core::advice::WHOLE_POD;
 use picket_core::advice::WorkloadAdvice;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::ServiceId;
@@ -261,7 +262,11 @@ fn usage_curves(
     let start = Timestamp((history.until.0.div_euclid(DAY_MS) - CHARTED_DAYS) * DAY_MS);
     let mut curves = Vec::new();
     for one in advice.containers.iter().take(CHARTED_CONTAINERS_MAX) {
-        let Some(used) = history.containers.get(&one.container) else {
+        let of_pod = history
+            .containers
+            .get(WHOLE_POD)
+            .filter(|_| advice.containers.len() == 1);
+        let Some(used) = history.containers.get(&one.container).or(of_pod) else {
             continue;
         };
         let requests = [one.cpu.now, one.memory.now];

@@ -222,11 +222,15 @@ async fn advise(options: &SavingsOptions) -> anyhow::Result<()> {
     let mut histories = BTreeMap::new();
     if let Some(reader) = &mut reader {
         read_history(reader, now).await?;
+        reader.set_workloads(
+            sizing::workload_names(listed.as_ref().unwrap_or(&nothing)),
+            now,
+        );
         histories = reader.histories();
         if histories.is_empty() {
             eprintln!(
                 "Prometheus has no CPU or memory use of workloads' containers in this time; it must \
-                 scrape cAdvisor, which is part of the kubelet"
+                 scrape cAdvisor, which is part of the kubelet, and keep the labels `namespace` and `pod`"
             );
         }
     }

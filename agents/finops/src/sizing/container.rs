@@ -2,7 +2,7 @@
 
 use super::Subject;
 use super::leak::is_leaking;
-use picket_core::advice::{ContainerAdvice, RequestAdvice};
+use picket_core::advice::{ContainerAdvice, RequestAdvice, WHOLE_POD};
 use picket_core::quantity::{format_bytes, format_millicores, parse_json_field};
 use picket_core::usage_history::{ContainerHistory, DAY_MS, HOUR_MS};
 use picket_inventory::fields::{array_at, str_at};
@@ -112,7 +112,9 @@ impl Subject<'_> {
     }
 
     pub(super) fn advise_container(&self, spec: ContainerSpec<'_>) -> ContainerAdvice {
-        let history = self.history.and_then(|all| all.containers.get(spec.name));
+        let history_of = |name: &str| self.history?.containers.get(name);
+        let history = history_of(spec.name)
+            .or_else(|| history_of(WHOLE_POD).filter(|_| self.has_one_container()));
         let days = history.map_or(0.0, |history| self.days_in(history));
         let unadvised = |resource: Resource| RequestAdvice {
             now: self.request_now(spec, resource),
@@ -163,7 +165,15 @@ impl Subject<'_> {
             return Err(format!("the VerticalPodAutoscaler {} sets it", vpa.name));
         }
         let Some((history, last)) = history.and_then(|all| Some((all, all.hours.last()?))) else {
-            return Err("too little data: no usage was measured".to_owned());
+            let has_whole_pods = self
+                .history
+                .is_some_and(|all| all.containers.contains_key(WHOLE_POD));
+            let why = if has_whole_pods && !self.has_one_container() {
+                "cAdvisor's series lack the label `container`, and the pod has several containers"
+            } else {
+                "no usage was measured"
+            };
+            return Err(format!("too little data: {why}"));
         };
         let needed = self.formula.days_min;
         // A CronJob must have run three times, and others for a quarter of the time.

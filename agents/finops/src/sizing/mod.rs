@@ -28,6 +28,7 @@ use picket_core::policy::{
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
 use picket_core::usage_history::WorkloadHistory;
+use picket_core::workload_names::{PodNames, WorkloadNames};
 use picket_inventory::fields::{array_at, str_at};
 use picket_inventory::{ClusterObjects, Kind, Object, ProblemSubject};
 use std::collections::BTreeMap;
@@ -136,7 +137,7 @@ fn advise_subjects<'a>(
             workloads.entry(key).or_insert(workload);
         }
     }
-    // Without kube-state-metrics, the kind in a history is a guess from the names of the pods.
+    // Where no owner of a pod was known, the kind in its history is a guess.
     for (key, history) in history_of
         .iter()
         .filter(|(key, _)| !workloads.contains_key(*key))
@@ -147,10 +148,12 @@ fn advise_subjects<'a>(
     let mut promised = admission::PromisedQuota::new();
     for (key, workload) in workloads {
         let is_guessed = workload.kind == Kind::Rollout || !LASTING_KINDS.contains(&workload.kind);
-        let stem = workload.name.rsplit_once('-').map_or("", |(stem, _)| stem);
-        let by_name = [key.2, stem]
-            .into_iter()
-            .find_map(|name| guessed.get(&(key.0, name)));
+        // Without the kind above it, the workload is a revision, whose name ends with its number.
+        let name = match (key.1, key.2.rsplit_once('-')) {
+            ("ReplicaSet" | "ReplicationController", Some((above, _))) => above,
+            _ => key.2,
+        };
+        let by_name = guessed.get(&(key.0, name));
         let named = ProblemSubject {
             namespace: key.0.to_owned(),
             kind: key.1.to_owned(),
@@ -191,6 +194,26 @@ fn advise_subjects<'a>(
         all.push((subject, advice));
     }
     all
+}
+
+/// Returns the workloads that [`advise`] looks for in the histories, each with its present pods.
+#[must_use]
+pub fn workload_names(objects: &ClusterObjects) -> Vec<WorkloadNames> {
+    let mut all: BTreeMap<Key<'_>, BTreeMap<String, PodNames>> = BTreeMap::new();
+    for workload in objects.workloads() {
+        all.entry(key_of(workload)).or_default();
+    }
+    for pod in objects.of_kind(Kind::Pod) {
+        let pods = all.entry(key_of(objects.workload_of(pod))).or_default();
+        pods.insert(pod.name.clone(), PodNames::default());
+    }
+    all.into_iter()
+        .map(|((namespace, kind, name), pods)| WorkloadNames {
+            workload: ServiceId::of_workload("", namespace, kind, name),
+            pods,
+            ..WorkloadNames::default()
+        })
+        .collect()
 }
 
 /// A workload's namespace, kind and name.

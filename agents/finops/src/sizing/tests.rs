@@ -115,6 +115,27 @@ fn every_pod_gets_advice_whatever_owns_it() {
     }
 }
 
+#[test]
+fn the_usage_of_a_whole_pod_sizes_only_a_single_container() {
+    let id = ServiceId::new("east", "shop", "cart");
+    let history = WorkloadHistory {
+        workload: id.clone(),
+        until: NOW,
+        containers: [(WHOLE_POD.to_owned(), usual())].into(),
+    };
+    let histories = BTreeMap::from([(id, history)]);
+    let advice_with = |containers: Value| {
+        let manifest = workload("Deployment", &json!({"containers": containers}));
+        let objects = ClusterObjects::of_manifests(&[manifest]);
+        advise(&objects, &histories, |spec, _| spec.default, NOW).remove(0)
+    };
+    let single = advice_with(json!([container("app")]));
+    assert_eq!(advised(&single, 0), (Some(0.2), Some(230.0)));
+    let several = advice_with(json!([container("app"), container("proxy")]));
+    assert_eq!(advised(&several, 0), (None, None));
+    assert!(several.containers[0].cpu.why.contains("label `container`"));
+}
+
 /// Returns the advised cores and MiB of one container.
 fn advised(advice: &WorkloadAdvice, index: usize) -> (Option<f64>, Option<f64>) {
     let one = &advice.containers[index];

@@ -49,6 +49,12 @@ impl<'a> Subject<'a> {
         advice
     }
 
+    /// Returns true if the usage of a whole pod is that of its only container.
+    pub(super) fn has_one_container(&self) -> bool {
+        let mut specs = self.pods.iter().chain([&self.template]);
+        specs.all(|spec| lasting_containers(spec).count() == 1)
+    }
+
     /// Returns why a patch of the workload would be refused, or would not last.
     fn why_no_patch(&self) -> Option<String> {
         match (controller_of(self.workload), self.workload.kind) {

@@ -6,6 +6,7 @@ use super::measures::{MetricQueryKind, fill_query};
 use super::requests::{request_queries, request_tracks};
 use super::routes::Routes;
 use super::server::{Prometheus, QueryRange, SERVER_NAME, Transport};
+use crate::usage::BASE_BYTES_MAX;
 use picket_core::config::{OwnRequestMetric, RequestMetricUnit};
 use picket_core::ids::ServiceId;
 use picket_core::lookup::{Course, Findings, Steps};
@@ -23,7 +24,7 @@ const COURSES_MAX: usize = 30;
 const NAMES_PER_LINE: usize = 15;
 /// A rate needs two samples, and a minute is the longest usual scrape interval.
 const WINDOW_MS_MIN: i64 = 120_000;
-/// Kubernetes shortens a longer name in the names of pods.
+/// After a longer name, Kubernetes may cut the hash or the time in the names of pods.
 const NAME_BYTES_MAX: usize = 46;
 /// These say where a series was scraped.
 const TARGET_LABELS: &str = "namespace, job, instance, service, node, id, name, image, uid, \
@@ -108,13 +109,16 @@ fn matchers_of(workload: &ServiceId) -> PortResult<[String; 2]> {
     if namespace.is_empty() || !is_plain(namespace) || !is_plain(name) {
         return Err(PortError::refused(SERVER_NAME, "this is no workload"));
     }
+    let is_cut = name.len() > NAME_BYTES_MAX;
     let (name, end) = match workload.kind() {
-        _ if name.len() > NAME_BYTES_MAX => (&name[..NAME_BYTES_MAX], ".*"),
-        // The hash of a template has no vowels, unlike the name of another workload or a Job.
-        None | Some("Rollout") => (name, "-[^-aeiou]+-[a-z0-9]{5}"),
         Some("StatefulSet") => (name, "-[0-9]+"),
         Some("Pod") => (name, ""),
-        Some(_) => (name, "(-[0-9]+)?-[a-z0-9]{5}"),
+        _ if name.len() >= BASE_BYTES_MAX => (&name[..BASE_BYTES_MAX], "[a-z0-9]{5}"),
+        // The hash of a template has no vowels, unlike the name of another workload or a Job.
+        None | Some("Rollout") if is_cut => (name, "-[^-aeiou]*-?[a-z0-9]{5}"),
+        None | Some("Rollout") => (name, "-[^-aeiou]+-[a-z0-9]{5}"),
+        Some(_) if is_cut => (name, "-[-0-9]*[a-z0-9]{5}"),
+        Some(_) => (name, "(-[0-9]+)*-[a-z0-9]{5}"),
     };
     let (namespace, name) = (
         format!(r#"namespace="{namespace}""#),

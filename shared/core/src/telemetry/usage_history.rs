@@ -15,7 +15,8 @@ pub struct WorkloadHistory {
     pub workload: ServiceId,
     /// The end of the time that was read.
     pub until: Timestamp,
-    /// By name, sidecars included.
+    /// By name, sidecars included. If cAdvisor names no containers, the only key is
+    /// [`crate::advice::WHOLE_POD`].
     pub containers: BTreeMap<String, ContainerHistory>,
 }
 

@@ -4,11 +4,14 @@ use super::program::start_prometheus;
 use super::{EMPTY_RESPONSE, ScriptedTransport, parameter_value, reply};
 use crate::UsageReader;
 use picket_adapters::in_memory::InMemoryBus;
+use picket_core::advice::WHOLE_POD;
 use picket_core::config::Cluster;
 use picket_core::ids::ServiceId;
 use picket_core::ports::{Bus as _, PortError, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_core::usage_history::{DAY_MS, HOUR_MS, WorkloadHistory};
+use picket_core::workload_names::WorkloadNames;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -183,6 +186,74 @@ async fn imports_a_history_and_keeps_it_current() {
         (12, Some(200.0))
     );
     assert!(is_near(app.cpu_percentile(95.0), 0.1), "{app:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs prometheus"]
+async fn finds_usage_without_container_names_and_owners() {
+    let name = "e".repeat(54);
+    let (gone, present) = (format!("{name}-7d9x2k9q"), format!("{name}-5b6bbbbb"));
+    let mut text = String::new();
+    for (pod, labels, minutes, amount) in [
+        (gone.as_str(), "", 0..ROLLOUT, 300),
+        (present.as_str(), "", ROLLOUT..MINUTES, 200),
+        ("db-0", "", 0..MINUTES, 900),
+        ("db-0", r#",container="sql",image="sql""#, 0..MINUTES, 100),
+    ] {
+        for metric in ["cpu_usage_seconds_total", "memory_working_set_bytes"] {
+            for minute in minutes.clone() {
+                let value = if metric.starts_with("cpu") {
+                    minute
+                } else {
+                    amount
+                };
+                let at_s = START.0 / 1_000 + 60 * minute + 1;
+                let series =
+                    format!(r#"container_{metric}{{namespace="shop",pod="{pod}"{labels}}}"#);
+                writeln!(text, "{series} {value} {at_s}").unwrap();
+            }
+        }
+    }
+    let requests = format!(r#"namespace="shop",pod="{present}",container="app",resource="cpu""#);
+    let at_s = END.0 / 1_000 - 600;
+    writeln!(
+        text,
+        "kube_pod_container_resource_requests{{{requests}}} 1 {at_s}"
+    )
+    .unwrap();
+    let (_server, transport) = start_prometheus(&(text + "# EOF\n")).await;
+    let (bus, id) = (
+        InMemoryBus::default(),
+        ServiceId::new("east", "shop", &name),
+    );
+    let names = WorkloadNames {
+        workload: id.clone(),
+        pods: [(present, Default::default())].into(),
+        ..WorkloadNames::default()
+    };
+    topics::NAMES
+        .of_service(&id)
+        .put(&bus, &names)
+        .await
+        .unwrap();
+    let mut reader = UsageReader::new(transport, &east(), START);
+    reader.catch_up_and_publish(&bus, END).await.unwrap();
+
+    let histories = reader.histories();
+    let peaks = |id: &ServiceId| -> Vec<_> {
+        let containers = histories[id].containers.iter();
+        containers
+            .map(|(name, used)| (name.as_str(), used.hours.len(), used.memory_peak_bytes()))
+            .collect()
+    };
+    assert_eq!(peaks(&id), [(WHOLE_POD, 48, Some(300.0))]);
+    let db = ServiceId::of_workload("east", "shop", "StatefulSet", "db");
+    assert_eq!(peaks(&db), [("sql", 48, Some(100.0))]);
+    let manifests = reader.read_manifests().await.unwrap();
+    assert_eq!(
+        manifests[0]["spec"]["template"]["spec"]["containers"],
+        json!([{"name": "app", "resources": {"requests": {"cpu": "1"}}}])
+    );
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Rebuilds the manifests of workloads and autoscalers from kube-state-metrics, for a user who has
 //! no access to the cluster.
 
-use super::pods::Pod;
+use super::pods::{Pod, whole_pod};
 use super::{KINDS_WITH_TEMPLATE, UsageReader, container_of, label, value_of};
 use crate::answer::Series;
 use crate::server::{SERVER_NAME, Transport};
@@ -9,7 +9,7 @@ use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::usage_history::HOUR_MS;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Containers whose last samples are this close ran together.
 const TOGETHER_MS: i64 = 300_000;
@@ -29,6 +29,8 @@ const HEAP_SELECTORS: [&str; 3] = [
 
 /// The known fields of containers, by namespace, pod and name.
 type Specs = BTreeMap<[String; 3], Value>;
+/// By namespace and pod.
+type ContainerNames = BTreeMap<[String; 2], BTreeSet<String>>;
 
 impl<T: Transport> UsageReader<T> {
     /// Returns manifests for the workloads whose usage was read and that still run, each as its
@@ -41,7 +43,8 @@ impl<T: Transport> UsageReader<T> {
             return Ok(Vec::new());
         };
         let specs = self.read_specs(end).await?;
-        let mut manifests = self.workload_manifests(&specs, end);
+        let names = self.read_container_names(end).await?;
+        let mut manifests = self.workload_manifests(&specs, &names, end);
         let mut answers = Vec::new();
         for metric in [
             "horizontalpodautoscaler_info",
@@ -104,7 +107,33 @@ impl<T: Transport> UsageReader<T> {
         Ok(specs)
     }
 
-    fn workload_manifests(&self, specs: &Specs, end: Timestamp) -> Vec<Value> {
+    /// Asks only if cAdvisor has not named the containers of some pod.
+    async fn read_container_names(&self, end: Timestamp) -> PortResult<ContainerNames> {
+        let mut names = ContainerNames::new();
+        let is_needed = self
+            .pods
+            .by_workload()
+            .into_values()
+            .flatten()
+            .any(|(_, pod)| whole_pod(pod).is_some());
+        if is_needed {
+            for metric in ["kube_pod_container_info", RESOURCE_METRICS[0].0] {
+                let query = format!("last_over_time({metric}{{}}[1d])");
+                for series in self.instant(&query, end).await? {
+                    let [namespace, pod, name] = container_of(&series).map(str::to_owned);
+                    names.entry([namespace, pod]).or_default().insert(name);
+                }
+            }
+        }
+        Ok(names)
+    }
+
+    fn workload_manifests(
+        &self,
+        specs: &Specs,
+        names: &ContainerNames,
+        end: Timestamp,
+    ) -> Vec<Value> {
         let mut manifests = Vec::new();
         for ((namespace, kind, name), pods) in self.pods.by_workload() {
             let lives = pods
@@ -116,15 +145,24 @@ impl<T: Transport> UsageReader<T> {
             };
             let is_recent = |at: Timestamp| last.since_ms(at) <= TOGETHER_MS;
             let (mut containers, mut has_spec) = (Vec::new(), false);
-            for (name, container) in pod {
+            let lasting: Vec<&String> = if whole_pod(pod).is_some() {
+                let own = names.get(&[namespace, newest].map(str::to_owned));
+                own.into_iter().flatten().collect()
+            } else {
                 // An init container has ended long before its pod.
-                if container.life.is_some_and(|(_, at)| is_recent(at)) {
-                    let spec = specs.get(&[namespace, newest, name.as_str()].map(str::to_owned));
-                    has_spec |= spec.is_some();
-                    let mut spec = spec.cloned().unwrap_or_default();
-                    spec["name"] = json!(name);
-                    containers.push(spec);
-                }
+                pod.iter()
+                    .filter(|(name, container)| {
+                        !name.is_empty() && container.life.is_some_and(|(_, at)| is_recent(at))
+                    })
+                    .map(|(name, _)| name)
+                    .collect()
+            };
+            for name in lasting {
+                let spec = specs.get(&[namespace, newest, name.as_str()].map(str::to_owned));
+                has_spec |= spec.is_some();
+                let mut spec = spec.cloned().unwrap_or_default();
+                spec["name"] = json!(name);
+                containers.push(spec);
             }
             // Between the runs of a CronJob, only its finished pods show that it exists.
             let exists = end.since_ms(last) <= HOUR_MS || (kind == "CronJob" && has_spec);

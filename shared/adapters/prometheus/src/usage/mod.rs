@@ -8,11 +8,13 @@ mod manifests;
 mod owners;
 mod past_nodes;
 mod past_pods;
+mod pod_names;
 mod pods;
 mod publish;
 
 pub use past_nodes::{PastNode, read_past_nodes};
 pub use past_pods::read_past_pods;
+pub(super) use pod_names::BASE_BYTES_MAX;
 pub(super) use publish::publish_usage;
 
 use super::answer::Series;
@@ -25,6 +27,7 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::usage_history::{DAY_MS, HOUR_MS, WorkloadHistory};
+use picket_core::workload_names::WorkloadNames;
 use pods::Pods;
 use std::collections::BTreeMap;
 
@@ -39,6 +42,7 @@ const POINTS_PER_QUERY: i64 = 250_000;
 /// The history of a long-lived pod takes some kilobytes per container. Only the short-lived pods of
 /// Jobs come near this number.
 const PODS_MAX: usize = 500_000;
+const CPU_METRIC: &str = "container_cpu_usage_seconds_total";
 const KINDS_WITH_TEMPLATE: [&str; 5] = [
     "Deployment",
     "StatefulSet",
@@ -67,6 +71,8 @@ struct Pace {
     hours_per_query: i64,
     /// Long enough to hold two samples. A longer window would prolong the life of short pods.
     rate_window_s: i64,
+    /// With Docker as the runtime, cAdvisor reports whole pods, but none of their containers.
+    has_unnamed_containers: bool,
 }
 
 impl<T: Transport> UsageReader<T> {
@@ -105,7 +111,7 @@ impl<T: Transport> UsageReader<T> {
         };
         let hours_left = (until.since_ms(self.read_until) + HOUR_MS - 1) / HOUR_MS;
         let hours = pace.hours_per_query.min(hours_left).max(1);
-        match self.read_hours(hours, pace.rate_window_s).await {
+        match self.read_hours(hours, pace).await {
             Ok(()) => self.read_until = self.read_until.plus_ms(hours * HOUR_MS),
             // Servers limit the time and the samples of a query, and word their refusals freely.
             Err(PortError::Timeout { .. } | PortError::Refused { .. }) if hours > 1 => {
@@ -115,6 +121,12 @@ impl<T: Transport> UsageReader<T> {
         }
         self.pace = (self.read_until < until).then_some(pace);
         Ok(())
+    }
+
+    /// Takes the workloads and pods that the cluster's API has at `now`. They tell whose pods are
+    /// those that kube-state-metrics has not reported.
+    pub fn set_workloads(&mut self, all: impl IntoIterator<Item = WorkloadNames>, now: Timestamp) {
+        self.pods.owners.set_workloads(all, now);
     }
 
     /// Returns the history of each workload. Jobs and pods that have ended have no successor to size.
@@ -144,7 +156,7 @@ impl<T: Transport> UsageReader<T> {
 
     /// Counts the series and their samples in the latest hour that has any.
     async fn survey(&mut self, until: Timestamp) -> PortResult<Pace> {
-        let query = format!("count_over_time({}[1h])", self.cpu_selector());
+        let query = self.usage_query("count_over_time", CPU_METRIC, "1h", true);
         let (mut at, mut found) = (until, Vec::new());
         while found.is_empty() && at > self.read_until {
             self.clusters
@@ -160,18 +172,23 @@ impl<T: Transport> UsageReader<T> {
         Ok(Pace {
             hours_per_query: (POINTS_PER_QUERY / points_per_hour).clamp(1, 24),
             rate_window_s: ((2.5 * interval_s) as i64).clamp(150, 2_400),
+            has_unnamed_containers: found
+                .iter()
+                .any(|series| label(series, "container").is_empty()),
         })
     }
 
-    async fn read_hours(&mut self, hours: i64, rate_window_s: i64) -> PortResult<()> {
+    async fn read_hours(&mut self, hours: i64, pace: Pace) -> PortResult<()> {
         if self.pods.count() > PODS_MAX {
             let why = format!("the history has over {PODS_MAX} pods; choose fewer namespaces");
             return Err(PortError::refused(SERVER_NAME, why));
         }
         let end = self.read_until.plus_ms(hours * HOUR_MS);
-        let cpu = format!("irate({}[{rate_window_s}s])", self.cpu_selector());
-        let memory = self.container_selector("container_memory_working_set_bytes");
-        let memory = format!("max_over_time({memory}[1h])");
+        let window = format!("{}s", pace.rate_window_s);
+        let with_pods = pace.has_unnamed_containers;
+        let cpu = self.usage_query("irate", CPU_METRIC, &window, with_pods);
+        let memory = "container_memory_working_set_bytes";
+        let memory = self.usage_query("max_over_time", memory, "1h", with_pods);
         let (cpu, memory, [pod_owners, job_owners, set_owners, kills, limits]) = try_join3(
             self.range(&cpu, end, CPU_STEP_MS),
             self.range(&memory, end, HOUR_MS),
@@ -227,17 +244,23 @@ impl<T: Transport> UsageReader<T> {
         ])
     }
 
-    fn cpu_selector(&self) -> String {
-        self.container_selector("container_cpu_usage_seconds_total")
-    }
-
-    /// Leaves out cAdvisor's series for whole pods and for the pause container.
-    fn container_selector(&self, metric: &str) -> String {
+    /// Leaves out the pause container. `with_pods` adds the series of whole pods, for those pods
+    /// whose containers have none.
+    fn usage_query(&self, function: &str, metric: &str, window: &str, with_pods: bool) -> String {
         let namespaces = match self.namespaces.join("|") {
             names if names.is_empty() => names,
             names => format!(r#", namespace=~"{names}""#),
         };
-        format!(r#"{metric}{{container!="", container!="POD", pod!=""{namespaces}}}"#)
+        let of = |matchers: &str| {
+            format!(r#"{function}({metric}{{{matchers}, pod!=""{namespaces}}}[{window}])"#)
+        };
+        let containers = of(r#"container!="", container!="POD""#);
+        if with_pods {
+            let pods = of(r#"container="", image="""#);
+            format!("{containers} or on (namespace, pod) {pods}")
+        } else {
+            containers
+        }
     }
 
     async fn instant(&self, query: &str, at: Timestamp) -> PortResult<Vec<Series>> {

@@ -3,6 +3,7 @@
 use super::owners::Owners;
 use super::{CPU_SAMPLES_PER_HOUR, container_of, value_of};
 use crate::answer::Series;
+use picket_core::advice::WHOLE_POD;
 use picket_core::time::Timestamp;
 use picket_core::usage_history::{ContainerHistory, DAY_MS, HOUR_MS, OomKill, UsageHour};
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ const BUCKET_RATIO: f64 = 1.01;
 /// The samples of a new container that count as its start: those of about five minutes.
 const STARTUP_SAMPLES: usize = 2;
 
-/// A pod's containers by name.
+/// A pod's containers by name. The empty name has the usage of the whole pod.
 pub(super) type Pod = BTreeMap<String, Container>;
 /// The namespace, the kind and the name of a workload.
 type WorkloadKey<'a> = (&'a str, &'a str, &'a str);
@@ -226,14 +227,37 @@ fn worse(a: Option<OomKill>, b: Option<OomKill>) -> Option<OomKill> {
 
 /// Returns the history of each container of a workload with these pods.
 pub(super) fn summarise(pods: &[(&str, &Pod)]) -> BTreeMap<String, ContainerHistory> {
-    let mut by_name: BTreeMap<&String, Vec<&Container>> = BTreeMap::new();
+    let mut by_name: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
     for (name, container) in pods.iter().flat_map(|(_, pod)| pod.iter()) {
         by_name.entry(name).or_default().push(container);
     }
+    if by_name.remove("").is_some() {
+        let unnamed = pods.iter().filter_map(|(_, pod)| whole_pod(pod));
+        let mut measured: Vec<_> = by_name
+            .values_mut()
+            .filter(|all| all.iter().any(|container| !container.hours.is_empty()))
+            .collect();
+        match measured.as_mut_slice() {
+            // kube-state-metrics still names the containers that were killed.
+            [] => {
+                let all = unnamed.chain(by_name.into_values().flatten()).collect();
+                by_name = BTreeMap::from([(WHOLE_POD, all)]);
+            }
+            [only] => only.extend(unnamed),
+            _ => {}
+        }
+    }
     let histories = by_name.into_iter();
     histories
-        .map(|(name, all)| (name.clone(), history_of(&all)))
+        .map(|(name, all)| (name.to_owned(), history_of(&all)))
         .collect()
+}
+
+/// Returns the usage of a whole pod if none of its containers was measured.
+pub(super) fn whole_pod(pod: &Pod) -> Option<&Container> {
+    let is_measured =
+        |(name, container): (&String, &Container)| !name.is_empty() && !container.hours.is_empty();
+    pod.get("").filter(|_| !pod.iter().any(is_measured))
 }
 
 fn history_of(containers: &[&Container]) -> ContainerHistory {

@@ -8,6 +8,7 @@ use picket_core::blind_spot::BlindSpot;
 use picket_core::config::Cluster;
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_core::usage_history::{HOUR_MS, WorkloadHistory};
 
 /// An hour is read this long after its end, when a remote store has its samples too.
@@ -63,6 +64,8 @@ impl<T: Transport> UsageReader<T> {
         while self.read_until < until {
             self.read_next(until).await?;
         }
+        let workloads: Vec<_> = topics::NAMES.of(&self.cluster).read(bus).await?.collect();
+        self.set_workloads(workloads, until);
         let mut histories: Vec<_> = self.histories().into_values().collect();
         // The pods of a pipeline would fill the bus with topics, and end before any advice.
         histories.retain(|history| {
