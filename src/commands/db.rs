@@ -131,13 +131,24 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     }
 }
 
+async fn locate_store(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
+    let inherited = store::inherited::find(wiring)
+        .await
+        .unwrap_or_else(|error| {
+            let variable = store::DATABASE_VARIABLE;
+            eprintln!("ignoring {variable}: {error}. If that database is Picket's, set store.url");
+            None
+        });
+    inherited.map_or_else(|| store::resolve_location(wiring), Ok)
+}
+
 async fn migrate_schema(
     wiring: &Wiring,
     to: i64,
     grants: &[(&str, RolePrivileges)],
     json: bool,
 ) -> anyhow::Result<()> {
-    let place = store::resolve_location(wiring)?;
+    let place = locate_store(wiring).await?;
     if matches!(place, StoreLocation::File(_)) && !grants.is_empty() {
         bail!("--writer and --reader need a PostgreSQL database in store.url");
     }
@@ -186,7 +197,7 @@ async fn copy_sqlite_to_postgres(
     from: Option<&Path>,
     json: bool,
 ) -> anyhow::Result<()> {
-    let StoreLocation::Server(settings) = store::resolve_location(wiring)? else {
+    let StoreLocation::Server(settings) = locate_store(wiring).await? else {
         bail!("store.url names no PostgreSQL database to copy to")
     };
     let from = from.map_or_else(|| store::sqlite_file_path(wiring), Path::to_path_buf);

@@ -2,6 +2,7 @@
 
 mod audit_copy;
 pub(crate) mod client;
+pub(crate) mod inherited;
 pub(crate) mod writers;
 
 pub(super) use audit_copy::copy_audit_log;
@@ -55,17 +56,13 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Delay before the store subscribes again after the bus has closed the subscription.
 const RESUBSCRIBE_DELAY: Duration = Duration::from_secs(5);
 
-/// Returns the location of the store: `store.url`, else `DATABASE_URL`, else a file.
+/// Returns the location of the store: `store.url`, else a file. A store that already exists at
+/// `DATABASE_URL` takes the place of the file.
 ///
 /// # Errors
 /// Returns an error if `store.url`, its password file or its CA file cannot be used.
 pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
     let settings = &wiring.config.store;
-    let file = || Ok(StoreLocation::File(sqlite_file_path(wiring)));
-    let with_vectors = |server: PostgresSettings| match wiring.config.diagnostics.rag.vector_db {
-        VectorDb::Pgvector => server.with_pgvector_creation(),
-        VectorDb::Memory => server,
-    };
     if !settings.url.is_empty() {
         let password = Some(&settings.password_file)
             .filter(|file| !file.is_empty())
@@ -74,31 +71,17 @@ pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
         let ca_file =
             Some(Path::new(&settings.ca_file)).filter(|file| !file.as_os_str().is_empty());
         let server = PostgresSettings::new(&settings.url, password.as_deref(), ca_file);
-        return Ok(StoreLocation::Server(Box::new(with_vectors(
-            server.map_err(anyhow::Error::msg).context("store.url")?,
-        ))));
+        let server = server.map_err(anyhow::Error::msg).context("store.url")?;
+        return Ok(server_location(wiring, server));
     }
-    // The demo and `picket up` run in a shell, where the variable names an application's database.
-    let mut clusters = wiring.config.mesh.clusters.iter();
-    let is_local = clusters.any(|cluster| cluster.simulated || cluster.is_from_up);
-    let Some(url) = std::env::var(DATABASE_VARIABLE)
-        .ok()
-        .filter(|url| !url.is_empty() && !is_local)
-    else {
-        return file();
-    };
-    match PostgresSettings::new(&url, None, None) {
-        Ok(server) => Ok(StoreLocation::Server(Box::new(with_vectors(server)))),
-        Err(why) => {
-            // `DATABASE_URL` may be meant for another program, so an unusable value is only a
-            // warning.
-            tracing::warn!(
-                why,
-                "{DATABASE_VARIABLE} is not a usable PostgreSQL URL; using a file for the store"
-            );
-            file()
-        }
-    }
+    Ok(StoreLocation::File(sqlite_file_path(wiring)))
+}
+
+fn server_location(wiring: &Wiring, server: PostgresSettings) -> StoreLocation {
+    StoreLocation::Server(Box::new(match wiring.config.diagnostics.rag.vector_db {
+        VectorDb::Pgvector => server.with_pgvector_creation(),
+        VectorDb::Memory => server,
+    }))
 }
 
 /// Returns the path of the store if it is a file.
@@ -116,6 +99,36 @@ fn store_directory(wiring: &Wiring) -> PathBuf {
 /// `identity` checks the signatures of those who write records or confirm runbooks. `reporter` gets
 /// the results of the steps, and `process`, which may be the dashboard's, the blind spots.
 pub async fn run(
+    wiring: &Wiring,
+    place: StoreLocation,
+    identity: TlsIdentity,
+    bus: &JetStreamBus,
+    ledger: &CoordinatorClient,
+    reporter: &dyn HealthReporter,
+    process: &dyn HealthReporter,
+) {
+    let run_at = |place| {
+        Box::pin(run_at(
+            wiring,
+            place,
+            identity.clone(),
+            bus,
+            ledger,
+            reporter,
+            process,
+        ))
+    };
+    let place = match inherited::find(wiring).await {
+        Ok(found) => found.unwrap_or(place),
+        Err(error) => tokio::select! {
+            () = run_at(place) => return,
+            found = inherited::wait_for(wiring, &error, process) => found,
+        },
+    };
+    run_at(place).await;
+}
+
+async fn run_at(
     wiring: &Wiring,
     place: StoreLocation,
     identity: TlsIdentity,

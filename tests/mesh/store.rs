@@ -79,6 +79,35 @@ async fn fills_and_uses_postgresql_store() {
     fills_and_uses_the_store(&run, "PostgreSQL").await;
 }
 
+#[test]
+#[ignore = "needs pgvector"]
+fn takes_the_shells_database_only_if_it_has_a_store() {
+    let server = PostgresServer::with_pgvector();
+    let address = server.create_database("shop");
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("picket.yaml");
+    let migrate = |store_url: &str| {
+        let config =
+            serde_json::json!({"mesh": {"data_dir": folder.path()}, "store": {"url": store_url}});
+        std::fs::write(&file, config.to_string()).unwrap();
+        let mut command = crate::run::picket();
+        command
+            .env("DATABASE_URL", &address)
+            .arg("--config")
+            .arg(&file);
+        let printed = command.args(["db", "migrate"]).output().unwrap();
+        String::from_utf8([printed.stdout, printed.stderr].concat()).unwrap()
+    };
+    for (store_url, expected) in [
+        ("", "there is no store yet"),
+        (address.as_str(), "schema: version 0 ->"),
+        ("", "the schema is already at version"),
+    ] {
+        let printed = migrate(store_url);
+        assert!(printed.contains(expected), "{printed}");
+    }
+}
+
 fn set_store_url(run: &DemoRun, url: &str) {
     let (file, new) = (run.dir().join("picket.yaml"), run.dir().join("new.yaml"));
     let mut config: Value =

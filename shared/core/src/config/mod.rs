@@ -337,8 +337,8 @@ section! {
     /// Where decisions and incidents are kept, and for how long (docs/guides/store.md). The recorder uses
     /// these keys.
     StoreSettings {
-        /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable
-        /// `DATABASE_URL`, which `picket up` ignores, or else to a SQLite file in `mesh.data_dir`.
+        /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to a SQLite file in
+        /// `mesh.data_dir`. `DATABASE_URL` counts only if its database already has Picket's tables.
         url: String = String::new(),
         /// File with the password for `url`.
         password_file: String = String::new(),

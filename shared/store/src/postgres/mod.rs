@@ -88,6 +88,18 @@ impl PostgresStore {
         }
     }
 
+    /// Returns true if the database has Picket's tables. Unlike other calls, it creates none.
+    ///
+    /// # Errors
+    /// Returns an error if the server does not answer, or refuses the user.
+    pub async fn exists(&self) -> PortResult<bool> {
+        self.with_deadline(async {
+            let version = schema_version(&self.connect().await?).await;
+            Ok(version.map_err(|error| self.port_error(&error))? > 0)
+        })
+        .await
+    }
+
     fn description(&self) -> String {
         format!("the store at {}", self.settings.display_address())
     }

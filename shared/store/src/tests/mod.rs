@@ -96,6 +96,19 @@ async fn postgresql_with_pgvector_conforms() {
 }
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
+async fn looking_for_a_store_creates_none() {
+    let server = PostgresServer::start();
+    let settings = PostgresSettings::new(&server.create_database("shop"), None, None).unwrap();
+    let store = PostgresStore::new(settings, Arc::new(Timestamp::default));
+    for _ in 0..2 {
+        assert!(!store.exists().await.unwrap());
+    }
+    store.status().await.unwrap();
+    assert!(store.exists().await.unwrap());
+}
+
+#[tokio::test]
 async fn a_newer_schema_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("store.db");
