@@ -32,9 +32,6 @@ enum Command {
 pub fn main(profile: AgentProfile) -> ExitCode {
     let Cli { options, command } = Cli::parse();
     let role = matches!(command, Command::Run).then_some("agent");
-    if role.is_none() {
-        sigpipe::reset();
-    }
     startup::run_with_role(role, &options, LOG_LEVEL, async {
         match command {
             Command::Manifest => println!("{:#}", serde_json::to_value(profile.manifest())?),

@@ -10,6 +10,7 @@ use crate::commands::{
 };
 use crate::commands::{scan, up};
 use crate::process::lab::{self, LabCommand};
+use crate::process::output::Output;
 use crate::process::startup::{self, GlobalOptions, LOG_LEVEL};
 use crate::roles;
 use crate::roles::gateway::GatewayOptions;
@@ -266,51 +267,6 @@ impl Command {
                 | Self::Kb(kb::KbCommand::Add { .. } | kb::KbCommand::Sync { .. })
         )
     }
-
-    /// Returns true for commands that print an answer and exit. Only these may be killed by
-    /// SIGPIPE. The others write to child processes, such as git, and must handle a closed pipe as
-    /// an error.
-    const fn prints_and_exits(&self) -> bool {
-        match self {
-            Self::Config(_)
-            | Self::Scan(_)
-            | Self::Cost(_)
-            | Self::User(_)
-            | Self::Token(_)
-            | Self::Top(_)
-            | Self::Savings(_)
-            | Self::SupportBundle(_)
-            | Self::Phase(_)
-            | Self::Role(_)
-            | Self::Route(_)
-            | Self::Lease(_)
-            | Self::Openapi { .. }
-            | Self::Model(_)
-            | Self::Completion { .. }
-            | Self::Reference
-            | Self::Incident(_)
-            | Self::Ask(_)
-            | Self::Finding(_)
-            | Self::Act(_)
-            | Self::Request(_)
-            | Self::Hold(_)
-            | Self::Quarantine(_)
-            | Self::Pki(_)
-            | Self::Policy(_)
-            | Self::Playbook(_)
-            | Self::Cluster(_)
-            | Self::Member(_)
-            | Self::Audit(_)
-            | Self::Db(_)
-            | Self::Shadow(_)
-            | Self::Report(_)
-            | Self::Replay(_)
-            | Self::Kb(_) => true,
-            Self::Agent { command, .. } => command.is_some(),
-            Self::Up(options) => options.once,
-            _ => false,
-        }
-    }
 }
 
 /// Runs the command that the arguments name.
@@ -323,10 +279,6 @@ pub fn main() -> ExitCode {
     let cli = Cli::parse();
     if cli.command.embeds_runbooks() {
         crate::setup::search_models::restart_without_spinning_threads();
-    }
-    if cli.command.prints_and_exits() {
-        // Exit silently on a closed pipe, as in `picket incident ls | head -1`.
-        sigpipe::reset();
     }
     let role = cli.command.role();
     startup::run_with_role(
@@ -431,7 +383,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Replay(replay) => replay::run(&replay, options).await?,
         Command::Model(command) => model::run(&command).await?,
         Command::Completion { shell } => {
-            clap_complete::generate(shell, &mut Cli::command(), "picket", &mut std::io::stdout())
+            clap_complete::generate(shell, &mut Cli::command(), "picket", &mut Output)
         }
         Command::Reference => print!("{}", reference::render_markdown(Cli::command())),
         Command::Lab(_) => return Err(lab::exec_picket_lab()),

@@ -98,8 +98,6 @@ pub async fn run(GitOpsCommand::Preview(options): GitOpsCommand) -> anyhow::Resu
         .preview()
         .await
         .map_err(|why| anyhow!("{what}: {why}"))?;
-    // The programs have ended, so a closed pipe can only be that of the output.
-    sigpipe::reset();
     if options.json {
         return super::print_json(&found);
     }

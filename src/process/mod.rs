@@ -11,6 +11,7 @@ pub mod fail_fast;
 pub mod lab;
 pub mod log_limit;
 pub mod metrics_endpoint;
+pub mod output;
 pub mod own_telemetry;
 pub mod parts;
 pub mod programs;

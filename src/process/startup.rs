@@ -136,6 +136,7 @@ pub fn run_with_role(
     log_level: &str,
     command: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> ExitCode {
+    super::output::exit_quietly_when_closed();
     init_logging(options.verbose, log_level);
     // Both programs use one provider for all connections. This fails only if one is already
     // installed.
@@ -216,6 +217,8 @@ fn init_logging(verbose: u8, log_level: &str) {
     tracing_subscriber::fmt()
         .with_ansi(has_colours)
         .with_env_filter(filter)
+        // It would report a closed log to that log, and panic.
+        .log_internal_errors(false)
         .with_writer(RateLimitedLogWriter::new(std::io::stderr))
         .init();
 }

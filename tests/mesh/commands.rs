@@ -4,7 +4,7 @@ use crate::run::{assert_fails, free_port, picket, run_successfully};
 use picket_core::config::Config;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 fn reference_config_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/sre-agent-config.yaml")
@@ -460,19 +460,6 @@ async fn doctor_calls_each_model() {
             );
         }
     }
-}
-
-#[test]
-fn closed_pipe_is_not_an_error() {
-    let mut child = picket()
-        .arg("openapi")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    drop(child.stdout.take());
-    let out = child.wait_with_output().unwrap();
-    assert_eq!(stderr_text(&out), "");
 }
 
 /// Without `--config`, the command would ask the hub at which the developer is signed in.

@@ -6,6 +6,7 @@ mod browser;
 #[path = "../cache/packages.rs"]
 mod cached_packages;
 mod chart;
+mod closed_pipes;
 mod commands;
 mod coordinator;
 mod dashboard_files;

@@ -47,10 +47,6 @@ enum Command {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    if matches!(cli.command, Command::Eval(_) | Command::Sim(_)) {
-        // Exit silently on a closed pipe, as in `picket sim mesh | head -1`.
-        sigpipe::reset();
-    }
     // Turn logging off for simulations, because injected faults would look like problems on this
     // machine.
     let log_level = if matches!(cli.command, Command::Sim(_)) {

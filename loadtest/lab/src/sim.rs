@@ -2,6 +2,7 @@
 //! faults, one run per seed.
 
 use indicatif::{ProgressBar, ProgressStyle};
+use picket::process::output::Output;
 use picket_coordinator_simulation::{CampaignSummary, Options, SeedOutcome};
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -116,7 +117,7 @@ fn print_findings(subject: &str, outcome: &SeedOutcome) {
 }
 
 fn print_summary(summary: &CampaignSummary) -> std::io::Result<()> {
-    let mut out = std::io::stdout().lock();
+    let mut out = Output;
     let CampaignSummary {
         seeds,
         steps,

@@ -106,8 +106,6 @@ impl RepositoryOptions {
 impl Patch {
     /// Prints only the diff on standard output, so that it can go straight to `git apply`.
     pub fn print(&self, json: bool) -> anyhow::Result<()> {
-        // The programs have ended, so a closed pipe can only be that of the output.
-        sigpipe::reset();
         if json {
             let edited = self.edited.iter().map(|(step, notes)| {
                 json!({"workload": step.workload.to_string(), "changes": step.changes, "monthly_saving": step.saving.value(), "notes": notes})

@@ -2,6 +2,7 @@
 
 use crate::commands::scan::printable;
 use crate::commands::table;
+use crate::process::output::Output;
 use picket_agent_finops::price::Prices;
 use picket_agent_finops::sizing::Coverage;
 use picket_core::advice::{RequestAdvice, TargetAdvice, WorkloadAdvice};
@@ -169,7 +170,7 @@ impl<'a> AdviceReport<'a> {
     pub fn print_csv(&self) -> anyhow::Result<()> {
         let mut out = csv::WriterBuilder::new()
             .has_headers(false)
-            .from_writer(std::io::stdout().lock());
+            .from_writer(Output);
         out.write_record([
             "workload",
             "container",

@@ -67,8 +67,6 @@ pub async fn run(
     for cluster in &wiring.config.mesh.clusters {
         checks.extend(gitops::check_gitops(wiring, cluster).await);
     }
-    // Until now a closed pipe could have been that of git.
-    sigpipe::reset();
     if options.json {
         super::print_json(&report::checks_to_json(&checks))?;
     } else {

@@ -16,6 +16,7 @@ pub(crate) use groups::{Listed, describe_groups};
 pub(crate) use report::{CheckResults, printable};
 pub(crate) use text::patch_command;
 
+use crate::process::output::Output;
 use anyhow::{Context as _, anyhow, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::{AgentProfile, Supplied};
@@ -180,7 +181,7 @@ async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::R
         files::scan(options, &mut report, &check).await?;
         explain_gaps(options, &report)?;
     }
-    let mut output = std::io::BufWriter::new(std::io::stdout());
+    let mut output = std::io::BufWriter::new(Output);
     if options.sarif {
         serde_json::to_writer_pretty(&mut output, &sarif::to_sarif(&report, &agents))?;
     } else if options.json {
