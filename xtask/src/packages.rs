@@ -125,6 +125,11 @@ pub const XZ: Package = Package {
     debian: "xz-utils",
     why: "compressed data sets",
 };
+pub const OPENSSL: Package = Package {
+    file: "openssl",
+    debian: "openssl",
+    why: "the certificates of kubeconfigs",
+};
 pub const CLANG: Package = Package {
     file: "clang",
     debian: "clang",

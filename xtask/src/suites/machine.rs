@@ -23,6 +23,7 @@ const SYSTEM_PACKAGES: &[(Need, Package)] = &[
     (Need::Python, packages::PYTHON),
     (Need::Python, packages::VENV),
     (Need::Xz, packages::XZ),
+    (Need::Openssl, packages::OPENSSL),
     (Need::Iproute2, packages::IPROUTE),
 ];
 

@@ -31,6 +31,7 @@ pub enum Need {
     Python,
     Iproute2,
     Xz,
+    Openssl,
     Helm,
     Kustomize,
     #[value(name = "the model")]

@@ -44,11 +44,6 @@ fn parse_proxy(source: &str, url: &str) -> Result<Uri, String> {
     let (scheme, default_port) = match scheme.to_lowercase().as_str() {
         "http" => ("http", 80),
         "https" => ("https", 443),
-        "socks5" | "socks5h" if rest.contains('@') => {
-            return Err(format!(
-                "{source} has credentials, which Picket sends only to HTTP proxies"
-            ));
-        }
         "socks5" | "socks5h" => ("socks5", 1080),
         _ => return Err(invalid()),
     };

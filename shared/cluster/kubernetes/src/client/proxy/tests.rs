@@ -58,11 +58,7 @@ fn proxy_url_wins_and_errors_omit_the_password() {
         Some("socks5://gate.example:1080/")
     );
     assert_eq!(chosen("http://api.example", None, &variables[..1]), None);
-    for url in [
-        "ftp://me:hush@gate",
-        "socks5://me:hush@gate",
-        "http://me:hush@a b",
-    ] {
+    for url in ["ftp://me:hush@gate", "http://me:hush@a b"] {
         let error = parse_proxy("proxy-url", url).unwrap_err();
         assert!(
             error.contains("proxy-url") && !error.contains("hush"),
