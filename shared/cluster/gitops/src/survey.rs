@@ -9,6 +9,7 @@ use crate::routed::RoutingExecutor;
 use crate::settings::{ControllerKind, Route};
 use picket_core::action::{Action, Remediation};
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::kinds::pod_level::limit_in_force;
 use picket_core::owner::ManagingTool;
 use picket_core::ports::{PortError, PortResult, RemediationExecutor, TargetInspector};
 use picket_core::proposal::Work;
@@ -55,10 +56,9 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
                 survey.unchecked += 1;
                 continue;
             }
-            let amounts = ["limits", "requests"]
-                .map(|one| quantity::parse_json_field(&container["resources"][one]["memory"]));
-            let limit_bytes = 2 * amounts[0]
-                .or(amounts[1])
+            let request = &container["resources"]["requests"]["memory"];
+            let limit_bytes = 2 * limit_in_force(&object, container, "memory")
+                .or_else(|| quantity::parse_json_field(request))
                 .map_or(1 << 30, |bytes| bytes as u64);
             let remediation = Remediation::SetMemoryLimit {
                 container: text_at(container, "/name").to_owned(),

@@ -117,9 +117,13 @@ pub(super) fn followers(
     let list = fields
         .keys()
         .filter_map(|field| field.split_once("/resources/"))
-        .flat_map(|(container, _)| {
-            ["env", "args", "command"].map(|one| format!("{container}/{one}"))
+        // Every container may follow the resources of its pod.
+        .flat_map(|(owner, _)| {
+            let count = array_at(old, &format!("{owner}/containers")).len();
+            let containers = (0..count).map(move |index| format!("{owner}/containers/{index}"));
+            containers.chain([owner.to_owned()])
         })
+        .flat_map(|container| ["env", "args", "command"].map(|one| format!("{container}/{one}")))
         .find(|list| format!("{pointer}/").starts_with(&format!("{list}/")))?;
     let (old, new) = (array_at(old, &list), array_at(new, &list));
     let changed = old

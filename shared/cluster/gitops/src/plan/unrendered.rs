@@ -6,6 +6,7 @@ use crate::render::{Edits, Workspace};
 use crate::settings::HelmValues;
 use crate::yaml::{self, EditResult};
 use picket_core::action::Remediation;
+use picket_core::kinds::pod_level::RESOURCES_POINTER;
 use picket_core::proposal::Work;
 use serde_json::{Value, json};
 
@@ -74,6 +75,14 @@ pub(super) fn edit(
         .map(|one| json!({"name": one.name}))
         .collect();
     let mut object = json!({"spec": {"template": {"spec": {"containers": containers}}}});
+    // No value maps to the pod's own resources, so an action that needs to change them is refused.
+    if let Some(resources) = live
+        .object
+        .as_ref()
+        .and_then(|live| live.pointer(RESOURCES_POINTER))
+    {
+        set_at_pointer(&mut object, RESOURCES_POINTER, resources);
+    }
     for (field, source) in mapped(values) {
         set_at_pointer(&mut object, &field, value_at(&expected, source));
     }

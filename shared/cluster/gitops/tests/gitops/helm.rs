@@ -102,6 +102,29 @@ async fn changes_values_and_undoes_the_change() {
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
+async fn refuses_a_limit_above_that_of_the_pod() {
+    let repository = TestRepository::new();
+    repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
+    let resources = json!({"limits": {"memory": "512Mi"}});
+    let containers = json!([{"name": "proxy"}, {"name": "cart", "resources": resources}]);
+    let pod = json!({"resources": resources, "containers": containers});
+    let executor = RoutingExecutor::new(
+        MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": pod}}}))),
+        repository.executor_with(&settings(&repository, |_| {}), "state"),
+    );
+    let limit = cart_action(Remediation::SetMemoryLimit {
+        container: "cart".into(),
+        limit_bytes: 1 << 30,
+    });
+    let error = executor.prepare(&limit).await.unwrap_err().to_string();
+    assert!(
+        error.contains("no value for /spec/template/spec/resources"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
 async fn refuses_actions_without_a_configured_helm_value() {
     let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);

@@ -124,6 +124,24 @@ pub async fn assert_refused(change: LocalChange, words: &str) {
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
+async fn the_limit_of_the_pod_rises_with_that_of_a_container_or_instead_of_it() {
+    let with_pod_limit = |manifest: &str| {
+        let own = "      resources:\n        limits:\n          memory: 256Mi\n      containers:";
+        manifest.replace("      containers:", own)
+    };
+    let (without_own_limit, _) = WEB.split_once("        resources:\n").unwrap();
+    for (manifest, expected) in [
+        (WEB, &["memory: 512Mi", "memory: 384Mi # measured"][..]),
+        (without_own_limit, &["memory: 384Mi"]),
+    ] {
+        let repository = with(&[("prod/web.yaml", &with_pod_limit(manifest))]);
+        let lines = apply(&repository, change(&repository, "prod", "web", limit(384))).await;
+        assert_eq!(lines[1..], *expected);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_shared_base_gets_a_patch_in_the_overlay() {
     let repository = with(&[
         ("base/web.yaml", WEB),
