@@ -135,6 +135,7 @@ async fn a_pipeline_for_merged_results_counts_if_it_has_tested_the_commit() {
 async fn the_doctor_names_rules_that_would_refuse_the_first_commit() {
     use ForgeKind::{GitHub, GitLab};
     let (default, own) = ("picket@localhost", "picket@example.com");
+    let for_reader = |rules: Value| json!({"data": {"project": {"pushRules": rules}}});
     for (kind, status, rules, email, words) in [
         (
             GitLab,
@@ -145,6 +146,28 @@ async fn the_doctor_names_rules_that_would_refuse_the_first_commit() {
         ),
         (GitLab, 200, json!({"member_check": true}), own, None),
         (GitLab, 403, json!({}), default, Some("cannot be read")),
+        (GitLab, 403, for_reader(Value::Null), default, None),
+        (
+            GitLab,
+            403,
+            for_reader(json!({"memberCheck": true})),
+            default,
+            Some("check who"),
+        ),
+        (
+            GitLab,
+            403,
+            for_reader(json!({"memberCheck": true})),
+            own,
+            None,
+        ),
+        (
+            GitLab,
+            403,
+            for_reader(json!({"rejectUnsignedCommits": true})),
+            own,
+            Some("signing_key_file"),
+        ),
         (GitLab, 404, json!({}), default, None),
         (
             GitHub,
@@ -156,6 +179,7 @@ async fn the_doctor_names_rules_that_would_refuse_the_first_commit() {
     ] {
         let forge = MockForge::new(kind).await;
         forge.override_response("deploy", 200, json!({}));
+        forge.override_response("/api/graphql", 200, rules.clone());
         for path in ["/push_rule", "/rules/branches/main"] {
             forge.override_response(path, status, rules.clone());
         }
