@@ -225,6 +225,7 @@ fn parse_delivery(application: &Value) -> DeliveryStatus {
         // The health status is ignored, because the observer evaluates it: an application with an
         // incident is expected to be unhealthy.
         has_failed: matches!(phase, "Failed" | "Error") || !broken.is_empty(),
+        is_waiting: false,
         why,
         out_of_sync: differing
             .take(OUT_OF_SYNC_OBJECTS_MAX)

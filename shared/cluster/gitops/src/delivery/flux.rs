@@ -14,6 +14,8 @@ const KUSTOMIZE_API_GROUP: &str = "kustomize.toolkit.fluxcd.io";
 const SOURCE_API_GROUP: &str = "source.toolkit.fluxcd.io";
 const REQUESTED_AT_ANNOTATION: &str = "reconcile.fluxcd.io/requestedAt";
 const MERGE_PATCH_HEADERS: [(&str, &str); 1] = [("content-type", "application/merge-patch+json")];
+/// The reasons for which `Ready` is false during an ordinary delivery.
+const WAITING_REASONS: [&str; 3] = ["DependencyNotReady", "Progressing", "HealthCheckCanceled"];
 
 /// A Flux Kustomization.
 #[derive(Clone, Debug)]
@@ -147,6 +149,8 @@ fn parse_delivery(kustomization: &Value) -> DeliveryStatus {
         .into_iter()
         .find(|c| text_at(c, "/type") == "Ready");
     let status = ready.map_or("Unknown", |c| text_at(c, "/status"));
+    let is_waiting = status == "False"
+        && ready.is_some_and(|ready| WAITING_REASONS.contains(&text_at(ready, "/reason")));
     let words = ready
         .map(|c| {
             format!(
@@ -158,7 +162,8 @@ fn parse_delivery(kustomization: &Value) -> DeliveryStatus {
         .unwrap_or_default();
     DeliveryStatus {
         applied: commit_id_from_revision(text_at(kustomization, "/status/lastAppliedRevision")),
-        has_failed: status == "False" || suspended,
+        has_failed: (status == "False" && !is_waiting) || suspended,
+        is_waiting,
         why: if suspended {
             "it is suspended".to_owned()
         } else {

@@ -24,6 +24,8 @@ pub struct DeliveryStatus {
     pub applied: Option<String>,
     /// True if the delivery failed or is suspended, and will not continue without intervention.
     pub has_failed: bool,
+    /// True if the controller waits for something else, such as a dependency, and then goes on.
+    pub is_waiting: bool,
     /// The controller's status message.
     pub why: String,
     /// Objects that differ from the commit, as `Kind namespace/name`.

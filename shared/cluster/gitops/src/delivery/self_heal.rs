@@ -109,6 +109,7 @@ mod tests {
         DeliveryStatus {
             applied: Some(applied.into()),
             has_failed: false,
+            is_waiting: false,
             why: String::new(),
             out_of_sync: out.iter().map(|name| (*name).to_owned()).collect(),
             self_heals,

@@ -290,7 +290,10 @@ async fn syncs_flux_and_reads_status() {
     let old = &before.resource_version;
     let mut suspended = status("True", &commit);
     suspended["spec"] = json!({"suspend": true});
+    let mut waiting = status("False", old);
+    waiting["status"]["conditions"][0]["reason"] = json!("DependencyNotReady");
     let cases = [
+        (waiting, old, false, "DependencyNotReady"),
         (status("True", old), old, false, ""),
         (status("False", old), old, true, "Because: of this"),
         (status("True", &commit), &commit, false, ""),
@@ -305,6 +308,7 @@ async fn syncs_flux_and_reads_status() {
             "{shown}"
         );
         assert!(is.why.contains(why), "{}", is.why);
+        assert_eq!(is.is_waiting, why == "DependencyNotReady");
     }
 }
 
