@@ -1,4 +1,4 @@
-"""Quarantines real pods, and hardens a workload that cannot run without its privileges."""
+"""Quarantines real pods, and hardens two workloads, of which one cannot run without its privileges."""
 
 import contextlib
 import json
@@ -19,6 +19,8 @@ from workloads import PORT, Json
 
 TESTS = ("quarantine", "hardening")
 ENFORCED, ALLOW_ALL, UNENFORCED, HARDENED = NAMESPACES = ("enforced", "allow-all", "unenforced", "hardened")
+# Its `api` takes no harm from its hardening, but crashes without its `store`.
+DEPENDENT = "dependent"
 LIMITS = {"max_fleet_restart_ratio": 0.25, "warmup_ms": 10_000}
 FALCO_RULES = ("Drop and execute new binary in container", "Detect crypto miners using the Stratum protocol")
 QUARANTINE_LABEL = "picket.dev/quarantine"
@@ -26,6 +28,9 @@ SECRET = "hunter2"
 # It needs a root file system that it can write to.
 SERVER = f"echo up > /tmp/items || exit 1; echo serving with password={SECRET}; httpd -f -p {PORT} -h /tmp & wait"
 STAGE_S_MAX = 300
+OUTAGE_AFTER_GRADE_S = 120
+# The other hardening runs between the grade and the outage, which must still fall into the window on a slow machine.
+SAFETY = {"remediation": {"post_action_monitor_window": "30m"}}
 
 
 def check(holds: object, what: str) -> None:
@@ -41,6 +46,30 @@ def server(namespace: str, name: str, replicas: int) -> Json:
         "lifecycle": {"preStop": {"sleep": {"seconds": 3}}},
     }
     return workloads.deployment(namespace, name, replicas, container)
+
+
+def server_with_one_privilege(name: str, replicas: int, container: Json) -> Json:
+    """Returns a Deployment in which level 1 can only forbid privilege escalation, which works on every kernel."""
+    deployment = workloads.deployment(DEPENDENT, name, replicas, container | {"ports": [{"containerPort": PORT}]})
+    deployment["spec"]["template"]["spec"]["securityContext"] = {"seccompProfile": {"type": "Unconfined"}}
+    return deployment
+
+
+def store() -> Json:
+    hardened = {"securityContext": {"allowPrivilegeEscalation": False}}
+    return server_with_one_privilege("store", 1, workloads.shell(SERVER) | hardened)
+
+
+def client_of_store(address: str) -> Json:
+    """Returns an `api` that ends after five failed calls in a row. Its variable tells Picket whom it calls."""
+    call = f"printf 'GET /items HTTP/1.0\\r\\n\\r\\n' | nc -w 2 {address} {PORT} 2>&1 | grep -q '200 OK'"
+    count = f"if {call}; then missed=0; else missed=$((missed+1)); fi"
+    script = (
+        f"httpd -f -p {PORT} -h /tmp & missed=0; while [ $missed -lt 5 ]; do {count}; sleep 1; done; "
+        "echo 'cannot connect to the store' >&2; exit 1"
+    )
+    variables = {"env": [{"name": "STORE_HOST", "value": "store"}]}
+    return server_with_one_privilege("api", 2, workloads.shell(script) | variables)
 
 
 def network_policy(namespace: str, name: str, spec: Json) -> Json:
@@ -89,14 +118,18 @@ class SecOps:
     def open_directions(self, pod: Json, client: Json) -> tuple[bool, bool]:
         return self.connects(client, pod["status"]["podIP"]), self.connects(pod, client["status"]["podIP"])
 
-    def service_address(self, namespace: str) -> str:
-        return str(self.kubernetes.get(f"/api/v1/namespaces/{namespace}/services/api")["spec"]["clusterIP"])
+    def service_address(self, namespace: str, name: str = "api") -> str:
+        return str(self.kubernetes.get(f"/api/v1/namespaces/{namespace}/services/{name}")["spec"]["clusterIP"])
 
     def start(self) -> None:
-        self.mesh.configure()
+        self.mesh.configure(safety=SAFETY)
         self.kubernetes.kubectl("apply", "-f", str(HERE.parent.parent / "deploy/kubernetes/quarantine.yaml"))
         self.kubernetes.apply([one for namespace in NAMESPACES for one in objects(namespace, self.node)])
+        self.kubernetes.apply([workloads.namespace(DEPENDENT), workloads.service(DEPENDENT, "store"), store()])
         self.mesh.start_prometheus()
+        # A crash at the start would open an incident, for which a hardening waits.
+        self.wait_for_rollout(DEPENDENT, "store")
+        self.kubernetes.apply([client_of_store(self.service_address(DEPENDENT, "store"))])
         self.mesh.start()
         for _ in ("Assist", "Autonomous"):
             self.mesh.picket("phase", "promote", "secops")
@@ -195,17 +228,22 @@ class SecOps:
             self.expect_no_isolation(ALLOW_ALL, "everything", "not isolated: the NetworkPolicy everything")
         self.expect_no_isolation(UNENFORCED, "still connects")
 
-    def test_hardening(self) -> None:
+    def harden(self, namespace: str, level: int) -> Json:
+        """Returns the approved hardening once it has a grade."""
+        setting = {"name": "hardening_level", "namespace": namespace, "value": level}
+        self.mesh.change_policy({"agents": {"secops": {"settings": [setting]}}}, LIMITS)
+        entry = eventually(lambda: self.graded(namespace, "harden"), 2 * STAGE_S_MAX, f"a grade in {namespace}")
+        print(f"hardening: {namespace}: {entry['outcome']['outcome']}: {entry['outcome']['why']}", flush=True)
+        check(entry["id"] in self.approved, "the hardening ran without approval")
+        return entry
+
+    def expect_undo_of_harmful_hardening(self) -> None:
         self.wait_for_rollout(HARDENED)
         before = self.deployment(HARDENED)["spec"]["template"]
         requests: list[Request] = []
         load = Load(self.service_address(HARDENED), 4, requests)
         try:
-            level = {"name": "hardening_level", "namespace": HARDENED, "value": 2}
-            self.mesh.change_policy({"agents": {"secops": {"settings": [level]}}}, LIMITS)
-            entry = eventually(lambda: self.graded(HARDENED, "harden"), 2 * STAGE_S_MAX, "a graded hardening")
-            print(f"hardening: {entry['outcome']['outcome']}: {entry['outcome']['why']}", flush=True)
-            check(entry["id"] in self.approved, "the hardening ran without approval")
+            entry = self.harden(HARDENED, 2)
             check(entry["outcome"]["outcome"] == "regressed", "the hardening was not graded as harmful")
             check("crash" in entry["outcome"]["why"], "the grade names no crash")
 
@@ -219,6 +257,36 @@ class SecOps:
         check(self.deployment(HARDENED)["spec"]["template"] == before, "the undo has left another pod template")
         good = sum(one.is_good for one in requests)
         check(good and good >= GOOD_SHARE_MIN * len(requests), f"only {good} of {len(requests)} requests were good")
+
+    def expect_to_survive_outage(self, hardening: Json) -> None:
+        template = self.deployment(DEPENDENT)["spec"]["template"]
+        context = template["spec"]["containers"][0].get("securityContext", {})
+        check(context.get("allowPrivilegeEscalation") is False, "the hardening is not in the pod template")
+        self.kubernetes.kubectl("--namespace", DEPENDENT, "scale", "deployment/store", "--replicas=0")
+
+        def find_decision() -> str | None:
+            """An unchanged ledger proves something only once the observer has seen the crashes."""
+            lines = (self.mesh.folder / "observer.log").read_text(errors="replace").splitlines()
+            decisions = [line for line in lines if "Not blaming the action" in line and hardening["id"] in line]
+            entry = next(one for one in self.mesh.entries() if one["id"] == hardening["id"])
+            check(not entry["child"], "Picket has undone the hardening")
+            check(entry["outcome"] == hardening["outcome"], f"the hardening is now graded {entry['outcome']}")
+            return decisions[0] if decisions else None
+
+        decision = eventually(find_decision, STAGE_S_MAX, "the observer to judge the crashes")
+        print(f"hardening: {DEPENDENT}: {decision}", flush=True)
+        check(self.deployment(DEPENDENT)["spec"]["template"] == template, "the outage has changed the pod template")
+
+    def test_hardening(self) -> None:
+        self.wait_for_rollout(DEPENDENT)
+        harmless = self.harden(DEPENDENT, 1)
+        graded_at = time.monotonic()
+        check(harmless["outcome"]["outcome"] == "recovered", "the harmless hardening got no good grade")
+        # A hardening waits for open incidents, so the harmful one runs before the outage.
+        self.expect_undo_of_harmful_hardening()
+        time.sleep(max(0, graded_at + OUTAGE_AFTER_GRADE_S - time.monotonic()))
+        print(f"hardening: the outage begins {time.monotonic() - graded_at:.0f} s after the good grade", flush=True)
+        self.expect_to_survive_outage(harmless)
 
 
 def run_tests(names: list[str], node: Node, binary: Path, folder: Path) -> bool:
@@ -237,5 +305,5 @@ def run_tests(names: list[str], node: Node, binary: Path, folder: Path) -> bool:
             test.mesh.write("ledger.json", {"entries": test.mesh.entries(), "incidents": test.mesh.incidents()})
         test.mesh.stop()
         test.kubernetes.save_state(test.mesh.folder)
-        test.kubernetes.kubectl("delete", "namespace", *NAMESPACES, "--ignore-not-found")
+        test.kubernetes.kubectl("delete", "namespace", *NAMESPACES, DEPENDENT, "--ignore-not-found")
     return True

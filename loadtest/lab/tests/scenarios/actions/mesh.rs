@@ -289,6 +289,16 @@ impl TestMesh {
         assert!(!matches!(answer, Answer::Refused { .. }), "{answer:?}");
     }
 
+    /// Gives the agents these policies of their own.
+    pub async fn set_agent_policies(&mut self, agents: Value) {
+        let mut policy = self.coordinator.clone_state().policy();
+        policy.version += 1;
+        policy.agents = serde_json::from_value(agents).unwrap();
+        self.agents.as_mut().unwrap().apply_policy(&policy);
+        let policy = Box::new(policy);
+        self.submit(Command::SetPolicy { policy }).await;
+    }
+
     /// Approves the first ledger entry.
     pub async fn approve_first_entry(&self) {
         let entry = self.first_entry().await;

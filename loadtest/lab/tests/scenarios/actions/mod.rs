@@ -2,6 +2,7 @@
 //! cluster.
 
 mod approvals;
+mod hardening;
 mod lost_node;
 pub mod mesh;
 mod models;

@@ -149,6 +149,38 @@ async fn stateful_set_is_changed_after_approval_and_can_be_restored() {
 }
 
 #[tokio::test]
+async fn request_says_that_recreate_stops_all_pods_of_a_stateful_set() {
+    let mut invoices = InvoicesFixture::start("StatefulSet", Phase::Autonomous).await;
+    invoices.workload["spec"]["updateStrategy"] = json!({"type": "Recreate"});
+    invoices.mesh.restore_spec(&invoices.workload, "kubectl");
+    invoices.workload["status"]["observedGeneration"] = json!(2);
+    invoices.mesh.set_status(&invoices.workload);
+    invoices.run_out_of_memory(40).await;
+    let asked = invoices.mesh.first_entry().await;
+    assert_eq!(asked.cost_pods, 3, "{asked:?}");
+    assert_contains(&asked.proposal.sentence, "stops all its pods at once");
+}
+
+#[tokio::test]
+async fn limit_of_the_pod_is_raised_if_its_containers_have_none() {
+    let move_limit = |pod: &mut Value| {
+        pod["resources"] = pod["containers"][1]["resources"].clone();
+        for container in pod["containers"].as_array_mut().unwrap() {
+            container["resources"] = json!({});
+        }
+    };
+    let mut invoices =
+        InvoicesFixture::with_pod("Deployment", Phase::Assist, json!({}), move_limit).await;
+    invoices.run_out_of_memory(40).await;
+    invoices.mesh.approve_first_entry().await;
+    invoices.run_healthy(10).await;
+    let workload = invoices.mesh.read_object(&invoices.workload);
+    let resources = &workload["spec"]["template"]["spec"]["resources"];
+    assert_eq!(resources["limits"]["memory"], "384Mi");
+    assert_eq!(invoices.memory_limits(), [Value::Null, Value::Null]);
+}
+
+#[tokio::test]
 async fn overwritten_action_frees_its_budget_at_once_and_closes_with_its_fault() {
     let mut invoices = InvoicesFixture::start("Deployment", Phase::Assist).await;
     invoices.run_out_of_memory(40).await;
