@@ -487,7 +487,8 @@ impl IncidentCase {
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
         self.entry_state = Some(entry.state);
         self.paging.action_severity = Some(entry.alert_severity());
-        self.paging.action_since = entry.history.last().map_or(now, |(at, _)| *at);
+        // The coordinator's time may be ahead, and would then hide a later worsening.
+        self.paging.action_since = entry.history.last().map_or(now, |(at, _)| now.min(*at));
         self.has_pull_request = entry.pull_request().is_some() && !entry.is_over();
         if entry.outcome.is_some() || entry.state == S::Observing {
             self.record_action(entry);

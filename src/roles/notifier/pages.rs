@@ -2,13 +2,15 @@
 
 use super::deliveries::RecordDelivery;
 use crate::process::fail_fast::FailFast;
+use crate::setup::wiring::CLOCK_VARIABLE;
+use picket_adapters::clock::RunClock;
 use picket_chatops::bridge::problems::ProblemsView;
 use picket_chatops::routing::surroundings::Surroundings;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::pages::{Mutes, PageUrlSender, PublishedPages};
 use picket_core::ports::{Bus, Coordinator, Notifier, PortError, PortResult};
 use picket_core::steering::Steering;
-use picket_core::time::Timestamp;
+use picket_core::time::{CLOCK_SKEW_MAX_MS, Timestamp};
 use picket_core::topics;
 use picket_store::services_named_in;
 use std::sync::Arc;
@@ -93,7 +95,10 @@ impl KnownMutes {
     }
 
     async fn read(&mut self, coordinator: &impl Coordinator) {
-        if let Ok(status) = coordinator.status().await {
+        if let Ok(mut status) = coordinator.status().await {
+            if let Ok(clock) = RunClock::from_env(CLOCK_VARIABLE) {
+                backdate_mutes(&mut status.steering, status.now.since_ms(clock.now()));
+            }
             self.known = Some((status.steering, status.now, Instant::now()));
         }
         self.asked_at = Some(Instant::now());
@@ -102,6 +107,16 @@ impl KnownMutes {
     fn current(&self) -> Mutes<'_> {
         let (steering, then, read_at) = self.known.as_ref()?;
         Some((steering, then.plus_ms(read_at.elapsed().as_millis() as i64)))
+    }
+}
+
+/// A mute ends when its incident worsens after its start. If the coordinator's time is `ahead_ms`
+/// ahead of that of the pages, no worsening would look later.
+fn backdate_mutes(steering: &mut Steering, ahead_ms: i64) {
+    if ahead_ms > CLOCK_SKEW_MAX_MS {
+        for mute in &mut steering.mutes {
+            mute.since = mute.since.plus_ms(-ahead_ms);
+        }
     }
 }
 
@@ -213,4 +228,40 @@ pub async fn read_pages(
         }
     });
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::access::AccessScope;
+    use picket_core::ids::{AgentKind, ServiceId};
+    use picket_core::steering::{IncidentRef, Mute, MutedPages};
+
+    #[test]
+    fn worsening_ends_a_mute_although_the_coordinator_is_ahead() {
+        let (ahead_ms, muted_at) = (3_600_000, Timestamp(100_000));
+        let incident = IncidentRef {
+            id: "inc-1".into(),
+            service: ServiceId::new("east", "shop", "cart"),
+            agent: AgentKind::Sre,
+        };
+        let since = muted_at.plus_ms(ahead_ms);
+        let mut steering = Steering::default();
+        steering.mutes.push(Mute {
+            id: String::new(),
+            pages: MutedPages::Incident(incident.clone()),
+            scopes: [AccessScope::default()].into(),
+            by: String::new(),
+            why: String::new(),
+            since,
+            until: since.plus_ms(60_000),
+            is_partial: false,
+        });
+        backdate_mutes(&mut steering, ahead_ms);
+        for (worsened_ms, mutes) in [(-1_000, 1), (1_000, 0)] {
+            let worsened_at = Some(muted_at.plus_ms(worsened_ms));
+            let holding = steering.mutes_of(&incident, Timestamp(0), worsened_at, since);
+            assert_eq!(holding.count(), mutes, "{worsened_ms}");
+        }
+    }
 }
