@@ -529,7 +529,7 @@ function __wbg_get_imports() {
                     const a = state0.a;
                     state0.a = 0;
                     try {
-                        return __wasm_bindgen_func_elem_10720(a, state0.b, arg0, arg1);
+                        return __wasm_bindgen_func_elem_10792(a, state0.b, arg0, arg1);
                     } finally {
                         state0.a = a;
                     }
@@ -788,33 +788,33 @@ function __wbg_get_imports() {
             return ret;
         },
         __wbindgen_generic_0000000000000001: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1580, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8511);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1596, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8583);
             return ret;
         },
         __wbindgen_generic_0000000000000002: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1657, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10718);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1673, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_10790);
             return ret;
         },
         __wbindgen_generic_0000000000000003: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1581, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8512);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1597, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8584);
             return ret;
         },
         __wbindgen_generic_0000000000000004: function(arg0, arg1) {
             // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 333, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
-            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_2882);
+            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_2911);
             return ret;
         },
         __wbindgen_generic_0000000000000005: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1557, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8110);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1573, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8179);
             return ret;
         },
         __wbindgen_generic_0000000000000006: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1579, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8510);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1595, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8582);
             return ret;
         },
         __wbindgen_generic_0000000000000007: function(arg0) {
@@ -842,34 +842,34 @@ function __wbg_get_imports() {
     };
 }
 
-function __wasm_bindgen_func_elem_8110(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_8110(arg0, arg1);
+function __wasm_bindgen_func_elem_8179(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_8179(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_8510(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_8510(arg0, arg1);
+function __wasm_bindgen_func_elem_8582(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_8582(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_8511(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_8511(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_8583(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_8583(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_8512(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_8512(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_8584(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_8584(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_2882(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_2882(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_2911(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_2911(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_10720(arg0, arg1, arg2, arg3) {
-    wasm.__wasm_bindgen_func_elem_10720(arg0, arg1, arg2, arg3);
+function __wasm_bindgen_func_elem_10792(arg0, arg1, arg2, arg3) {
+    wasm.__wasm_bindgen_func_elem_10792(arg0, arg1, arg2, arg3);
 }
 
-function __wasm_bindgen_func_elem_10718(arg0, arg1, arg2) {
+function __wasm_bindgen_func_elem_10790(arg0, arg1, arg2) {
     try {
         const retptr = wasm.__wbindgen_add_to_stack_pointer(-16) >>> 0;
-        wasm.__wasm_bindgen_func_elem_10718(retptr, arg0, arg1, arg2);
+        wasm.__wasm_bindgen_func_elem_10790(retptr, arg0, arg1, arg2);
         var r0 = getDataViewMemory0().getInt32(retptr + 4 * 0, true);
         var r1 = getDataViewMemory0().getInt32(retptr + 4 * 1, true);
         if (r1) {
