@@ -73,11 +73,24 @@ impl<'a> Services<'a> {
         Ok(())
     }
 
+    /// Returns true if `name` is the id of a visible workload. That costs one read instead of one for
+    /// each workload.
+    async fn add_by_id(&mut self, call: &Call<'_>, name: &str) -> Result<bool, ToolError> {
+        let id = ServiceId::try_from(name.to_owned()).ok();
+        let Some(id) = id.filter(|id| self.scope.sees(id)) else {
+            return Ok(false);
+        };
+        let topic = topics::service_topic(&id);
+        let is_known = call.get::<PublishedService>(&topic).await?.is_some();
+        self.all.extend(is_known.then_some(id));
+        Ok(is_known)
+    }
+
     /// Returns the service that the argument `service` names.
     pub async fn with_named(call: &Call<'a>) -> Result<(Self, ServiceId), ToolError> {
-        let name = call.text("service").unwrap_or_default();
+        let name = call.text("service").ok_or(ToolError::NotFound("service"))?;
         let mut services = Self::of_graph(call).await?;
-        if services.named(name).is_empty() {
+        if services.named(name).is_empty() && !services.add_by_id(call, name).await? {
             services.add_workloads(call).await?;
         }
         match services.named(name).as_slice() {

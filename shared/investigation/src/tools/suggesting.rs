@@ -56,7 +56,11 @@ fn to_request(review: &ActionReview, why: String) -> ActionRequest {
 pub(super) async fn list_actions(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     // Picket's own model names an action even where it may not suggest one.
     let ledger = (!call.scope.is_blind()).then(|| ledger(call)).transpose()?;
-    let (services, service) = Services::with_named(call).await?;
+    let (mut services, service) = Services::with_named(call).await?;
+    if ledger.is_some() {
+        // The coordinator's refusals can name any workload, so the mask needs them all.
+        services.add_workloads(call).await?;
+    }
     let known = workload::read(call, &service).await?;
     let mut options = vec![
         ("restart".to_owned(), &service, WantedAction::Restart),
