@@ -11,6 +11,7 @@ pub(crate) mod kubeconfig;
 pub(crate) mod objects;
 pub(crate) mod prober;
 pub(crate) mod proxy;
+mod rare_keys;
 pub(crate) mod secret_files;
 pub(crate) mod service_proxy;
 

@@ -1,12 +1,13 @@
 //! Reads and checks certificates by the rules of `kubectl`, where those of rustls are stricter.
 
+use super::rare_keys::RareKey;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 use tower::BoxError;
@@ -42,13 +43,22 @@ impl ClientIdentity {
             .ok_or("the client certificate cannot be read; expected PEM")?;
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|_| "the client key cannot be read; expected PEM without a password")?;
-        let key = provider.key_provider.load_private_key(key).map_err(|_| {
-            "the client key is not supported; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"
-        })?;
-        if key
-            .public_key()
-            .is_some_and(|own| !own.ends_with(&certified))
-        {
+        let (is_certified, key) = match provider.key_provider.load_private_key(key.clone_key()) {
+            Ok(key) => (
+                key.public_key().is_none_or(|own| own.ends_with(&certified)),
+                key,
+            ),
+            Err(_) => {
+                let key = RareKey::parse(&key).ok_or(
+                    "the client key is not supported; use RSA, P-256, P-384, P-521 or Ed25519",
+                )?;
+                (
+                    key.matches(&certified),
+                    Arc::new(key) as Arc<dyn SigningKey>,
+                )
+            }
+        };
+        if !is_certified {
             return Err("the client key does not belong to the client certificate".into());
         }
         Ok(CertifiedKey::new(chain, key).into())

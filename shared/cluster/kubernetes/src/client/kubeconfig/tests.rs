@@ -188,6 +188,11 @@ async fn accepts_the_certificates_and_keys_that_openssl_makes() {
         ("pkcs1", "genrsa -traditional"),
         ("sec1", "ecparam -name prime256v1 -genkey"),
         ("pkcs8", "genpkey -algorithm ed25519"),
+        (
+            "short",
+            "genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:1024",
+        ),
+        ("p521", "ecparam -name secp521r1 -genkey"),
     ] {
         run(&format!("{generate} -out {name}.key"));
         run(&format!(
@@ -198,7 +203,7 @@ async fn accepts_the_certificates_and_keys_that_openssl_makes() {
         ));
     }
     let serve = "s_server -accept 127.0.0.1:0 -cert ca.crt -key ca.key -CAfile ca.crt -Verify 1 \
-                 -verify_return_error -www";
+                 -verify_return_error -auth_level 1 -cipher DEFAULT@SECLEVEL=1 -www";
     let mut command = openssl(serve);
     let mut server = Server(
         command
@@ -235,6 +240,8 @@ async fn accepts_the_certificates_and_keys_that_openssl_makes() {
         files("pkcs1"),
         files("sec1"),
         files("pkcs8"),
+        files("short"),
+        files("p521"),
         embedded,
         plugin,
     ] {
