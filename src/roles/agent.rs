@@ -322,6 +322,8 @@ async fn run_together(
     let record_delivery = deliveries::of_page_url(wiring, bus.clone());
     // In the task of the steps, its work on a storm would delay each of their requests.
     let paging = (!replay).then(|| {
+        let unset = pages::pager_unset(&wiring.config);
+        reporter.set_blind_spots("pager_url", unset.into_iter().collect());
         let reporter = reporter.clone();
         tokio::spawn(pages::forward_pages(
             page_sender,

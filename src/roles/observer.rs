@@ -107,6 +107,10 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
     // The hub sends the pages of a joined cluster.
     let paging = (!config.hub.is_joined()).then(|| {
+        reporter.set_blind_spots(
+            "pager_url",
+            pages::pager_unset(config).into_iter().collect(),
+        );
         let reporter = reporter.clone();
         tokio::spawn(pages::forward_pages(
             PageUrlSender::new(cluster.into(), Author::Observer),

@@ -106,6 +106,13 @@ pub fn find_unset_variables(path: &Path, config: &Config) -> Vec<(String, UnsetV
     found
 }
 
+/// Returns true if a key of the configuration names a variable that this process lacks.
+#[must_use]
+pub fn is_unset(path: &Path, key: &str) -> bool {
+    read_with_variables(path, is_channel_key)
+        .is_ok_and(|(_, unset)| unset.iter().any(|variable| variable.key == key))
+}
+
 fn is_channel_key(key: &str) -> bool {
     matches!(
         key,

@@ -35,6 +35,7 @@ impl Wiring {
     /// Returns an error if either is invalid.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
         let mut config = crate::setup::config_file::load(path)?;
+        config.mesh.is_page_url_unset = crate::setup::config_file::is_unset(path, "mesh.page_url");
         if let Some(placement) = crate::setup::placement::Placement::read(path)? {
             placement.apply(&mut config);
         }

@@ -3,7 +3,7 @@
 
 use crate::process::parts::{expected_components, without_removed_clusters};
 use crate::roles::notifier::pager::SecretUrl;
-use crate::roles::notifier::pages::PAGER_FAILS;
+use crate::roles::notifier::pages::{PAGER_FAILS, PAGER_UNSET};
 use picket_adapters::clock::{ClockJumps, wall_clock};
 use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
 use picket_core::blind_spot::BlindSpot;
@@ -90,6 +90,8 @@ pub fn obstacle(states: &[PartState], has_page_url: bool) -> Option<String> {
     let mut spots = states.iter().flat_map(|state| &state.blind_spots);
     let spot = spots.find(|spot| match spot.kind.as_str() {
         PAGES_REACH_NOBODY => !has_page_url,
+        // Without the address here either, the channels decide whether every page arrives.
+        PAGER_UNSET => has_page_url,
         kind => !spot.is_notice && FATAL_SPOTS.contains(&kind),
     })?;
     Some(spot.what.trim_end_matches('.').to_owned())
@@ -157,6 +159,26 @@ mod tests {
         }
         working[0].blind_spots = vec![BlindSpot::new(PAGER_FAILS, "page_url is down.", "")];
         assert!(obstacle(&working, true).unwrap().contains("page_url"));
+    }
+
+    #[test]
+    fn stops_if_only_another_part_lacks_the_variable_of_the_page_url() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("picket.yaml");
+        std::fs::write(&file, "mesh:\n  page_url: ${PICKET_NEVER_SET}\n").unwrap();
+        let config = crate::setup::wiring::Wiring::load(&file).unwrap().config;
+        let mut observer = state(
+            Part::Observer {
+                cluster: "east".into(),
+            },
+            PartHealth::Working,
+        );
+        observer
+            .blind_spots
+            .extend(crate::roles::notifier::pages::pager_unset(&config));
+        let states = [observer, state(Part::Chat, PartHealth::Working)];
+        assert!(obstacle(&states, true).unwrap().contains("variable"));
+        assert_eq!(obstacle(&states, false), None);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use picket_adapters::clock::RunClock;
 use picket_chatops::bridge::problems::ProblemsView;
 use picket_chatops::routing::surroundings::Surroundings;
 use picket_core::blind_spot::BlindSpot;
+use picket_core::config::Config;
 use picket_core::pages::{Mutes, PageUrlSender, PublishedPages};
 use picket_core::ports::{Bus, Coordinator, Notifier, PortError, PortResult};
 use picket_core::steering::Steering;
@@ -26,6 +27,21 @@ const NAMES_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// The kind of blind spot with which a role reports that `mesh.page_url` lacks its pages.
 pub const PAGER_FAILS: &str = "page_url_fails";
+
+/// The kind of blind spot with which a role reports that it lacks the variable of `mesh.page_url`.
+pub const PAGER_UNSET: &str = "page_url_unset";
+
+/// Each process has variables of its own, so the others may still have the address.
+#[must_use]
+pub fn pager_unset(config: &Config) -> Option<BlindSpot> {
+    config.mesh.is_page_url_unset.then(|| {
+        BlindSpot::new(
+            PAGER_UNSET,
+            "The pages of this part do not reach mesh.page_url, because its variable is not set.",
+            "Set the variable and restart this part, or remove the key.",
+        )
+    })
+}
 
 pub(super) fn pager_fails(error: &PortError) -> BlindSpot {
     BlindSpot::new(

@@ -41,6 +41,9 @@ pub struct Mesh {
     pub separate_roles: Vec<SeparableRole>,
     /// URL that receives on-call pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
+    /// True if `page_url` is empty because this process lacks its variable. No file can set it.
+    #[serde(skip)]
+    pub is_page_url_unset: bool,
     /// URL of a dead man's switch. Picket calls it by HTTP GET every minute, but only while it could
     /// detect incidents and send their pages.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -71,6 +74,7 @@ impl Default for Mesh {
             dashboard_proxy_authenticates: false,
             separate_roles: Vec::new(),
             page_url: String::new(),
+            is_page_url_unset: false,
             heartbeat_url: String::new(),
             look_interval: Span::from_s(5),
             agents: AgentKind::ALL.to_vec(),

@@ -121,6 +121,9 @@ impl Hub {
     #[must_use]
     pub fn blind_spots(&self) -> Vec<BlindSpot> {
         let mut all = Vec::new();
+        all.extend(crate::roles::notifier::pages::pager_unset(
+            &self.wiring.config,
+        ));
         for (cluster, member) in self.members.borrow().iter() {
             let mut spots = member.relay.blind_spots.current(wall_clock());
             spots.extend_from_slice(&member.paging_spots.borrow());
