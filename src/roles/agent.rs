@@ -203,6 +203,10 @@ async fn run_together(
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
     let (own_duty, for_desk) = tokio::sync::watch::channel(Duty::default());
+    if !replay && !desk.has_model() {
+        let spot = crate::setup::models::missing_key(&wiring.config);
+        reporter.set_blind_spots("models", spot.into_iter().collect());
+    }
     let investigating = tokio::spawn(investigations::run(
         desk,
         for_desk,

@@ -1,6 +1,7 @@
 //! Creates the language models that the configuration adds to the built-in reasoner.
 
 use anyhow::Context as _;
+use picket_core::blind_spot::{BlindSpot, MODEL_FAILS};
 use picket_core::config::{Config, ModelServer, Models, ReasonerProvider, provider_of};
 use picket_core::ports::Bus;
 use picket_models::{
@@ -41,6 +42,21 @@ pub fn build_models(
         models.push(client);
     }
     Ok(models)
+}
+
+/// Returns the blind spot of a process for which [`build_models`] has returned no model, if the
+/// configuration names one.
+#[must_use]
+pub fn missing_key(config: &Config) -> Option<BlindSpot> {
+    let models = configured_models(config);
+    let (name, variable) = models
+        .first()
+        .map(|model| (model.name, model.key_variable()))?;
+    Some(BlindSpot::new(
+        MODEL_FAILS,
+        format!("Incidents get no conclusion from {name}, because {variable} is not set."),
+        "Give the agents that key and restart them. Pages and the rules' repairs go on.",
+    ))
 }
 
 /// A model that the configuration names.
@@ -184,6 +200,13 @@ mod tests {
             .iter()
             .map(|model| model.model().to_owned())
             .collect()
+    }
+
+    #[test]
+    fn model_without_its_key_is_a_blind_spot() {
+        let spot = missing_key(&reference_config()).unwrap();
+        assert!(spot.what.contains("ANTHROPIC_API_KEY"), "{spot:?}");
+        assert_eq!(missing_key(&Config::default()), None);
     }
 
     #[test]
