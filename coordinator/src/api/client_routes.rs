@@ -164,6 +164,7 @@ async fn get_status(
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("status"))?;
     let access = reads::begin_read(&node, &principal, "status").await?;
+    reads::wait_for_clock(&node, "status").await?;
     let mut status = node.machine.read(|state| state.status_for(&access));
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))

@@ -7,6 +7,7 @@ use super::{Node, READ_TIMEOUT};
 use crate::planted::{Fault, is_planted};
 use crate::raft::NodeEnvironment;
 use crate::raft::wire::ReadIndex;
+use crate::rule_level::FOUNDING_CHECK_INTERVAL;
 use openraft::ReadPolicy;
 use openraft::type_config::TypeConfigExt as _;
 use picket_core::access::Access;
@@ -14,6 +15,7 @@ use picket_core::coordination::{LedgerChange, LedgerEntry, WatchPage};
 use picket_core::ids::Principal;
 use picket_core::ledger::EntryState;
 use picket_core::limits::Wording;
+use picket_core::time::Timestamp;
 use std::time::Duration;
 
 /// Waits until this node has applied everything that was committed at the time of the call.
@@ -56,6 +58,22 @@ pub async fn wait_for_read_index<C: NodeEnvironment>(
             "no quorum confirmed the leader within the deadline",
         ))
     })
+}
+
+/// Waits until a new group's first command has started its clock. Clients date freezes by that clock,
+/// so an earlier answer would put them into 1970.
+pub(super) async fn wait_for_clock<C: NodeEnvironment>(
+    node: &Node<C>,
+    what: &str,
+) -> Result<(), Problem> {
+    let started = async {
+        while node.machine.read(|state| state.now()) == Timestamp(0) {
+            C::sleep(FOUNDING_CHECK_INTERVAL).await;
+        }
+    };
+    C::timeout(READ_TIMEOUT, started)
+        .await
+        .map_err(|_| Problem::unavailable(what, "the new group has not started its clock"))
 }
 
 /// Like [`wait_for_read_index`], and returns the caller's roles as of then.

@@ -10,6 +10,8 @@ use picket_test_kit::eventually;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_group_takes_a_recent_command_first_and_every_node_keeps_a_snapshot() {
     let group = TestCluster::start().await;
+    let status = group.human_client(&[1, 2, 3]).status().await.unwrap();
+    assert!(status.now.0 > 0, "the clock has not started");
     let change = Command::ChangePhase {
         agent: AgentKind::Sre,
         from: Phase::Observe,
