@@ -488,6 +488,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel(27), 57),
         (RuleLevel(28), 58),
         (RuleLevel(29), 57),
+        (RuleLevel(30), 57),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);
