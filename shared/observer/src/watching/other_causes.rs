@@ -72,6 +72,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                         anomaly.symptom,
                         Symptom::ErrorRateHigh | Symptom::LatencyHigh
                     ) && !anomaly.is_harmless()
+                        && anomaly.onset >= watch.applied_at
                         && dependencies.contains(&anomaly.service)
                 })?;
                 Some(format!(

@@ -221,6 +221,20 @@ async fn later_harm_does_not_count_after_a_rotated_secret_or_an_outage_of_a_depe
 }
 
 #[tokio::test]
+async fn slow_dependency_explains_harm_only_if_it_was_well_before_the_action() {
+    for (onset_s, expected) in [(100, "none"), (-3_600, "regressed")] {
+        let mut scene = Scene::new(RemediationKind::SetRequests, None);
+        let anomaly = serde_json::json!({
+            "service": id("db"), "symptom": Symptom::LatencyHigh, "detector": "baseline",
+            "series": "", "score": 9.0, "direction": "up", "value": 1.0, "expected": 0.1,
+            "onset": at(onset_s), "last_seen": at(140),
+        });
+        scene.observer.active = vec![serde_json::from_value(anomaly).unwrap()];
+        assert_eq!(scene.grade(true).await, expected, "{onset_s}");
+    }
+}
+
+#[tokio::test]
 async fn release_of_a_caller_explains_only_the_harm_of_that_caller() {
     let release = change("Deployment", "front", "helm", 100);
     for (change, expected) in [(release, "none"), (None, "regressed")] {
