@@ -10,6 +10,8 @@ use std::io::Read;
 
 /// Enough for every type in every region of all large clouds.
 const PRICES_MAX: usize = 200_000;
+/// Leaves over a kilobyte for each price.
+const MIB_MAX: u64 = 256;
 const NAME_BYTES_MAX: usize = 128;
 
 const COLUMNS: [Column; 4] = [
@@ -32,22 +34,43 @@ impl PriceSheet {
     pub fn read(input: &mut dyn Read) -> Result<Self, FileError> {
         let (mut currency, mut hourly) = (None, BTreeMap::new());
         let mut numbers = Numbers::default();
-        read_rows(input, COLUMNS, 2, |[name, price, code, region]| {
-            Currency::agree(&mut currency, if code.is_empty() { "USD" } else { code })?;
+        // A later row may show what the comma in an earlier one means, so the sheet is read twice.
+        let mut bytes = Vec::new();
+        input
+            .take((MIB_MAX << 20) + 1)
+            .read_to_end(&mut bytes)
+            .map_err(|why| FileError::Whole(format!("cannot be read: {why}")))?;
+        if bytes.len() as u64 > MIB_MAX << 20 {
+            return Err(FileError::Whole(format!("the limit is {MIB_MAX} MiB")));
+        }
+        read_rows(&mut bytes.as_slice(), COLUMNS, 2, |[_, price, ..]| {
             numbers.survey(price);
-            let price = parse_amount(price, &mut numbers)?;
-            if name.is_empty() || name.len() + region.len() > NAME_BYTES_MAX {
-                return Err("the instance type is empty or too long".to_owned());
-            }
-            if price < Decimal::ZERO {
-                return Err(format!("the price of {name} is negative"));
-            }
-            match hourly.insert((name.to_lowercase(), region.to_lowercase()), price) {
-                Some(other) if other != price => Err(format!("{name} already has another price")),
-                _ if hourly.len() > PRICES_MAX => Err(format!("the limit is {PRICES_MAX} prices")),
-                _ => Ok(()),
-            }
+            Ok(())
         })?;
+        read_rows(
+            &mut bytes.as_slice(),
+            COLUMNS,
+            2,
+            |[name, price, code, region]| {
+                Currency::agree(&mut currency, if code.is_empty() { "USD" } else { code })?;
+                let price = parse_amount(price, &mut numbers)?;
+                if name.is_empty() || name.len() + region.len() > NAME_BYTES_MAX {
+                    return Err("the instance type is empty or too long".to_owned());
+                }
+                if price < Decimal::ZERO {
+                    return Err(format!("the price of {name} is negative"));
+                }
+                match hourly.insert((name.to_lowercase(), region.to_lowercase()), price) {
+                    Some(other) if other != price => {
+                        Err(format!("{name} already has another price"))
+                    }
+                    _ if hourly.len() > PRICES_MAX => {
+                        Err(format!("the limit is {PRICES_MAX} prices"))
+                    }
+                    _ => Ok(()),
+                }
+            },
+        )?;
         numbers
             .finish()
             .map_err(|why| FileError::Whole(why.to_string()))?;

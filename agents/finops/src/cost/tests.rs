@@ -277,6 +277,8 @@ fn a_price_sheet_prices_nodes_and_mixes_no_currencies() {
     let plain = read_sheet("instance_type,hourly_price,currency\nm5.xlarge,0.2,EUR\n").unwrap();
     let saved = read_sheet("Prices\nInstance Type;Price per hour;CURRENCY\nM5.XLarge;0,20;eur");
     assert_eq!(saved.as_ref(), Ok(&plain));
+    let grouped = read_sheet("instance_type;price\na;1,234\nb;1,234,567\n").unwrap();
+    assert_eq!(grouped.hourly("a", ""), Some(1234.into()));
     let twice = read_sheet("instance_type,price\na,1\nA,2\n").unwrap_err();
     assert_eq!(twice, "row 3: A already has another price");
 
