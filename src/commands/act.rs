@@ -133,8 +133,7 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
             };
             anyhow::ensure!(
                 review_advice(read, agrees).await?,
-                "not approved: a model warns against this action. To approve it anyway, run `picket \
-                 approve {id} --yes`"
+                "not approved, because of the warning. To approve it anyway, run `picket approve {id} --yes`"
             );
             (
                 Command::Approve {

@@ -4,6 +4,7 @@ use super::doctor::with_timeout;
 use super::login::session::{Login, read_json};
 use super::records::{RecordQuery, RecordSource};
 use super::role::on_one_line;
+use crate::setup::models::configured_models;
 use crate::setup::wiring::Wiring;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{EntryId, IncidentId};
@@ -37,17 +38,29 @@ pub async fn of_incident(wiring: &Wiring, id: &IncidentId) -> Option<Investigati
     .await
 }
 
-/// Returns what a model says of an action that waits for approval.
+/// Returns what a model says of an action that waits for approval. If a model may have spoken and
+/// its advice cannot be read, that is a warning too.
 pub async fn of_entry(wiring: &Wiring, entry: &LedgerEntry) -> Option<ConclusionWords> {
-    or_note(async {
+    let advice = with_timeout(async {
         let source = RecordSource::connect(wiring).await?;
         let mut advice = read_advice(&source, std::slice::from_ref(entry)).await?;
         match (advice.remove(&entry.id), &source) {
             (None, RecordSource::Dashboard(login)) => read_warning(login, &entry.id).await,
             (found, _) => Ok(found),
         }
+    });
+    let why = match advice.await {
+        Ok(advice) => return advice,
+        Err(why) => why,
+    };
+    // With a login, the configuration is not the installation's.
+    let may_have_model = Login::active().is_some() || !configured_models(&wiring.config).is_empty();
+    let may_have_warned = may_have_model && entry.proposal.named_incident().is_some();
+    Some(ConclusionWords {
+        warning: may_have_warned.then(|| "A model may have warned against this action.".to_owned()),
+        note: format!("Picket cannot tell what a model has found: {why}"),
+        ..ConclusionWords::default()
     })
-    .await
 }
 
 /// The dashboard also warns an approver who may not read the investigation.

@@ -153,9 +153,22 @@ async fn one_model_warns_against_an_offer_and_suggests_another_action() {
         "{slack}"
     );
 
-    let unseen = run.command(HUB, &["approve", offer.id.as_str()]).output();
-    let errors = String::from_utf8(unseen.unwrap().stderr).unwrap();
-    assert!(errors.contains("not approved: a model warns"), "{errors}");
+    let mut config = picket::setup::config_file::load(&run.path(HUB).join("picket.yaml")).unwrap();
+    config.mesh.nats_url = format!("nats://127.0.0.1:{}", crate::run::free_port());
+    run.write(
+        "no-bus/picket.yaml",
+        &serde_saphyr::to_string(&config).unwrap(),
+    );
+    for (folder, warning) in [(HUB, "it will not help"), ("no-bus", "may have warned")] {
+        let unseen = run
+            .command(folder, &["approve", offer.id.as_str(), "--json"])
+            .output();
+        let errors = String::from_utf8(unseen.unwrap().stderr).unwrap();
+        assert!(
+            errors.contains(warning) && errors.contains("not approved"),
+            "{errors}"
+        );
+    }
 
     run_successfully(&mut run.command(HUB, &["approve", own.id.as_str(), "--json"]));
     let mut entries = run.operator.entries(50).await.unwrap().into_iter();
