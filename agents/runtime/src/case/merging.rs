@@ -2,7 +2,7 @@
 
 use super::{CaseStage, IncidentCase};
 use picket_core::anomaly::Anomaly;
-use picket_core::incident::Incident;
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ledger::EntryState;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -30,6 +30,10 @@ impl IncidentCase {
         self.note_ended_alerts(&incident);
         let is_down = |a| Anomaly::is_down(a) && !self.is_left_to_observer(a);
         self.was_down |= incident.anomalies.iter().any(is_down);
+        if !self.is_open() && incident.status == IncidentStatus::Open {
+            // What has reopened the incident may be milder than what has ended.
+            self.least_severity = Severity::Four;
+        }
         self.least_severity = self.least_severity.max(incident.least_severity());
         self.incident = incident;
         if self.severity() > before {

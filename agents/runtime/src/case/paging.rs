@@ -172,6 +172,21 @@ impl IncidentCase {
         now.since_ms(self.paging.needed_at) >= NEED_LASTS_MS
     }
 
+    /// Returns when the newest rule first fired. An intrusion can stay open for days, and must not
+    /// hide the next one. Further pods under the same rule are no news.
+    fn newest_intrusion_at(&self) -> Option<Timestamp> {
+        let anomalies = &self.incident.anomalies;
+        let intrusions = || anomalies.iter().filter(|anomaly| anomaly.is_intrusion());
+        intrusions()
+            .filter_map(|intrusion| {
+                intrusions()
+                    .filter(|other| other.object == intrusion.object)
+                    .map(|other| other.onset)
+                    .min()
+            })
+            .max()
+    }
+
     /// Returns the page with the incident's present severity and text.
     pub(crate) fn page(&self, now: Timestamp) -> ProblemPage {
         let (incident, (lines, next)) = (&self.incident, self.lines(now));
@@ -197,6 +212,7 @@ impl IncidentCase {
                 lines: Some(Box::new(lines)),
                 causes: self.keys_of_cause(),
                 worsened_at: self.worsened_at,
+                cut_off_at: self.newest_intrusion_at(),
                 is_security: self.is_about_security(),
                 ..PageContext::default()
             },

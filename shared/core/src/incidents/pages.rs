@@ -97,8 +97,8 @@ pub struct PageContext {
     /// When the incident's severity last rose, which ends an earlier mute of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worsened_at: Option<Timestamp>,
-    /// When requests stopped reaching the workload's ready pods. That is a fault of its own, so it
-    /// pages also those who have an open page about the workload.
+    /// When requests stopped reaching the workload's ready pods, or another security rule fired. That
+    /// is a fault of its own, so it pages also those who have an open page about the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cut_off_at: Option<Timestamp>,
     /// True for security events. They have an alert of their own, so that they neither hide another
@@ -148,7 +148,9 @@ impl ProblemPage {
             self.severity = self.severity.max(earlier.severity);
             self.context.worsened_at = self.context.worsened_at.max(earlier.context.worsened_at);
             let cut_off_at = &mut self.context.cut_off_at;
-            *cut_off_at = cut_off_at.and(earlier.context.cut_off_at).or(*cut_off_at);
+            if !self.context.is_security {
+                *cut_off_at = cut_off_at.and(earlier.context.cut_off_at).or(*cut_off_at);
+            }
         }
         self
     }

@@ -43,6 +43,11 @@ impl<'a> Cluster<'a> {
     }
 
     async fn report(&self, pod: &str) {
+        self.report_rule(pod, "Drop and execute new binary in container", "Error")
+            .await;
+    }
+
+    async fn report_rule(&self, pod: &str, rule: &str, priority: &str) {
         let event = SecurityEvent {
             resource: Resource {
                 service: api(),
@@ -50,8 +55,8 @@ impl<'a> Cluster<'a> {
                 ..Resource::default()
             },
             at: self.now(),
-            rule: "Drop and execute new binary in container".into(),
-            priority: "Error".into(),
+            rule: rule.into(),
+            priority: priority.into(),
             output: String::new(),
             fields: BTreeMap::new(),
         };
@@ -198,6 +203,40 @@ async fn intrusion_ends_only_when_each_of_its_pods_is_gone_or_quarantined() {
         cluster.pods.clone_from(&pods);
         assert_eq!(cluster.is_open_after(60).await, lasts, "{pods:?}");
     }
+}
+
+#[tokio::test]
+async fn open_intrusion_pages_again_only_for_another_rule() {
+    let recorder = observing();
+    let mut cluster = Cluster::new(&recorder);
+    cluster.report("api-0").await;
+    cluster.run_for(300).await;
+    cluster.report("api-1").await;
+    cluster.run_for(300).await;
+    assert_eq!(recorder.pages.lock().unwrap().len(), 1);
+    cluster
+        .report_rule("api-0", "Detect crypto miners", "Critical")
+        .await;
+    cluster.run_for(300).await;
+    assert_eq!(recorder.pages.lock().unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn warning_after_an_ended_intrusion_has_its_own_severity() {
+    let recorder = observing();
+    let mut cluster = Cluster::new(&recorder);
+    cluster.report("api-0").await;
+    cluster.run_for(100).await;
+    cluster.pods = Some(vec![pod("api-1")]);
+    assert!(!cluster.is_open_after(60).await);
+    cluster
+        .report_rule("api-1", "Read sensitive file untrusted", "Warning")
+        .await;
+    let incident = cluster.run_for(20).await.incident;
+    assert_eq!(
+        (incident.status, incident.severity),
+        (IncidentStatus::Open, Severity::Three)
+    );
 }
 
 #[tokio::test]
