@@ -71,7 +71,7 @@ pub(super) fn announce(
     queues: &[Arc<ChannelQueue>],
     routes: &Routes,
 ) {
-    let receivers = routes.receivers(&Event::of_component(None));
+    let receivers = routes.chat_receivers(&Event::of_component(None));
     let subject = MessageSubject::Notice(Box::new(notice));
     for queue in queues {
         if queue.channel() != NotificationChannel::PagerDuty {
