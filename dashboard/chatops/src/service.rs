@@ -72,6 +72,8 @@ pub struct ChatOps<A> {
     changes: Arc<ChangeLog>,
     /// Why channels could not be opened.
     unopened: Vec<PortError>,
+    /// Why buttons, silences or annotations do not work. Pages need none of them.
+    unusable: Vec<PortError>,
     has_page_url: bool,
     entry_cache: Arc<EntryCache>,
     queues: Vec<Arc<ChannelQueue>>,
@@ -175,7 +177,7 @@ impl<A: Approver> ChatOps<A> {
             opener.button_key = Some(key);
         }
         let [of_entries, of_parts] = SENT_LOG_FILES.map(|name| folder.join(name));
-        let (receivers, mut unopened) = (settings.all_receivers(), Vec::new());
+        let (receivers, mut unusable) = (settings.all_receivers(), Vec::new());
         let mut chat = Self {
             store: Arc::new(SentMessageLogFile::open(of_entries)?),
             parts_store: Arc::new(SentMessageLogFile::open(of_parts)?),
@@ -194,9 +196,10 @@ impl<A: Approver> ChatOps<A> {
                 &opener.http,
                 &opener.dashboard,
                 &clocks.wall,
-                &mut unopened,
+                &mut unusable,
             )?,
-            unopened,
+            unopened: Vec::new(),
+            unusable,
             changes: Arc::new(ChangeLog::open(folder.join(CHANGES_FILE), &receivers)),
             has_page_url: false,
             routes: opener.routes.clone(),
@@ -263,7 +266,7 @@ impl<A: Approver> ChatOps<A> {
     /// Returns false if a channel could not be opened.
     #[must_use]
     pub const fn is_complete(&self) -> bool {
-        self.unopened.is_empty()
+        self.unopened.is_empty() && self.unusable.is_empty()
     }
 
     /// Says whether `mesh.page_url` gets the pages that reach no channel.
@@ -392,8 +395,8 @@ impl<A: Approver> ChatOps<A> {
             .find(|one| one.channels().contains(&NotificationChannel::Slack));
         let signing_file = Path::new(&slack.signing_secret_file);
         if let (Some(key), Some(receiver)) = (&opener.button_key, in_slack)
-            && let Some(signing) = opened(read_secret(signing_file), &mut self.unopened)
-            && let Some(client) = opened(opener.slack_client(&receiver.slack), &mut self.unopened)
+            && let Some(signing) = opened(read_secret(signing_file), &mut self.unusable)
+            && let Some(client) = opened(opener.slack_client(&receiver.slack), &mut self.unusable)
         {
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
             let origin = ResponseOrigin::new(&slack.response_origin)
@@ -475,6 +478,7 @@ impl<A: Approver> ChatOps<A> {
             parts_store,
             changes,
             unopened,
+            unusable,
             has_page_url,
             entry_cache,
             queues,
@@ -526,6 +530,7 @@ impl<A: Approver> ChatOps<A> {
             routes: routes.clone(),
             has_page_url,
             unopened,
+            unusable,
         };
         let follower = follower
             .with_routes(routes.clone())

@@ -26,6 +26,8 @@ pub struct ChannelHealth {
     pub has_page_url: bool,
     /// Why channels could not be opened.
     pub unopened: Vec<PortError>,
+    /// Why buttons, silences or annotations do not work.
+    pub unusable: Vec<PortError>,
 }
 
 impl ChannelHealth {
@@ -45,6 +47,14 @@ impl ChannelHealth {
         let gaps = self.routes.gaps();
         let gaps = gaps.iter().map(|gap| gap.blind_spot(self.has_page_url));
         reporter.set_blind_spots("receivers", gaps.collect());
+        let unusable = self.unusable.iter().map(|error| {
+            BlindSpot::new(
+                "notifier_secret",
+                format!("Pages go on, but buttons, silences or annotations do not work: {error}."),
+                "Give the notifier that file. It needs no restart.",
+            )
+        });
+        reporter.set_blind_spots("secrets", unusable.collect());
         // Pages do not need the coordinator.
         let outage = followed.as_ref().err().filter(|error| error.is_outage());
         let spot = outage.map(BlindSpot::without_coordinator);

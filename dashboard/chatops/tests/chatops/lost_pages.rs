@@ -250,6 +250,17 @@ async fn starts_without_secrets_and_pages_where_it_can() {
 }
 
 #[tokio::test]
+async fn secret_that_pages_do_not_need_is_a_blind_spot_and_no_failure() {
+    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    settings.slack.signing_secret_file = folder.path().join("missing").display().to_string();
+    let notifier = Notifier::start(&settings, folder.path(), &Default::default()).await;
+    assert_eq!(notifier.next_step().await, Ok(()));
+    let spots = notifier.health.spots.lock().unwrap();
+    assert!(spots["secrets"][0].what.contains("missing"));
+}
+
+#[tokio::test]
 async fn a_request_that_pagerduty_does_not_take_goes_to_a_chat() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
     let mut settings = parse(json!({

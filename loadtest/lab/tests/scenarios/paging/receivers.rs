@@ -230,6 +230,7 @@ impl Channels {
             routes: self.routes.clone(),
             has_page_url: false,
             unopened: Vec::new(),
+            unusable: Vec::new(),
         };
         health.report(&followed, reporter);
     }
