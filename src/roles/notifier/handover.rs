@@ -140,7 +140,9 @@ pub async fn take_over(bus: &impl Bus, folder: &Path) -> BTreeMap<&'static str, 
     let Some(records) = get::<Records>(bus, records_topic()).await else {
         return unwritten;
     };
-    let is_current = wall_clock().since_ms(records.read_at) < RECORDS_AGE_MAX_MS;
+    // Only records without a turn know which open alerts have a key that names no installation.
+    let is_current = wall_clock().since_ms(records.read_at) < RECORDS_AGE_MAX_MS
+        || !records.files.contains_key(TURN_FILE);
     let read_at = UNIX_EPOCH + Duration::from_millis(records.read_at.0.unsigned_abs());
     for name in file_names().filter(|name| is_current || LASTING_FILES.contains(name)) {
         let path = folder.join(name);
@@ -213,6 +215,14 @@ mod tests {
         for file in [name, other] {
             std::fs::write(first.path().join(file), "first").unwrap();
         }
+        let mut before_upgrade = read_records(first.path(), &[]);
+        before_upgrade.read_at = before_upgrade.read_at.plus_ms(-RECORDS_AGE_MAX_MS);
+        assert!(put(&bus, records_topic(), &before_upgrade).await);
+        let upgraded = tempfile::tempdir().unwrap();
+        take_over(&bus, upgraded.path()).await;
+        assert!(upgraded.path().join(name).exists());
+
+        begin_turn(first.path());
         let mut outdated = read_records(first.path(), &[]);
         outdated.read_at = outdated.read_at.plus_ms(-RECORDS_AGE_MAX_MS);
         assert!(put(&bus, records_topic(), &outdated).await);
