@@ -71,7 +71,7 @@ impl Detector {
                 return false;
             }
             let state = self.services.get(&anomaly.service);
-            if state.is_some_and(|state| state.is_still_exhausted(anomaly)) {
+            if state.is_some_and(|state| state.is_still_exhausted(anomaly, now)) {
                 return false;
             }
             !needs_evidence_of_recovery(anomaly)

@@ -10,6 +10,11 @@ use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
+/// A certificate has been replaced if the workload reports only others for this long.
+const REPLACED_AFTER_MS: i64 = 300_000;
+/// A volume or certificate without a reading for a day is no longer in use.
+const UNREAD_MAX_MS: i64 = 86_400_000;
+
 impl ServiceState {
     /// Returns true if measurements show that an anomaly, which is no longer reported, has ended.
     pub fn has_recovered(
@@ -53,17 +58,21 @@ impl ServiceState {
 
     /// Returns true for a full volume or an expiring certificate whose last reading is no better than
     /// the anomaly's. Its readings have only stopped, as when the full volume has crashed its pod.
-    pub fn is_still_exhausted(&self, anomaly: &Anomaly) -> bool {
+    pub fn is_still_exhausted(&self, anomaly: &Anomaly, now: Timestamp) -> bool {
         let object = anomaly.object.as_deref().unwrap_or_default();
         let last = match anomaly.symptom {
             Symptom::DiskFilling => self
                 .volumes
                 .get(object)
                 .and_then(|own| own.available.back()),
-            Symptom::CertificateExpiring => self.certificates.get(object),
+            Symptom::CertificateExpiring => self.certificates.get(object).filter(|(at, _)| {
+                let mut readings = self.certificates.values();
+                !readings.any(|(other, _)| other.since_ms(*at) > REPLACED_AFTER_MS)
+            }),
             _ => None,
         };
         !self.workload.is_deleted
+            && now.since_ms(anomaly.last_seen) < UNREAD_MAX_MS
             && anomaly.least_severity() == Severity::Two
             && last.is_some_and(|(_, left)| *left <= anomaly.value)
     }

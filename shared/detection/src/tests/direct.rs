@@ -184,6 +184,23 @@ fn expired_certificate_recovers_only_by_a_better_reading() {
 }
 
 #[test]
+fn expired_certificate_ends_once_it_is_replaced_or_long_unread() {
+    let mut detector = Detector::new(DetectionSettings::default());
+    let reading = |at, secret, left_s| {
+        let point = gauge("web", "p0", "tlscheck.time_left", at, left_s);
+        with_attribute(point, "k8s.secret.name", secret)
+    };
+    detector.observe(&reading(at_step(0), "old", -60.0));
+    detector.tick(at_step(0));
+    let raised = detector.tick(at_step(1));
+    let later = at_step(1).plus_ms(600_000);
+    assert!(!detector.has_recovered(&raised, later));
+    assert!(detector.has_recovered(&raised, later.plus_ms(86_400_000)));
+    detector.observe(&reading(later, "new", 80.0 * 86_400.0));
+    assert!(detector.has_recovered(&raised, later));
+}
+
+#[test]
 fn forecasts_filling_volume_but_not_steady_one() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut found = None;
