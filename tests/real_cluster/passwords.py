@@ -234,7 +234,8 @@ class Passwords:
             path = f"/apis/apps/v1/namespaces/{namespace}/replicasets"
             wait_until(lambda: len(self.kubernetes.get(path)["items"]) == 1, 60, "the release's revision to be deleted")
         before, paged = self.pod_spec(namespace), len(self.pages(namespace))
-        self.command("undo", entry, "--json")
+        # After the end of another namespace's undo, the coordinator waits for the observer's next report.
+        eventually(lambda: self.command("undo", entry, "--json"), 60, "the coordinator to take the undo")
         ends = ("settled", "cancelled", "failed")
         state = self.wait_for_entry("the undo to end", lambda one: one["parent"] == entry, *ends)["state"]
         self.say(namespace, f"the undo is {state}")
