@@ -12,11 +12,10 @@ use picket_core::policy::{
     Difference, PREVIEW_DAYS_MAX, PREVIEW_DECISIONS_MAX, PastDecision, Policy, PolicyVersion,
 };
 use picket_core::ports::Coordinator as _;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use picket_store::PageQuery;
 use serde_json::json;
 
-const DAY_MS: i64 = 86_400_000;
 const DECISIONS_PER_PAGE: u32 = 200;
 
 /// Prints what `draft` would have changed about the decisions of a period.

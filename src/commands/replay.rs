@@ -12,7 +12,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use picket_core::config::{Config, Span};
 use picket_core::ids::AgentKind;
 use picket_core::policy::{DETECTION_SENSITIVITY, Policy};
-use picket_core::usage_history::DAY_MS;
+use picket_core::time::DAY_MS;
 use std::path::{Path, PathBuf};
 
 const PERIOD_DAYS_MAX: i64 = 90;

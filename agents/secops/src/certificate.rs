@@ -2,14 +2,13 @@
 //! not be renewed.
 
 use picket_core::cluster_problem::Advice;
-use picket_core::time::Timestamp;
+use picket_core::time::{HOUR_MS, Timestamp};
 use picket_inventory::{Impact, Problem, ProblemReason, with_reason};
 use picket_inventory::{Inventory, NamespacedName};
 use picket_inventory::{Kind, ProblemSubject};
 
 /// Grace period for issuing the first certificate. An ACME challenge can take minutes.
 const FIRST_ISSUANCE_GRACE_MS: i64 = 10 * 60_000;
-const HOUR_MS: i64 = 60 * 60_000;
 
 /// Returns the problem of each certificate that has one.
 pub fn find_certificate_problems(

@@ -6,11 +6,9 @@ use picket_core::config::Span;
 use picket_core::dates::{DateError, to_iso};
 use picket_core::freeze::{FreezeTime, UtcInterval, Weekday};
 use picket_core::policy::{PREVIEW_DAYS_MAX, PolicyProblem};
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, MINUTE_MS, Timestamp};
 
-const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: i64 = 24 * 60;
-const DAY_MS: i64 = DAY_MINUTES * MINUTE_MS;
 /// Intervals are computed this far ahead. A daily freeze then takes about 5 of a policy's 64 KiB.
 const DAYS_AHEAD: i64 = 5 * 366;
 

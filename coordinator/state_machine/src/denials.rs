@@ -9,12 +9,12 @@ use crate::data::steering::Halt;
 use crate::level::RuleLevel;
 use crate::second_offer;
 use crate::state::State;
-use crate::suggested_amounts::DAY_MS;
 use picket_core::access::{Permission, Target};
 use picket_core::action::Action;
 use picket_core::ids::{EntryId, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::steering::IncidentRef;
+use picket_core::time::DAY_MS;
 
 /// A denial is forgotten after this long without another denial or proposal of the same action.
 pub(crate) const RETENTION_MS: i64 = 7 * 24 * 3_600_000;

@@ -9,8 +9,7 @@ use picket_core::ids::EntryId;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::requests::Requested;
 use picket_core::suggested::GROWTH_FACTOR_MAX;
-
-pub(crate) const DAY_MS: i64 = 86_400_000;
+use picket_core::time::DAY_MS;
 
 /// One amount that an action sets.
 struct Step {

@@ -6,8 +6,8 @@
 
 use crate::project::PolledState;
 use crate::wire;
-use picket_core::parts::{Part, PartHealth, PartState, format_duration_ms};
-use picket_core::time::Timestamp;
+use picket_core::parts::{Part, PartHealth, PartState};
+use picket_core::time::{Timestamp, format_duration_ms};
 
 /// Maximum number of components named in the headline. The status bar at the top of the page names
 /// all of them.

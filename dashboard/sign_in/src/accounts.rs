@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::secret::{self, PasswordHash};
 use addresses::InheritedProvider;
 use picket_core::config::IdentityProvider;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -18,7 +18,6 @@ pub(crate) const FIRST_ADMIN: &str = "admin";
 pub(crate) const NAME_BYTES_MAX: usize = 63;
 /// Lets secret scanners recognise a service token.
 const SERVICE_TOKEN_PREFIX: &str = "picket_";
-const DAY_MS: i64 = 86_400_000;
 const LINK_LIFETIME_MS: i64 = DAY_MS;
 const TOKEN_LIFETIME_MAX_MS: i64 = 366 * DAY_MS;
 /// The limit on local users, and on service tokens.

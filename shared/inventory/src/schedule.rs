@@ -3,9 +3,8 @@
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use picket_core::time::Timestamp;
+use picket_core::time::{MINUTE_MS, Timestamp};
 
-const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: u32 = 24 * 60;
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 

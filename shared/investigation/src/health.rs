@@ -8,7 +8,7 @@ use picket_core::investigation::{Investigation, InvestigationEnd};
 use picket_core::opinion::{ModelRequest, UnusableReason};
 use picket_core::ports::ModelClient;
 use picket_core::severity::Severity;
-use picket_core::time::Timestamp;
+use picket_core::time::{HOUR_MS, Timestamp};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -18,7 +18,6 @@ const FRUITLESS_RUNS_MAX: u32 = 3;
 const BUDGET_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// The least that the configuration allows. An answer that is cut off also shows a working server.
 const PROBE_OUTPUT_TOKENS: u32 = 256;
-const HOUR_MS: i64 = 3_600_000;
 
 /// What the latest runs have shown of one model.
 #[derive(Default)]

@@ -3,10 +3,7 @@
 use crate::ToolError;
 use picket_core::config::Span;
 use picket_core::dates::{parse_deadline, parse_start};
-use picket_core::time::Timestamp;
-
-pub(crate) const HOUR_MS: i64 = 3_600_000;
-pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
+use picket_core::time::{DAY_MS, HOUR_MS, Timestamp};
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Period {

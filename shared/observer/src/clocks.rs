@@ -4,9 +4,8 @@ use super::logs::LogSchedule;
 use super::lookups::Lookups;
 use super::{Observer, ObserverSettings};
 use picket_core::blind_spot::BlindSpot;
-use picket_core::parts::format_duration_ms;
 use picket_core::ports::{Bus, ClusterReader, Coordinator};
-use picket_core::time::{CLOCK_SKEW_MAX_MS, Timestamp};
+use picket_core::time::{CLOCK_SKEW_MAX_MS, Timestamp, format_duration_ms};
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Forgets everything, as a new process would. Call this when the clock has jumped: that voids

@@ -20,8 +20,7 @@ use picket_core::policy::{
     MEMORY_REQUEST_MIN_MIB, SettingSpec,
 };
 use picket_core::ports::PortError;
-use picket_core::time::Timestamp;
-use picket_core::usage_history::{DAY_MS, HOUR_MS};
+use picket_core::time::{DAY_MS, HOUR_MS, Timestamp};
 use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
 use picket_kubernetes::{ApiObjects, Kubeconfig, ServiceAddress};
 use picket_prometheus::UsageReader;

@@ -7,11 +7,9 @@ use crate::process::parts;
 use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
-use picket_core::parts::{
-    HealthTracker, Part, PartHealth, PartReport, PartState, format_duration_ms,
-};
+use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport, PartState};
 use picket_core::ports::{Bus as _, Coordinator as _};
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, format_duration_ms};
 use picket_nats::JetStreamBus;
 
 /// Returns one check for each role. The coordinator and the bus have their own checks.

@@ -3,7 +3,7 @@
 use crate::setup::yaml_file::Mistake;
 use picket_core::config::Span;
 use picket_core::freeze::{FreezeTime, Weekday};
-use picket_core::time::Timestamp;
+use picket_core::time::{MINUTE_MS, Timestamp};
 use picket_rules::WrittenFreezeTime;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 
 pub(super) type WrittenSchedule = BTreeMap<String, Spanned<Value>>;
 
-const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: u16 = 24 * 60;
 /// Smaller numbers are before 1974 as milliseconds, so they are meant as seconds.
 const MILLISECONDS_MIN: i64 = 100_000_000_000;

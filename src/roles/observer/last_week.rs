@@ -6,7 +6,7 @@ use picket_core::blind_spot::BlindSpot;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult};
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, WEEK_MS};
 use picket_core::topic::Topic;
 use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-const WEEK_MS: i64 = 7 * 86_400_000;
 /// A team that has lived with a level for this long has accepted it.
 const NEW_LEVEL_AFTER_MS: i64 = 2 * 86_400_000;
 /// The bus drops a value after a week, which also removes those of deleted services.

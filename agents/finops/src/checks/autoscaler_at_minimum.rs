@@ -5,7 +5,7 @@ use crate::price::Prices;
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;
 use picket_core::owner_reference::Owner;
-use picket_core::usage_history::DAY_MS;
+use picket_core::time::DAY_MS;
 use picket_inventory::fields::{array_at, str_at, timestamp_at, u32_at};
 use picket_inventory::{ClusterObjects, Kind, Object};
 

@@ -1,6 +1,7 @@
 //! Finds the charges that several files of a bill repeat. Providers export a month again every day,
 //! and people copy and unpack files.
 
+use picket_core::time::DAY_MS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The size of the sample of a day's charges. It finds one copied part among 50.
@@ -18,10 +19,7 @@ pub struct Charges {
 
 impl Charges {
     pub(super) fn add(&mut self, start_ms: i64, identity: u64, content: u64) {
-        let (rows, sample) = self
-            .days
-            .entry(start_ms.div_euclid(super::DAY_MS))
-            .or_default();
+        let (rows, sample) = self.days.entry(start_ms.div_euclid(DAY_MS)).or_default();
         *rows += 1;
         keep_smallest(sample, identity);
         self.content = self.content.wrapping_add(content);

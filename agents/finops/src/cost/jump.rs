@@ -1,9 +1,8 @@
 //! Finds the days on which a bill jumped.
 
-use super::DAY_MS;
 use super::bill::Bill;
 use super::money::Currency;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use rust_decimal::Decimal;
 use std::collections::BTreeSet;
 use std::fmt;

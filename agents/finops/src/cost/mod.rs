@@ -25,6 +25,3 @@ pub(crate) use nodes::{label, machines};
 pub use rows::FileError;
 pub use rust_decimal::Decimal;
 pub use sheet::PriceSheet;
-
-const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;

@@ -1,6 +1,7 @@
 //! Recognises memory use that keeps growing. Its peak says nothing about the next weeks.
 
-use picket_core::usage_history::{HOUR_MS, UsageHour};
+use picket_core::time::HOUR_MS;
+use picket_core::usage_history::UsageHour;
 
 /// Distances in hours, each with the factor that counts as growth over it. The short ones find a
 /// leak that restarts keep resetting. A day and a week cancel the daily and the weekly pattern;

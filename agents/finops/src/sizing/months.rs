@@ -2,8 +2,8 @@
 
 use super::tests::{MIB, advice_for, hpa, workload};
 use crate::price::Prices;
-use picket_core::time::Timestamp;
-use picket_core::usage_history::{ContainerHistory, HOUR_MS, UsageHour};
+use picket_core::time::{HOUR_MS, Timestamp};
+use picket_core::usage_history::{ContainerHistory, UsageHour};
 use serde_json::json;
 use std::f64::consts::TAU;
 

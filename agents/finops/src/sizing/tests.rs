@@ -1,6 +1,7 @@
 use super::*;
 use picket_core::advice::WHOLE_POD;
-use picket_core::usage_history::{ContainerHistory, HOUR_MS, OomKill, UsageHour};
+use picket_core::time::HOUR_MS;
+use picket_core::usage_history::{ContainerHistory, OomKill, UsageHour};
 use serde_json::{Value, json};
 
 pub(super) const MIB: f64 = 1_048_576.0;

@@ -4,7 +4,7 @@ use super::admission::PromisedQuota;
 use super::container::is_same;
 use super::{LASTING_KINDS, Resource, Subject, autoscaler, controller_of};
 use picket_core::advice::{ContainerAdvice, RequestAdvice, WHOLE_POD, WorkloadAdvice};
-use picket_core::usage_history::HOUR_MS;
+use picket_core::time::HOUR_MS;
 use picket_inventory::fields::u32_at;
 use picket_inventory::{ContainerRole, ContainerSpec, Kind, Object};
 

@@ -5,8 +5,8 @@ use crate::{Adviser, CheckInputs};
 use picket_core::advice::WorkloadAdvice;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
-use picket_core::time::Timestamp;
-use picket_core::usage_history::{DAY_MS, WorkloadHistory};
+use picket_core::time::{DAY_MS, Timestamp};
+use picket_core::usage_history::WorkloadHistory;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

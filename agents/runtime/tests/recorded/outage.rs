@@ -5,9 +5,8 @@ use super::incidents::DetectionPipeline;
 use super::read_signals;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricValue, Signal};
-use picket_core::time::Timestamp;
+use picket_core::time::{MINUTE_MS, Timestamp};
 
-const MINUTE_MS: i64 = 60_000;
 /// Durations of the healthy period and of the outage, in minutes.
 const QUIET_MINUTES: u64 = 30;
 const OUTAGE_MINUTES: u64 = 6;

@@ -3,8 +3,7 @@
 use super::pod::PodContext;
 use super::{Impact, Problem, ProblemReason, with_reason};
 use picket_core::cluster_problem::Advice;
-use picket_core::parts::format_duration_ms;
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, format_duration_ms};
 use picket_inventory::WorkloadObjects;
 use picket_inventory::record::{CronJob, Job, Pod};
 use picket_inventory::{Kind, PastRuns, ProblemSubject};

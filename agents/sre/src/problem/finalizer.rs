@@ -3,8 +3,7 @@
 use super::relations::{Fault, RISK_GRACE_MS, Relations};
 use super::service::IndirectSymptom;
 use super::{Impact, ProblemReason};
-use picket_core::parts::format_duration_ms;
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, format_duration_ms};
 use picket_inventory::fields::timestamp_at;
 use picket_inventory::record::pending_finalizers;
 use picket_inventory::{History, Kind, Object};

@@ -13,7 +13,7 @@ use axum::extract::Query;
 use picket_core::access::{Permission, Target};
 use picket_core::policy::Restriction;
 use picket_core::saving::SavingsReport;
-use picket_core::usage_history::DAY_MS;
+use picket_core::time::DAY_MS;
 use picket_dashboard_api::approvals::{Approvals, Story};
 use picket_dashboard_api::list::{ITEMS_PER_PAGE_MAX, ListQuery};
 use picket_dashboard_api::status::{BlindSpot, ClusterCounts, Me, Overview, Results};

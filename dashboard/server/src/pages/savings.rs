@@ -11,7 +11,7 @@ use picket_core::finding_record::FindingRecord;
 use picket_core::ids::ClusterName;
 use picket_core::requests::Requested;
 use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve, spare_nodes};
-use picket_core::usage_history::DAY_MS;
+use picket_core::time::DAY_MS;
 use picket_dashboard_api::agents::{Amounts, NodeSaving, Saving, Savings};
 use picket_dashboard_api::incidents::{Curve, Point, Unit};
 use picket_dashboard_api::list::ListQuery;

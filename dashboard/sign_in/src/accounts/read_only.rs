@@ -1,14 +1,14 @@
 //! The tokens with which a user lets a program read in their name, and perhaps suggest actions.
 
 use super::{
-    Accounts, DAY_MS, ExpiringHash, Identity, OpenSession, SERVICE_TOKEN_PREFIX, Source,
-    check_name, check_room,
+    Accounts, ExpiringHash, Identity, OpenSession, SERVICE_TOKEN_PREFIX, Source, check_name,
+    check_room,
 };
 use crate::api::{NewServiceToken, Secret, ServiceToken};
 use crate::failure::Failure;
 use crate::secret;
 use picket_core::access::is_same_user_name;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 
 const LIFETIME_MAX_DAYS: i64 = 90;

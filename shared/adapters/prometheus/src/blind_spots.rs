@@ -4,8 +4,8 @@ use super::answer::LONG_QUERY;
 use super::clusters::CLUSTER_CHECK;
 use super::reader::MetricReader;
 use picket_core::blind_spot::BlindSpot;
-use picket_core::parts::format_duration_ms;
 use picket_core::ports::PortError;
+use picket_core::time::format_duration_ms;
 
 /// Series that every cluster can have, and what they show.
 const USUAL_SERIES: [(&str, &str); 5] = [

@@ -14,12 +14,11 @@ use picket_core::config::{Cluster, OwnRequestMetric};
 use picket_core::ids::ClusterName;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::signal::{Signal, SignalBatch, SignalKind};
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use picket_otlp::BATCH_SIGNALS_MAX;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-const DAY_MS: i64 = 86_400_000;
 /// Series are counted at this step. Every server looks back as far, so it leaves no gaps.
 const SURVEY_STEP_MS: i64 = 300_000;
 /// The samples that are in memory at once, unless [`STEPS_MIN`] intervals have more.

@@ -10,6 +10,11 @@ use std::sync::Arc;
 /// Returns the current time. Tests and simulations supply their own.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
+pub const MINUTE_MS: i64 = 60_000;
+pub const HOUR_MS: i64 = 60 * MINUTE_MS;
+pub const DAY_MS: i64 = 24 * HOUR_MS;
+pub const WEEK_MS: i64 = 7 * DAY_MS;
+
 /// A clock that changes by this much at once has jumped. Picket follows a smaller change directly.
 pub const CLOCK_JUMP_MIN_MS: i64 = 10_000;
 /// Two clocks that differ by more than this cannot both be right, whatever the delay of messages.
@@ -92,6 +97,18 @@ impl fmt::Display for Timestamp {
             self.0.div_euclid(1000),
             self.0.rem_euclid(1000)
         )
+    }
+}
+
+/// Formats a duration: `45 s`, `12 min`, `3 h`, `5 days`.
+#[must_use]
+pub fn format_duration_ms(ms: i64) -> String {
+    let s = ms.max(0) / 1000;
+    match s {
+        0..=119 => format!("{s} s"),
+        120..=7199 => format!("{} min", s / 60),
+        7200..=172_799 => format!("{} h", s / 3600),
+        _ => format!("{} days", s / 86_400),
     }
 }
 

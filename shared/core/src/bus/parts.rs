@@ -17,7 +17,7 @@ use crate::coordination::CoordinatorStatus;
 use crate::ids::ClusterName;
 use crate::membership::{MembersView, seat_of};
 use crate::ports::{PortError, TopicValue};
-use crate::time::Timestamp;
+use crate::time::{Timestamp, format_duration_ms};
 use crate::topics;
 use blind_spots::ReplicaSpots;
 use serde::{Deserialize, Serialize};
@@ -223,18 +223,6 @@ impl PartState {
             PartHealth::Unheard => "never heard".to_owned(),
             PartHealth::Unknown => "not known while the bus is silent".to_owned(),
         }
-    }
-}
-
-/// Formats a duration: `45 s`, `12 min`, `3 h`, `5 days`.
-#[must_use]
-pub fn format_duration_ms(ms: i64) -> String {
-    let s = ms.max(0) / 1000;
-    match s {
-        0..=119 => format!("{s} s"),
-        120..=7199 => format!("{} min", s / 60),
-        7200..=172_799 => format!("{} h", s / 3600),
-        _ => format!("{} days", s / 86_400),
     }
 }
 

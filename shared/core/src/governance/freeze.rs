@@ -9,12 +9,11 @@ use crate::config::Span;
 use crate::ids::{AgentKind, ClusterName};
 use crate::limits::{LimitRule, Violation, Wording};
 use crate::selector::Selector;
-use crate::time::Timestamp;
+use crate::time::{MINUTE_MS, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: i64 = 24 * 60;
 
 /// A period in which Picket makes no changes. Undos are exempt, because they restore the previous

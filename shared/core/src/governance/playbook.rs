@@ -19,6 +19,7 @@ use crate::ids::ServiceId;
 use crate::limits::{Message, Wording};
 use crate::pattern;
 use crate::selector::Selector;
+use crate::time::DAY_MS;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -31,7 +32,6 @@ pub const PLAYBOOKS_MAX: usize = 128;
 pub const RUNS_KEPT_MAX: u32 = 24;
 pub const RUNS_KEPT_MS: i64 = 30 * DAY_MS;
 
-const DAY_MS: i64 = 86_400_000;
 const NAME_BYTES_MAX: usize = 63;
 /// Each run's ledger entry repeats the trigger.
 const TRIGGER_BYTES_MAX: usize = 256;

@@ -9,14 +9,13 @@ use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::phase::Phase;
 use crate::proposal::Proposal;
 use crate::severity::Severity;
-use crate::time::Timestamp;
+use crate::time::{DAY_MS, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Maximum length of the rules for one agent, in bytes.
 pub const RULES_BYTES_MAX: usize = 16 << 10;
-const DAY_MS: i64 = 86_400_000;
 
 /// The input of the user's rules. It is stored with the entry, so that it can be replayed against
 /// other rules.

@@ -1,13 +1,10 @@
 //! What the containers of a workload have used over days, in all its present and past pods.
 
 use crate::ids::{ClusterName, ServiceId};
-use crate::time::Timestamp;
+use crate::time::{HOUR_MS, Timestamp};
 use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-pub const HOUR_MS: i64 = 3_600_000;
-pub const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// The history of one workload. The observer publishes it on [`WorkloadHistory::topic`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

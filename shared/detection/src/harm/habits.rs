@@ -1,10 +1,8 @@
 //! Remembers the spikes that ended by themselves. Harm that looks like them must outlast them.
 
-use super::WEEK_MS;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp, WEEK_MS};
 use serde::{Deserialize, Serialize};
 
-const DAY_MS: i64 = 86_400_000;
 const SPIKES_MAX: usize = 48;
 /// Longer harm is no spike, unless it comes at the same time each day, as a batch job or rush hour does.
 pub(super) const SPIKE_MAX_MS: i64 = 600_000;

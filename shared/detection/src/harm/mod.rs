@@ -13,13 +13,12 @@ use extra::TimelyRate;
 use picket_core::anomaly::Anomaly;
 use picket_core::clues::WAITING_MS;
 use picket_core::harm::{Degree, Harm, PAGE_WAIT_MAX_MS, Urgency, page_after_ms};
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, WEEK_MS};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use track::{DOUBT_MAX_MS, FEW_REQUESTS, Track};
 use usual::{Requests, Usual};
 
-const WEEK_MS: i64 = 7 * 86_400_000;
 /// Further routes are measured together, like requests without a route.
 const ROUTES_MAX: usize = 300;
 /// However rare a route is, its outage counts like harm to this share of all requests.

@@ -1,8 +1,7 @@
 //! What is usual for the requests of one route.
 
-use super::WEEK_MS;
 use picket_core::harm::{Degree, late_after_ms};
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, WEEK_MS};
 use serde::{Deserialize, Serialize};
 
 /// The ratio between the durations of adjacent bins.

@@ -1,6 +1,6 @@
 //! Summarises long-term resource usage in bounded memory, for rightsizing.
 
-use picket_core::time::Timestamp;
+use picket_core::time::{HOUR_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Long-term resource usage of one service, used for rightsizing.
@@ -31,7 +31,6 @@ pub struct UsageSummary {
 const CPU_BUCKET_COUNT: usize = 300;
 const SMALLEST_CORES: f64 = 0.000_1;
 const BUCKET_GROWTH_FACTOR: f64 = 1.05;
-const HOUR_MS: i64 = 3_600_000;
 
 #[derive(Clone, Debug)]
 struct HalfWindowUsage {

@@ -1,9 +1,7 @@
 //! Finds a backlog that grows while its consumers do less.
 
-use super::{
-    DAY_MS, MEMORY_MS, MINUTE_MS, Mean, Shortfall, Step, WARM_UP_MS, is_same_time_on_later_day,
-};
-use picket_core::time::Timestamp;
+use super::{MEMORY_MS, Mean, Shortfall, Step, WARM_UP_MS, is_same_time_on_later_day};
+use picket_core::time::{DAY_MS, MINUTE_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Consumers do less below this share of their pace.

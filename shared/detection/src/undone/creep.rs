@@ -1,9 +1,9 @@
 //! Finds a backlog that has grown for an hour to many times its usual size, while its consumers keep
 //! working.
 
-use super::{DAY_MS, HOUR_MS, MEMORY_MS, MINUTE_MS, Mean, Shortfall, Step, WARM_UP_MS};
+use super::{MEMORY_MS, Mean, Shortfall, Step, WARM_UP_MS};
 use picket_core::harm::Urgency;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, HOUR_MS, MINUTE_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 

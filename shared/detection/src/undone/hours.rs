@@ -1,7 +1,7 @@
 //! The lowest pace of work in each hour of the last week.
 
-use super::{DAY_MS, HOUR_MS, MEMORY_MS, SLACK_MS};
-use picket_core::time::Timestamp;
+use super::{MEMORY_MS, SLACK_MS};
+use picket_core::time::{DAY_MS, HOUR_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 

@@ -1,7 +1,7 @@
 //! Combines the reports of all senders into steps. Time without reports belongs to no step.
 
-use super::{HOUR_MS, Step};
-use picket_core::time::Timestamp;
+use super::Step;
+use picket_core::time::{HOUR_MS, Timestamp};
 use std::collections::BTreeMap;
 
 const STEP_MIN_MS: i64 = 30_000;

@@ -13,11 +13,8 @@ mod watch;
 pub(crate) use watch::{Circumstances, WorkHabits, WorkWatch};
 
 use picket_core::harm::{Harm, Urgency};
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, MINUTE_MS, Timestamp};
 
-const MINUTE_MS: i64 = 60_000;
-const HOUR_MS: i64 = 60 * MINUTE_MS;
-const DAY_MS: i64 = 24 * HOUR_MS;
 const MEMORY_MS: i64 = 8 * DAY_MS;
 /// Nothing is usual before it was seen for this long.
 const WARM_UP_MS: i64 = 8 * MINUTE_MS;

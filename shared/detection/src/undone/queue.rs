@@ -1,7 +1,7 @@
 //! Combines the series of one queue.
 
-use super::{MINUTE_MS, Step};
-use picket_core::time::Timestamp;
+use super::Step;
+use picket_core::time::{MINUTE_MS, Timestamp};
 use std::collections::BTreeMap;
 
 const SERIES_EXPIRY_MS: i64 = 10 * MINUTE_MS;

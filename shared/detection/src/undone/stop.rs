@@ -1,11 +1,8 @@
 //! Finds steady work that ends at an hour when it never does.
 
 use super::hours::HourlyLows;
-use super::{
-    DAY_MS, HOUR_MS, MEMORY_MS, MINUTE_MS, Mean, SLACK_MS, Shortfall, Step, WARM_UP_MS,
-    is_same_time_on_later_day,
-};
-use picket_core::time::Timestamp;
+use super::{MEMORY_MS, Mean, SLACK_MS, Shortfall, Step, WARM_UP_MS, is_same_time_on_later_day};
+use picket_core::time::{DAY_MS, HOUR_MS, MINUTE_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Work has ended at this share of its pace, and is back at the next.

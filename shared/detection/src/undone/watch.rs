@@ -5,10 +5,10 @@ use super::creep::{CreepWatch, PastCreep};
 use super::meter::WorkMeter;
 use super::queue::{QueueSeries, is_parking_queue};
 use super::stop::{StopHabits, StopWatch};
-use super::{HOUR_MS, MEMORY_MS, Shortfall, Step};
+use super::{MEMORY_MS, Shortfall, Step};
 use picket_core::anomaly::Symptom;
 use picket_core::harm::{BACKLOG_GROWING, WORK_STOPPED};
-use picket_core::time::Timestamp;
+use picket_core::time::{HOUR_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Prometheus repeats the last value of a silent series for five minutes.

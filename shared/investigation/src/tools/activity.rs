@@ -3,11 +3,12 @@
 use super::lookup::with_notes;
 use super::services::Services;
 use super::{Call, NOTHING_RECORDED};
-use crate::period::{DAY_MS, HOUR_MS, Period};
+use crate::period::Period;
 use crate::{ToolError, ToolOutput};
 use picket_core::access::Target;
 use picket_core::ids::ServiceId;
 use picket_core::lookup::{Findings, Subject};
+use picket_core::time::{DAY_MS, HOUR_MS};
 use picket_inventory::activity::{Activity, ActivityKind, Note};
 use std::cmp::Reverse;
 

@@ -1,11 +1,10 @@
 //! Lists the stored incidents, and shows one in full.
 
 use super::{Call, NOTHING_RECORDED, short_number, variant_name};
-use crate::period::DAY_MS;
 use crate::{ToolError, ToolOutput};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use picket_store::{
     IncidentParts, NameMask, PageQuery, StoreClient as _, restrict_incident, services_named_in,
 };

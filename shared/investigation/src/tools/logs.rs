@@ -3,10 +3,10 @@
 use super::lookup::{describe_steps, with_notes};
 use super::services::Services;
 use super::{Call, activity};
-use crate::period::HOUR_MS;
 use crate::{ToolError, ToolOutput};
 use picket_core::lookup::{Findings, Steps, Subject};
 use picket_core::redact::RedactedProse;
+use picket_core::time::HOUR_MS;
 use picket_inventory::activity::ActivityKind;
 
 pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {

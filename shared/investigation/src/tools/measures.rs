@@ -3,10 +3,11 @@
 use super::lookup::{describe_steps, steps_of, with_notes};
 use super::services::Services;
 use super::{Call, NOTHING_RECORDED, short_number};
-use crate::period::{DAY_MS, HOUR_MS, Period};
+use crate::period::Period;
 use crate::{ToolError, ToolOutput};
 use picket_core::ids::ServiceId;
 use picket_core::lookup::Subject;
+use picket_core::time::{DAY_MS, HOUR_MS};
 use picket_store::{
     INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, NameMask, StoreClient as _,
     SummaryInterval,

@@ -1,4 +1,3 @@
-use crate::period::HOUR_MS;
 use crate::{
     MemorySources, OUTPUT_CHARS_MAX, Reach, Scope, Sources, TOOLS, ToolError, call_tool, search,
 };
@@ -8,7 +7,7 @@ use picket_core::ids::{AgentKind, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::lookup::Lookup;
 use picket_core::ports::{PortResult, TopicValue};
-use picket_core::time::Timestamp;
+use picket_core::time::{HOUR_MS, Timestamp};
 use picket_core::topics::LOOKUP_ANSWER;
 use picket_store::{MetricSummary, StoreRequest, StoreResponse, ValueSummary};
 use serde_json::{Value, json};

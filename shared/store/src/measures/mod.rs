@@ -15,12 +15,11 @@ use crate::tables::{self, Table, TableRows};
 use picket_core::action::Digest;
 use picket_core::ids::ServiceId;
 use picket_core::ports::PortResult;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-const DAY_MS: i64 = 86_400_000;
 /// Maximum number of intervals that one query returns for a metric series.
 pub const INTERVALS_PER_QUERY_MAX: i64 = 1_500;
 

@@ -2,8 +2,7 @@
 
 use super::{Figure, Report};
 use crate::shadow::quote_csv_cell;
-use picket_core::parts::format_duration_ms;
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, format_duration_ms};
 use picket_core::visible;
 
 /// The name and title of each section, and what its rows are if they have several figures.

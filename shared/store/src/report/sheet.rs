@@ -8,8 +8,7 @@ use picket_core::finding::title_of;
 use picket_core::finding_record::FindingRecord;
 use picket_core::outcome::Outcome;
 use picket_core::pages::PageDelivery;
-use picket_core::parts::format_duration_ms;
-use picket_core::time::Timestamp;
+use picket_core::time::{Timestamp, format_duration_ms};
 use std::cmp::Reverse;
 
 const RECORDS_PER_PAGE: usize = 100;

@@ -96,7 +96,7 @@ impl fmt::Display for ActualOutcome {
 }
 
 fn format_duration(s: i64) -> String {
-    picket_core::parts::format_duration_ms(s.saturating_mul(1000))
+    picket_core::time::format_duration_ms(s.saturating_mul(1000))
 }
 
 impl ShadowedAction {

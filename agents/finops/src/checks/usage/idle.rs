@@ -5,9 +5,8 @@ use picket_agent_runtime::{Found, FoundSymptom, UsageCheck, UsageResult, Workloa
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Direction, Symptom};
 use picket_core::finding::FindingSeverity;
+use picket_core::time::DAY_MS;
 use picket_detection::Idleness;
-
-pub(super) const DAY_MS: i64 = 86_400_000;
 
 pub(super) const CHECK: UsageCheck = UsageCheck {
     name: "idle-workload",

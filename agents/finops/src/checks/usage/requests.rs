@@ -10,7 +10,7 @@ use picket_core::advice::{ContainerAdvice, RequestAdvice, WorkloadAdvice};
 use picket_core::anomaly::{Direction, Symptom};
 use picket_core::finding::FindingSeverity;
 use picket_core::policy::HEADROOM_FACTOR;
-use picket_core::usage_history::DAY_MS;
+use picket_core::time::DAY_MS;
 
 /// Minimum number of usage samples before waste is reported. Rightsizing tools ask for about a
 /// hundred; at one sample every 5 s, this minimum takes five minutes.

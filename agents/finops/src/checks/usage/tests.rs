@@ -1,14 +1,13 @@
 //! Tests the findings with a complete detector over weeks of virtual time.
 
 use super::ALL;
-use super::idle::DAY_MS;
 use picket_agent_runtime::{UsageResult, WorkloadUsage};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::policy::{HEADROOM_FACTOR, SettingValue, SettingValues};
 use picket_core::ports::Readings;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, Temporality};
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, Timestamp};
 use picket_detection::{DetectionSettings, Detector};
 use std::collections::BTreeMap;
 

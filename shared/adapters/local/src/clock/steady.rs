@@ -4,8 +4,8 @@
 //! it keeps its earlier time, and asks the components whose clocks have not jumped.
 
 use picket_core::blind_spot::BlindSpot;
-use picket_core::parts::{PartReport, SILENT_AFTER_MS, format_duration_ms};
-use picket_core::time::{CLOCK_JUMP_MIN_MS, CLOCK_SKEW_MAX_MS, Timestamp};
+use picket_core::parts::{PartReport, SILENT_AFTER_MS};
+use picket_core::time::{CLOCK_JUMP_MIN_MS, CLOCK_SKEW_MAX_MS, Timestamp, format_duration_ms};
 use std::collections::BTreeMap;
 
 /// Every running component reports at least twice in this time.

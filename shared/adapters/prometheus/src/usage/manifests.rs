@@ -6,8 +6,7 @@ use super::{KINDS_WITH_TEMPLATE, UsageReader, container_of, label, value_of};
 use crate::answer::Series;
 use crate::server::{SERVER_NAME, Transport};
 use picket_core::ports::{PortError, PortResult};
-use picket_core::time::Timestamp;
-use picket_core::usage_history::HOUR_MS;
+use picket_core::time::{HOUR_MS, Timestamp};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 

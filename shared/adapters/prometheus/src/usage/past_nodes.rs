@@ -5,8 +5,7 @@ use super::{label, value_of};
 use crate::measures::with_matchers;
 use crate::server::{Prometheus, Transport};
 use picket_core::ports::PortResult;
-use picket_core::time::Timestamp;
-use picket_core::usage_history::DAY_MS;
+use picket_core::time::{DAY_MS, Timestamp};
 use std::collections::BTreeMap;
 
 const STEP_S: i64 = 300;

@@ -4,8 +4,8 @@ use super::owners::Owners;
 use super::{CPU_SAMPLES_PER_HOUR, container_of, value_of};
 use crate::answer::Series;
 use picket_core::advice::WHOLE_POD;
-use picket_core::time::Timestamp;
-use picket_core::usage_history::{ContainerHistory, DAY_MS, HOUR_MS, OomKill, UsageHour};
+use picket_core::time::{DAY_MS, HOUR_MS, Timestamp};
+use picket_core::usage_history::{ContainerHistory, OomKill, UsageHour};
 use std::collections::BTreeMap;
 
 /// The first bucket of CPU use. It is a tenth of the smallest request.

@@ -7,9 +7,9 @@ use picket_adapters::clock::RunClock;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::config::Cluster;
 use picket_core::ports::{Bus, PortError, PortResult};
-use picket_core::time::Timestamp;
+use picket_core::time::{HOUR_MS, Timestamp};
 use picket_core::topics;
-use picket_core::usage_history::{HOUR_MS, WorkloadHistory};
+use picket_core::usage_history::WorkloadHistory;
 
 /// An hour is read this long after its end, when a remote store has its samples too.
 const SETTLING_MS: i64 = 300_000;

@@ -1,8 +1,8 @@
 //! Notices components whose clocks differ, and keeps their health right when a clock jumps.
 
-use super::{HealthTracker, Part, PartReport, format_duration_ms};
+use super::{HealthTracker, Part, PartReport};
 use crate::blind_spot::BlindSpot;
-use crate::time::{CLOCK_SKEW_MAX_MS, Timestamp};
+use crate::time::{CLOCK_SKEW_MAX_MS, Timestamp, format_duration_ms};
 
 /// The kind of blind spot of a component whose clock differs from the listener's.
 pub const CLOCKS_DIFFER: &str = "clocks_differ";

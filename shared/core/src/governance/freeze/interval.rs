@@ -1,11 +1,9 @@
 //! The intervals in UTC that a weekly freeze in a time zone stands for. Nodes decide with these
 //! alone, because their time zone databases may differ.
 
-use crate::time::Timestamp;
+use crate::time::{Timestamp, WEEK_MS};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-pub(super) const WEEK_MS: i64 = 7 * 86_400_000;
 
 /// An interval that repeats every seven days, until the time zone changes its offset.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

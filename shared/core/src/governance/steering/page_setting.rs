@@ -8,7 +8,7 @@ use crate::action::Digest;
 use crate::config::Span;
 use crate::ids::ServiceId;
 use crate::pages::{Sign, Stake};
-use crate::time::Timestamp;
+use crate::time::{DAY_MS, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -16,8 +16,6 @@ use std::fmt;
 
 /// The kind of the audit record that marks a page as not needed. Its subject is the incident's id.
 pub const PAGE_NOT_NEEDED: &str = "page_not_needed";
-
-const DAY_MS: i64 = 86_400_000;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

@@ -5,10 +5,8 @@
 //! by how much it improves the prediction.
 
 use super::scale::RobustMeanDeviation;
-use picket_core::time::Timestamp;
+use picket_core::time::{DAY_MS, HOUR_MS, Timestamp};
 
-const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;
 /// Minimum weight of the latest day in the learned mean for an hour of the day.
 const NEWEST_HOUR_WEIGHT_MIN: f64 = 0.1;
 const NEWEST_DAY_WEIGHT_MIN: f64 = 0.25;

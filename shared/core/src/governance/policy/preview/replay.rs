@@ -15,11 +15,9 @@ use crate::phase::Phase;
 use crate::policy::Policy;
 use crate::proposal::Proposal;
 use crate::rules::{RuleAnswer, RuleQuestion};
-use crate::time::Timestamp;
+use crate::time::{HOUR_MS, Timestamp};
 use crate::workload::unsupported_reason;
 use std::collections::BTreeMap;
-
-const HOUR_MS: i64 = 3_600_000;
 
 /// An action that ran, or would have run.
 struct Act<'a> {
