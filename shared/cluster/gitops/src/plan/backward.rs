@@ -1,6 +1,7 @@
 //! Takes back lines of earlier commits, for a rollback or an undo.
 
 use super::difference::{differing_fields, is_checksum, is_derived};
+use super::line_diff::operations;
 use super::search::{Search, has_other_charts, object_in, reached};
 use super::{ACTION_ID_POINTER, LiveTarget};
 use crate::git::PastCommit;
@@ -14,7 +15,7 @@ use picket_core::kinds::restart::RESTARTED_AT_POINTER;
 use picket_core::masking::TEMPLATE;
 use picket_core::outcome::Receipt;
 use serde_json::Value;
-use similar::{Algorithm, DiffOp, capture_diff, capture_diff_slices};
+use similar::DiffOp;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -61,12 +62,11 @@ fn hunks_of(path: &str, now: &str, earlier: Option<&str>) -> Vec<Hunk> {
     let lines = lines_of(now);
     let (keys, earlier_keys) = (keys_of(&lines), keys_of(&earlier));
     // Comparing the keys separates a changed value from lines that were added beside it.
-    let changes = capture_diff_slices(Algorithm::Myers, &lines, &earlier)
+    let changes = operations(&lines, 0..lines.len(), &earlier, 0..earlier.len())
         .into_iter()
         .filter(|one| !matches!(one, DiffOp::Equal { .. }))
         .flat_map(|one| match one {
-            DiffOp::Replace { .. } => capture_diff(
-                Algorithm::Myers,
+            DiffOp::Replace { .. } => operations(
                 &keys,
                 one.old_range(),
                 &earlier_keys,

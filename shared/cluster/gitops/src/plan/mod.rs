@@ -5,6 +5,7 @@ mod candidates;
 mod deployer;
 mod difference;
 mod fields;
+mod line_diff;
 mod locate;
 mod masked_diff;
 mod patch_text;
