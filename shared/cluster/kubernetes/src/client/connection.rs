@@ -7,11 +7,11 @@ use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderValue, Request, Uri};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder, MaybeHttpsStream};
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
-use hyper_util::client::legacy::connect::{Connection, HttpConnector};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use kube::client::{Body, ConfigExt as _};
 use percent_encoding::percent_decode_str;
 use picket_files::TokenFile;
@@ -19,7 +19,9 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::sync::Arc;
 use std::time::Duration;
-use tower::{BoxError, Service, ServiceBuilder};
+use tokio::net::TcpStream;
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Covers the way to the proxy, and from there to the server.
@@ -27,6 +29,10 @@ const PROXY_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Closes connections that hang. The timeout exceeds the deadline of any call, and the time for
 /// which a watch may be silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Opens a stream to the server, directly or through a proxy. With one type for all of these, the
+/// HTTP client is compiled once.
+type Dialer = BoxCloneSyncService<Uri, MaybeHttpsStream<TokioIo<TcpStream>>, BoxError>;
 
 /// The credentials that `kube` does not get to see.
 #[derive(Default)]
@@ -62,11 +68,16 @@ fn build(config: &kube::Config, credentials: Credentials) -> Result<kube::Client
         let verifier = Arc::new(PinnedOrIssued::new(roots, provider)?);
         tls.dangerous().set_certificate_verifier(verifier);
     }
-    let token_file = credentials.token_file;
+    let dialer = dialer(config.proxy_url.as_ref(), &tls)?;
+    client_over(dialer, config, tls, credentials.token_file)
+}
+
+fn dialer(proxy: Option<&Uri>, tls: &ClientConfig) -> Result<Dialer, BoxError> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
-    let Some(proxy) = &config.proxy_url else {
-        return client_over(tcp, config, tls, token_file);
+    let Some(proxy) = proxy else {
+        let direct = tcp.map_response(MaybeHttpsStream::Http);
+        return Ok(Dialer::new(direct.map_err(BoxError::from)));
     };
     let login = login_in(proxy);
     if proxy.scheme_str() == Some("socks5") {
@@ -74,14 +85,15 @@ fn build(config: &kube::Config, credentials: Credentials) -> Result<kube::Client
         if let Some((user, password)) = login {
             socks = socks.with_auth(user, password);
         }
-        return client_over(socks, config, tls, token_file);
+        let socks = socks.map_response(MaybeHttpsStream::Http);
+        return Ok(Dialer::new(socks.map_err(BoxError::from)));
     }
     let mut tunnel = Tunnel::new(proxy.clone(), with_tls(tcp, tls.clone(), None)?);
     if let Some((user, password)) = login {
         let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
         tunnel = tunnel.with_auth(format!("Basic {encoded}").parse()?);
     }
-    client_over(tunnel, config, tls, token_file)
+    Ok(Dialer::new(tunnel.map_err(BoxError::from)))
 }
 
 fn login_in(proxy: &Uri) -> Option<(String, String)> {
@@ -107,19 +119,13 @@ fn with_tls<C>(
     Ok(builder.enable_http1().wrap_connector(connector))
 }
 
-fn client_over<C>(
-    connector: C,
+fn client_over(
+    dialer: Dialer,
     config: &kube::Config,
     tls: ClientConfig,
     token_file: Option<TokenFile>,
-) -> Result<kube::Client, BoxError>
-where
-    C: Service<Uri> + Clone + Send + Sync + 'static,
-    C::Response: Connection + hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
-    C::Future: Send + 'static,
-    C::Error: std::error::Error + Send + Sync + 'static,
-{
-    let connector = with_tls(connector, tls, config.tls_server_name.as_deref())?;
+) -> Result<kube::Client, BoxError> {
+    let connector = with_tls(dialer, tls, config.tls_server_name.as_deref())?;
     let mut connector = TimeoutConnector::new(connector);
     connector.set_connect_timeout(Some(match config.proxy_url {
         Some(_) => PROXY_CONNECT_TIMEOUT,
