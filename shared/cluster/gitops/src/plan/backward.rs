@@ -66,12 +66,9 @@ fn hunks_of(path: &str, now: &str, earlier: Option<&str>) -> Vec<Hunk> {
         .into_iter()
         .filter(|one| !matches!(one, DiffOp::Equal { .. }))
         .flat_map(|one| match one {
-            DiffOp::Replace { .. } => operations(
-                &keys,
-                one.old_range(),
-                &earlier_keys,
-                one.new_range(),
-            ),
+            DiffOp::Replace { .. } => {
+                operations(&keys, one.old_range(), &earlier_keys, one.new_range())
+            }
             _ => vec![one],
         });
     for change in changes {

@@ -90,7 +90,12 @@ mod tests {
             ("", "a\nb\n", 3, "@@ -0,0 +1,2 @@\n+a\n+b\n"),
             ("a\nb\nc\n", "a\nc\n", 0, "@@ -2 +1,0 @@\n-b\n"),
             ("a\r\nb\r", "a\r\nc\r", 1, "@@ -1,2 +1,2 @@\n a\r\n-b\r+c\r"),
-            ("a\n", "a", 3, "@@ -1 +1 @@\n-a\n+a\n\\ No newline at end of file\n"),
+            (
+                "a\n",
+                "a",
+                3,
+                "@@ -1 +1 @@\n-a\n+a\n\\ No newline at end of file\n",
+            ),
         ] {
             assert_eq!(hunks(old, new, context), expected, "{old:?} to {new:?}");
         }

@@ -1,7 +1,7 @@
 //! Writes the diff that a person reads. It never shows a secret.
 
-use super::{RESTART_TIME, line_diff};
 use super::search::has_other_charts;
+use super::{RESTART_TIME, line_diff};
 use crate::render::{Edits, Level, Workspace, shown};
 use crate::yaml::{self, EditResult};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -86,7 +86,7 @@ impl Secrets {
             line.get(1..)
                 .is_some_and(|rest| hidden.contains(rest.trim_end_matches(['\r', '\n'])))
         };
-let texts = [3, 1, 0].map(|context| line_diff::unified(old, new, context, [from, to]));
+        let texts = [3, 1, 0].map(|context| line_diff::unified(old, new, context, [from, to]));
         let text = texts.iter().find(|text| {
             !text
                 .lines()
@@ -124,13 +124,19 @@ pub(crate) fn applicable_diff(path: &str, old: Option<&str>, new: &str) -> EditR
     let mut lines = new.lines().zip(std::iter::once("").chain(new.lines()));
     let has_secret = lines.any(|(line, previous)| secrets.is_in(line, previous));
     let from = old.map_or("/dev/null".to_owned(), |_| format!("a/{path}"));
-let context = if has_secret { 1 } else { 3 };
-let names: [&str; 2] = [&from, &format!("b/{path}")];
-Ok(line_diff::unified(old.unwrap_or_default(), new, context, names))
+    let context = if has_secret { 1 } else { 3 };
+    let names: [&str; 2] = [&from, &format!("b/{path}")];
+    Ok(line_diff::unified(
+        old.unwrap_or_default(),
+        new,
+        context,
+        names,
+    ))
 }
 
 fn changed_lines(old: &str, new: &str) -> String {
-line_diff::hunks(old, new, 0).split_inclusive('\n')
+    line_diff::hunks(old, new, 0)
+        .split_inclusive('\n')
         .filter(|line| !line.starts_with("@@"))
         .collect()
 }

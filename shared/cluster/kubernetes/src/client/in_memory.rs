@@ -3,7 +3,6 @@
 
 use super::objects::{Kind, VersionedStore, WriteMode};
 use crate::write::fences::{ClusterFence, default_fence_ref};
-use crate::write::patch::apply_merge_patch;
 use crate::write::{generation, stamp};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
@@ -183,7 +182,7 @@ impl VersionedStore for InMemoryObjects {
             });
         }
         let mut new = old.clone();
-        apply_merge_patch(&mut new, patch);
+        json_patch::merge(&mut new, patch);
         check_fence(at, state.fence(), Some(&old), &new)?;
         set_server_fields(&mut new, Some(&old));
         Ok(if mode == WriteMode::Commit {

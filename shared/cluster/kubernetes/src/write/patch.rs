@@ -1,5 +1,6 @@
 //! JSON pointers and merge patches (RFC 6901, RFC 7396).
 
+use json_patch::jsonptr::Pointer;
 pub(crate) use picket_core::kinds::{Fields as FieldsByPointer, escape_segment, values_at};
 use serde_json::{Map, Value};
 
@@ -32,13 +33,10 @@ pub(crate) fn widen_to_new_maps(
 }
 
 fn set_at_pointer(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
-    let (parent, last) = pointer.rsplit_once('/')?;
+    let (parent, last) = Pointer::parse(pointer).ok()?.split_back()?;
     let mut at = object;
-    for key in parent
-        .split('/')
-        .skip(1)
-        .map(|key| key.replace("~1", "/").replace("~0", "~"))
-    {
+    for token in parent.tokens() {
+        let key = token.decoded();
         if at.is_null() {
             *at = Value::Object(Map::new());
         }
@@ -51,7 +49,7 @@ fn set_at_pointer(object: &mut Value, pointer: &str, value: &Value) -> Option<()
     if at.is_null() {
         *at = Value::Object(Map::new());
     }
-    let last = last.replace("~1", "/").replace("~0", "~");
+    let last = last.decoded().into_owned();
     match at {
         Value::Object(map) if value.is_null() => {
             map.remove(&last);
@@ -94,25 +92,6 @@ pub(crate) fn merge_patch(from: &Value, to: &Value) -> Value {
     Value::Object(patch)
 }
 
-/// Applies a merge patch.
-pub(crate) fn apply_merge_patch(target: &mut Value, patch: &Value) {
-    let Value::Object(patch) = patch else {
-        *target = patch.clone();
-        return;
-    };
-    if !target.is_object() {
-        *target = Value::Object(Map::new());
-    }
-    let Value::Object(map) = target else { return };
-    for (key, value) in patch {
-        if value.is_null() {
-            map.remove(key);
-        } else {
-            apply_merge_patch(map.entry(key.clone()).or_insert(Value::Null), value);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,7 +103,7 @@ mod tests {
         let to = json!({"a": {"x": 1, "y": [1, {"z": 3}]}, "b": {"now": "a map"}, "new": true});
         let patch = merge_patch(&from, &to);
         let mut made = from.clone();
-        apply_merge_patch(&mut made, &patch);
+        json_patch::merge(&mut made, &patch);
         assert_eq!(made, to);
         assert_eq!(merge_patch(&to, &to), json!({}));
         assert!(
