@@ -14,9 +14,7 @@ use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
 };
 use picket_core::ids::{EntryId, Principal, RequestId};
-use picket_core::limits::{LimitRule, Violation};
 use picket_core::membership::MemberRequest;
-use picket_core::mitigation::MITIGATION;
 use picket_core::permit::Permit;
 use picket_core::ports::{Coordinator, PortError, PortResult};
 use picket_core::retry::Backoff;
@@ -497,18 +495,6 @@ impl CoordinatorClient {
 
 impl Coordinator for CoordinatorClient {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        let command = match command {
-            Command::Propose { proposal } if !proposal.approval_reasons.is_empty() => {
-                Command::ProposeWithReasons { proposal }
-            }
-            Command::Propose { proposal } if proposal.cause == MITIGATION => {
-                Command::ProposeMitigation { proposal }
-            }
-            Command::Propose { proposal } if proposal.model.is_some() => {
-                Command::ProposeForModel { proposal }
-            }
-            other => other,
-        };
         let request = Request {
             request_id,
             command,
@@ -526,20 +512,7 @@ impl Coordinator for CoordinatorClient {
             id: &request.request_id,
             text: text.into(),
         };
-        match (self.call(&call).await, &request.command) {
-            // A group below the command's rule level rejects it. The agent must then turn to a
-            // person, as after any refusal, and not try again.
-            (
-                Err(PortError::Refused { why, .. }),
-                Command::ProposeForModel { .. }
-                | Command::ProposeMitigation { .. }
-                | Command::ProposeWithReasons { .. },
-            ) => {
-                let violations = vec![Violation::new(LimitRule::NotAllowed, None, why)];
-                Ok(Answer::Refused { violations })
-            }
-            (answer, _) => answer,
-        }
+        self.call(&call).await
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {

@@ -13,7 +13,6 @@ use openraft::type_config::alias::InstantOf;
 use openraft::{Instant as _, RaftMetrics};
 use picket_core::coordination::Answer;
 use picket_core::ids::Principal;
-use picket_state_machine::RuleLevel;
 use std::time::Duration;
 
 const CALL_NAME: &str = "submit";
@@ -122,14 +121,6 @@ pub async fn propose<C: NodeEnvironment>(
             return Err(Problem::unavailable(CALL_NAME, why));
         }
         C::sleep(rule_level::FOUNDING_CHECK_INTERVAL).await;
-    }
-    if RuleLevel::required_for(&principal, &encoded.request().command)
-        > node.machine.read(|state| state.rule_level())
-    {
-        return Err(Problem::bad_request(
-            CALL_NAME,
-            "a node of this group does not support this command, or a name in it, yet",
-        ));
     }
     let encoded = node.rules.prepare_command(&node.machine, encoded)?;
     let proposed = node

@@ -18,7 +18,7 @@ use picket_core::restore::JournaledAct;
 const LEDGER_PARTS: usize = 4;
 
 /// Returns true if a node below rule level 9 could not parse the command or its sender.
-pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
+fn is_needed_for(sender: &Principal, command: &Command) -> bool {
     matches!(sender, Principal::Hub | Principal::Backup)
         || matches!(command, Command::ChangeFleet { .. })
 }

@@ -5,8 +5,6 @@ use crate::entry::{Entry, new_entry};
 use crate::level::RuleLevel;
 use crate::state::State;
 use crate::{admission, ledger, obstacles, phase, playbook, preview, propose};
-use picket_core::approval::ApprovalReason;
-use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::{LimitRule, Violation};
@@ -16,23 +14,6 @@ use picket_core::rules::Ruled;
 
 /// The agent ends a wait for the model after 45 s. This covers an agent that does not.
 pub(crate) const MODEL_WAIT_TTL_MS: i64 = 60_000;
-
-/// Returns true if an earlier node could not parse the command.
-pub(crate) fn is_named_by(command: &Command) -> bool {
-    let is_warned = |proposal: &Proposal| {
-        let reasons = &proposal.approval_reasons;
-        reasons.contains(&ApprovalReason::ModelWarns)
-    };
-    match command {
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeMitigation { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeRuled { proposal, .. } => is_warned(proposal),
-        Command::UploadJournal { acts, .. } => acts.iter().any(|act| is_warned(&act.proposal)),
-        _ => false,
-    }
-}
 
 /// Returns false if the proposal would reach a person or be denied, because neither may wait for a
 /// model. A preview may turn it into a pull request, so [`wait_after_preview`] decides in that case.

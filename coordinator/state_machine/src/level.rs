@@ -5,11 +5,6 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::{confinement, investigator, offer, registry, roles, suggested};
-use picket_core::access::AccessChange;
-use picket_core::action::RemediationKind;
-use picket_core::coordination::Command;
-use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
 use picket_core::limits::Wording;
 use serde::{Deserialize, Serialize};
@@ -101,45 +96,6 @@ impl RuleLevel {
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self(30);
 
-    /// Returns the lowest level at which every node can parse this command and its sender. Below
-    /// that level, the command must not enter the log.
-    #[must_use]
-    pub fn required_for(sender: &Principal, command: &Command) -> Self {
-        match command {
-            Command::Steer { step } if step.is_tuning() => Self::TUNING,
-            Command::ChangePhase { .. } => Self::SEEN_PHASES,
-            _ if investigator::is_named_by(command) => Self::INVESTIGATOR,
-            _ if offer::is_named_by(command) => Self::APPROVAL_REASONS,
-            _ if suggested::is_model(sender) || suggested::is_named_by(command) => {
-                Self::SUGGESTIONS
-            }
-            Command::Configure { .. } => Self::CONFIGURED_SAFEGUARDS,
-            _ if names_playbook(command) => Self::PLAYBOOKS,
-            _ if names_steering(command) => Self::STEERING,
-            _ if names_selectors(command) => Self::SELECTORS,
-            _ if names_mitigation(command) => Self::MITIGATIONS,
-            _ if roles::confirms_restored_access(command) => Self::RESTORED_ACCESS,
-            Command::ShareClusters { .. } => Self::SHARED_CLUSTERS,
-            _ if names_own_gate_or_restoring(command) => Self::OWN_GATES,
-            Command::Note { .. } => Self::USER_NOTES,
-            Command::Preview { .. } => Self::PREVIEWS,
-            _ if names_model(command) => Self::MODEL_PROPOSALS,
-            _ if names_revert(command) => Self::REVERTS,
-            _ if names_hold_or_containment(command) => Self::CONTAINMENT,
-            _ if names_set_requests(command) => Self::SET_REQUESTS,
-            _ if confinement::is_needed_for(sender, command) => Self::JOINED_CLUSTERS,
-            Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::AGENT_POLICIES,
-            Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => {
-                Self::AGENT_POLICIES
-            }
-            _ if roles::is_needed_for(sender, command) => Self::ROLES,
-            _ if registry::is_needed_for(sender, command) => Self::REGISTRY,
-            Command::PostChanges { .. } => Self::FACT_CHANGES,
-            Command::Withdraw { .. } => Self::WITHDRAWALS,
-            _ => Self::FIRST,
-        }
-    }
-
     pub(crate) fn wording(self) -> Wording {
         if self < Self::PLAIN_WORDING {
             Wording::Legacy
@@ -164,112 +120,6 @@ impl RuleLevel {
         } else {
             Ok(())
         }
-    }
-}
-
-/// Returns true if a node below rule level 10 could not parse the command.
-pub(crate) fn names_set_requests(command: &Command) -> bool {
-    names_remedy(command, RemediationKind::SetRequests)
-}
-
-/// Returns true if a node below rule level 11 could not parse the command.
-pub(crate) fn names_hold_or_containment(command: &Command) -> bool {
-    use RemediationKind as R;
-    let mut kinds = [R::DenyTraffic, R::QuarantinePod, R::Harden].into_iter();
-    matches!(command, Command::Hold { .. } | Command::LiftHold { .. })
-        || kinds.any(|kind| names_remedy(command, kind))
-}
-
-/// Returns true if a node below rule level 12 could not parse the command, or would ignore a part.
-pub(crate) fn names_revert(command: &Command) -> bool {
-    matches!(command, Command::SetPolicy { policy } if policy.revert_without_approval)
-        || names_remedy(command, RemediationKind::RevertChange)
-}
-
-/// Returns true if a node below rule level 13 could not parse the command, or would take a model's
-/// proposal for the agent's own.
-pub(crate) fn names_model(command: &Command) -> bool {
-    match command {
-        Command::ProposeForModel { .. } => true,
-        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
-            proposal.model.is_some()
-        }
-        Command::UploadJournal { acts, .. } => acts.iter().any(|act| act.proposal.model.is_some()),
-        _ => false,
-    }
-}
-
-/// Returns true if a node below rule level 17 could not parse the command, or would ignore a part.
-pub(crate) fn names_own_gate_or_restoring(command: &Command) -> bool {
-    match command {
-        Command::SetPolicy { policy } => {
-            policy.agents.values().any(|own| !own.promotion.is_empty())
-        }
-        Command::ChangeAccess { change } => {
-            matches!(**change, AccessChange::RestoreAutonomy { .. })
-        }
-        _ => false,
-    }
-}
-
-/// Returns true if a node without mitigations could not parse the command, or would ignore a part.
-/// In other commands, such a node takes `mitigation` for a cause, which a manifest must list.
-pub(crate) fn names_mitigation(command: &Command) -> bool {
-    match command {
-        Command::ProposeMitigation { .. } => true,
-        Command::RegisterAgent { manifest } => !manifest.mitigations.is_empty(),
-        _ => false,
-    }
-}
-
-/// Returns true if a node without selectors could not parse the command, or would ignore a part.
-pub(crate) fn names_selectors(command: &Command) -> bool {
-    match command {
-        Command::SetPolicyWithSelectors { .. }
-        | Command::Restrict { .. }
-        | Command::EndRestriction { .. } => true,
-        Command::SetPolicy { policy } => policy.has_selectors(),
-        _ => false,
-    }
-}
-
-/// Returns true if a node without steering could not parse the command, or would ignore a part.
-pub(crate) fn names_steering(command: &Command) -> bool {
-    match command {
-        Command::Steer { .. } | Command::RequestAction { .. } => true,
-        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
-            policy.allow_requests
-        }
-        _ => false,
-    }
-}
-
-/// Returns true if a node without playbooks could not parse the command, or would ignore a part.
-pub(crate) fn names_playbook(command: &Command) -> bool {
-    match command {
-        Command::ControlPlaybook { .. } => true,
-        Command::SetPolicy { policy } | Command::SetPolicyWithSelectors { policy } => {
-            policy.agents.values().any(|own| !own.playbooks.is_empty())
-        }
-        _ => false,
-    }
-}
-
-fn names_remedy(command: &Command, kind: RemediationKind) -> bool {
-    match command {
-        Command::Propose { proposal }
-        | Command::ProposeForModel { proposal }
-        | Command::ProposeWithReasons { proposal }
-        | Command::ProposeMitigation { proposal }
-        | Command::ProposeRuled { proposal, .. } => proposal.action.kind() == kind,
-        Command::UploadJournal { acts, .. } => acts
-            .iter()
-            .any(|act| act.proposal.action.kind() == kind || act.work.action().kind() == kind),
-        Command::RegisterAgent { manifest } => {
-            manifest.causes.values().any(|all| all.contains(&kind))
-        }
-        Command::SetPolicy { policy } => policy.names_remedy(kind),
-        _ => false,
     }
 }
 

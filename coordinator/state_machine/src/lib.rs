@@ -85,6 +85,7 @@ mod taken;
 #[cfg(test)]
 mod tests;
 mod token;
+mod too_early;
 mod track_record;
 mod undo;
 mod undo_budget;

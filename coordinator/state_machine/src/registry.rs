@@ -116,7 +116,7 @@ fn agents_concerned(sender: &Principal, command: &Command) -> Vec<AgentKind> {
 }
 
 /// Returns true if a node without the registry could not parse the command or its sender.
-pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
+fn is_needed_for(sender: &Principal, command: &Command) -> bool {
     let is_new = |proposal: &Proposal| {
         !(proposal.agent.is_built_in()
             && proposal.cause.is_built_in()

@@ -55,7 +55,7 @@ fn needs_first_admin(state: &State) -> bool {
 }
 
 /// Returns true if a node below rule level 8 could not parse the command or its sender.
-pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
+fn is_needed_for(sender: &Principal, command: &Command) -> bool {
     let is_new_sender = matches!(
         sender,
         Principal::SignIn | Principal::Notifier | Principal::Recorder | Principal::User(_)
@@ -66,7 +66,7 @@ pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
 }
 
 /// Returns true if the command ends the suspension that a restore begins.
-pub(crate) fn confirms_restored_access(command: &Command) -> bool {
+fn confirms_restored_access(command: &Command) -> bool {
     matches!(command, Command::ChangeAccess { change } if **change == AccessChange::ConfirmRestoredAccess)
 }
 

@@ -1,11 +1,7 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::level::{
-    RuleLevel, names_hold_or_containment, names_mitigation, names_model,
-    names_own_gate_or_restoring, names_playbook, names_revert, names_selectors, names_set_requests,
-    names_steering,
-};
-use crate::{bounds, claim, offer, suggested};
+use crate::level::RuleLevel;
+use crate::{bounds, claim, too_early};
 use picket_core::access::{AccessChange, check_name};
 use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::Command;
@@ -73,64 +69,11 @@ pub(crate) fn check_request_id(request: &RequestId) -> Result<(), Violation> {
 /// Checks a command. All code that runs after this relies on the bounds. The caller converts the
 /// result with [`Violation::in_wording`].
 pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), Violation> {
+    if let Some(why) = too_early::reason(command, level) {
+        return Err(Violation::new(LimitRule::NotAllowed, None, why));
+    }
     let wording = level.wording();
     match command {
-        _ if level < RuleLevel::SET_REQUESTS && names_set_requests(command) => {
-            let why = Wording::Current.set_requests_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::CONTAINMENT && names_hold_or_containment(command) => {
-            let why = Wording::Current.containment_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::REVERTS && names_revert(command) => {
-            let why = Wording::Current.revert_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::MODEL_PROPOSALS && names_model(command) => {
-            let why = Wording::Current.model_proposal_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::OWN_GATES && names_own_gate_or_restoring(command) => {
-            let why = Wording::Current.autonomy_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::MITIGATIONS && names_mitigation(command) => {
-            let why = Wording::Current.mitigations_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::SELECTORS && names_selectors(command) => {
-            let why = Wording::Current.selectors_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::STEERING && names_steering(command) => {
-            let why = Wording::Current.steering_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::PLAYBOOKS && names_playbook(command) => {
-            let why = Wording::Current.playbooks_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::SUGGESTIONS && suggested::is_named_by(command) => {
-            let why = Wording::Current.suggestions_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        Command::Configure { .. } if level < RuleLevel::CONFIGURED_SAFEGUARDS => {
-            let why = Wording::Current.withdraw_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        _ if level < RuleLevel::APPROVAL_REASONS && offer::is_named_by(command) => {
-            let why = Wording::Current.approval_reasons_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        Command::Steer { step } if level < RuleLevel::TUNING && step.is_tuning() => {
-            let why = Wording::Current.page_settings_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
-        Command::ChangePhase { .. } if level < RuleLevel::SEEN_PHASES => {
-            let why = Wording::Current.phase_change_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
         Command::Suggest { suggestion, .. } => {
             check_characters(
                 "the reason",
@@ -164,10 +107,6 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::ProposeMitigation { proposal } if proposal.cause != MITIGATION => Err(
             malformed_request(wording.mitigation_with_cause(proposal.cause)),
         ),
-        Command::ShareClusters { .. } if level < RuleLevel::SHARED_CLUSTERS => {
-            let why = Wording::Current.sharing_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
-        }
         Command::ShareClusters { request } => {
             let text = serde_json::to_string(request).unwrap_or_default();
             check_id("the replica", &request.replica)
@@ -182,10 +121,6 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             }
             let text = serde_json::to_string(note).unwrap_or_default();
             check_length("the note", &text, 8192)
-        }
-        Command::Preview { .. } if level < RuleLevel::PREVIEWS => {
-            let why = Wording::Current.preview_not_in_force();
-            Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
         Command::Preview { update, .. } => {
             let text = serde_json::to_string(update).unwrap_or_default();

@@ -173,7 +173,6 @@ fn level_seven_stores_nothing_that_its_nodes_do_not_know() {
     let mut w = world_at_rule_level(RuleLevel(7));
     let strict = policy_for_sre(json!({ "limits": { "min_confidence": 0.9 } }));
     let command = save_command(&w, strict);
-    assert_eq!(RuleLevel::required_for(&human(), &command), RuleLevel(8));
     assert_eq!(refusal_rules(w.send(&human(), command)), [L::Malformed]);
     let commented = Policy {
         file: Some("policy.yaml".into()),

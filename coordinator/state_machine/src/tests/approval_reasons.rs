@@ -74,8 +74,6 @@ fn proposal_with_reasons_is_refused_below_its_level_or_if_too_long() {
     let mut w = world_at_rule_level(RuleLevel::SUGGESTIONS);
     let proposal = Box::new(offer());
     let command = Command::Propose { proposal };
-    let level = RuleLevel::required_for(&SRE, &command);
-    assert_eq!(level, RuleLevel::APPROVAL_REASONS);
     assert_eq!(refusal_rules(w.send(&SRE, command)), [L::NotAllowed]);
 
     let proposal = Box::new(with_doubt(offer(), &"x".repeat(5_000)));

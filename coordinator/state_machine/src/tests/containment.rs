@@ -58,7 +58,6 @@ fn nothing_of_it_applies_below_level_eleven() {
         (human(), hold_command(cart(), 1000)),
         (human(), Command::LiftHold { service: cart() }),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(11));
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
     w.advance_and_post_facts();

@@ -179,7 +179,6 @@ fn new_commands_and_senders_need_rule_level_nine() {
         (Principal::Hub, join_command("west", "t", "keys", "")),
         (Principal::Backup, Command::BackupTaken { revision: 0 }),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(9));
         assert_refused(w.send(&who, command), "are upgraded");
     }
 }

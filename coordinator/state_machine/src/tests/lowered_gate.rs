@@ -109,8 +109,6 @@ fn own_gate_and_restoring_need_rule_level_17() {
         set_gate_command(&w, None, Some(20)),
         restore_autonomy_command(1),
     ] {
-        let level = RuleLevel::required_for(&human(), &command);
-        assert_eq!(level, RuleLevel(17));
         assert_eq!(refusal_rules(w.send(&human(), command)), [L::NotAllowed]);
     }
 }

@@ -85,8 +85,6 @@ fn is_refused_below_its_level() {
         ),
         (human(), Command::RegisterAgent { manifest }),
     ] {
-        let level = RuleLevel::required_for(&who, &command);
-        assert_eq!(level, RuleLevel::MITIGATIONS);
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
     assert_eq!(w.expect_denied(restart(1)), [L::NotAllowed, L::Confidence]);

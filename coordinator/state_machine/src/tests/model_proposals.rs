@@ -44,8 +44,6 @@ fn is_refused_below_level_thirteen_in_either_command() {
         proposal: proposal.clone(),
     };
     for command in [plain, Command::ProposeForModel { proposal }] {
-        let level = RuleLevel::required_for(&SRE, &command);
-        assert_eq!(level, RuleLevel(13));
         assert_eq!(refusal_rules(w.send(&SRE, command)), [L::NotAllowed]);
     }
     assert_eq!(w.state.entries(10), []);

@@ -361,10 +361,6 @@ fn earlier_rule_level_stores_nothing_of_playbooks() {
         w.saving_playbook(&json!({})),
         newer.standing_approval(&worker(), DAY_MS),
     ] {
-        assert_eq!(
-            RuleLevel::required_for(&human(), &command),
-            RuleLevel::PLAYBOOKS
-        );
         assert_eq!(refusal_rules(w.send(&human(), command)), [L::NotAllowed]);
     }
     assert_eq!(w.expect_denied(newer.playbook_proposal()), [L::NotAllowed]);

@@ -46,7 +46,6 @@ fn stays_out_of_the_log_below_level_ten() {
         (finops, propose(set_requests(&[(800, 400)]))),
         (human(), cap(&w, RemediationKind::SetRequests)),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(10));
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
 }

@@ -36,7 +36,6 @@ fn trusting_world() -> World {
 fn nothing_of_it_applies_below_level_twelve() {
     let mut w = world_at_rule_level(RuleLevel(11));
     let command = propose(w.offer(cart(), SELECTOR));
-    assert_eq!(RuleLevel::required_for(&SRE, &command), RuleLevel(12));
     assert_eq!(refusal_rules(w.send(&SRE, command)), [L::NotAllowed]);
     assert_eq!(refusal_rules(w.trust_reverts(true)), [L::NotAllowed]);
     assert!(!serde_json::to_string(&w.state).unwrap().contains("reverts"));

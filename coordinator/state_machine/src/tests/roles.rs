@@ -457,7 +457,6 @@ fn seventh_level_knows_no_roles() {
         (Principal::Notifier, forget),
         (agent, election),
     ] {
-        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel(8));
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
     w.stop(false);

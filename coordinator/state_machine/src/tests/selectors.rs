@@ -106,9 +106,6 @@ fn selectors_need_all_nodes_and_a_client_that_knows_them() {
         let narrow = policy_with(key, value);
         let mut w = world_at_rule_level(RuleLevel::MITIGATIONS);
         assert_eq!(refusal_rules(save(&mut w, narrow.clone())), [L::NotAllowed]);
-        let policy = Box::new(narrow.clone());
-        let needed = RuleLevel::required_for(&human(), &Command::SetPolicy { policy });
-        assert_eq!(needed, RuleLevel::SELECTORS);
 
         let save_plainly = |w: &mut World| {
             assert_eq!(save(w, narrow.clone()), Reply::Done);

@@ -365,17 +365,6 @@ fn older_coordinators_observers_and_actuators_get_no_suggestion() {
     );
 
     let policy = Box::new(w.state.policy());
-    let sent = suggestion(1, RolloutRestart).into_command();
-    for (who, command) in [
-        (human(), sent),
-        (human(), Command::SetPolicy { policy }),
-        (assistant(), Command::Tick),
-    ] {
-        assert_eq!(
-            RuleLevel::required_for(&who, &command),
-            RuleLevel::SUGGESTIONS
-        );
-    }
     (w.state.rule_level, w.twin.rule_level) =
         (RuleLevel::LASTING_APPROVALS, RuleLevel::LASTING_APPROVALS);
     assert_refused(
@@ -384,4 +373,10 @@ fn older_coordinators_observers_and_actuators_get_no_suggestion() {
         suggestion(1, RolloutRestart),
         "upgraded",
     );
+    for (who, command) in [
+        (human(), Command::SetPolicy { policy }),
+        (assistant(), Command::Tick),
+    ] {
+        assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
+    }
 }

@@ -86,14 +86,11 @@ pub enum LeasePriority {
 pub enum Command {
     /// Agent: proposes an action.
     Propose { proposal: Box<Proposal> },
-    /// Agent: `propose` for a proposal with a `model`. A release that would ignore that field
-    /// cannot parse this command. The coordinator's client chooses it by itself.
+    /// Agent of an earlier release: `propose` for a proposal with a `model`.
     ProposeForModel { proposal: Box<Proposal> },
-    /// Agent: `propose` for the cause `mitigation`. A release that would not ask for approval
-    /// cannot parse this command. The coordinator's client chooses it by itself.
+    /// Agent of an earlier release: `propose` for the cause `mitigation`.
     ProposeMitigation { proposal: Box<Proposal> },
-    /// Agent: `propose` for a proposal with `approval_reasons`. A release that would ignore that
-    /// field cannot parse this command. The coordinator's client chooses it by itself.
+    /// Agent of an earlier release: `propose` for a proposal with `approval_reasons`.
     ProposeWithReasons { proposal: Box<Proposal> },
     /// Leader: a proposal with the result of the user's rules, as written to the log. Clients
     /// cannot send it.
