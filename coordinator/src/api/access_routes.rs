@@ -1,10 +1,10 @@
 //! Routes that show and attest who may do what, and show what users have done.
 
 use super::error::Problem;
+use super::json::Json;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
 use crate::acceptance::{self, SignedAcceptance};
-use axum::Json;
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{Query, State};
 use axum::routing::{get, post};
@@ -132,10 +132,11 @@ struct AcceptanceRequest {
 async fn sign_acceptance(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
-    body: Result<Json<AcceptanceRequest>, JsonRejection>,
+    body: Result<axum::Json<AcceptanceRequest>, JsonRejection>,
 ) -> Result<Json<SignedAcceptance>, Problem> {
     const WHAT: &str = "accepting a finding";
-    let Json(request) = body.map_err(|error| Problem::bad_request(WHAT, error.body_text()))?;
+    let axum::Json(request) =
+        body.map_err(|error| Problem::bad_request(WHAT, error.body_text()))?;
     let _slot = node
         .calls
         .try_acquire()

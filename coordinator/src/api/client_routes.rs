@@ -1,17 +1,18 @@
 //! HTTP routes for commands and for reading the ledger. A user reads only what a role shows.
 
 use super::error::Problem;
+use super::json::Json;
 use super::openapi::{self, DocumentedRoute, OperationDoc};
 use super::submitted::{SubmitResult, handle_submit};
 use super::{
     CLIENT_BODY_MAX_BYTES, Caller, Node, access_routes, backup_route, member_routes, news_route,
     policy_routes, reads, steering_routes,
 };
+use axum::Router;
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::AppendHeaders;
 use axum::routing::{get, post};
-use axum::{Json, Router};
 use bytes::Bytes;
 use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry, Request, WatchPage};
 use picket_core::ids::{EntryId, Principal};

@@ -1,6 +1,6 @@
 //! The error body of the HTTP API.
 
-use axum::Json;
+use super::json::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;

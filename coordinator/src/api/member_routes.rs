@@ -1,11 +1,11 @@
 //! Routes to list the group's members and to change them.
 
 use super::error::Problem;
+use super::json::Json;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::peer_calls::PeerCalls as _;
 use super::{Caller, Node, READ_TIMEOUT, reads};
 use crate::membership;
-use axum::Json;
 use axum::extract::State;
 use axum::routing::{get, post};
 use bytes::Bytes;

@@ -6,6 +6,7 @@ mod caller;
 mod client_calls;
 pub mod client_routes;
 pub mod error;
+mod json;
 pub mod listen;
 mod member_routes;
 mod news_route;

@@ -1,9 +1,9 @@
 //! Lets an idle role wait until there is something new to read, instead of polling.
 
 use super::error::Problem;
+use super::json::Json;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
-use axum::Json;
 use axum::extract::{Query, State};
 use axum::routing::get;
 use schemars::JsonSchema;

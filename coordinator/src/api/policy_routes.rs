@@ -1,9 +1,9 @@
 //! HTTP routes for reading the policy.
 
 use super::error::Problem;
+use super::json::Json;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
-use axum::Json;
 use axum::extract::State;
 use axum::routing::get;
 use picket_core::access::{Access, CallerKind};

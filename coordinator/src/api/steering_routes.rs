@@ -2,9 +2,9 @@
 
 use super::access_routes::serves_users;
 use super::error::Problem;
+use super::json::Json;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
-use axum::Json;
 use axum::extract::{Query, State};
 use axum::routing::get;
 use picket_core::access::CallerKind;
@@ -78,7 +78,7 @@ async fn check_request(
         .try_acquire()
         .map_err(|_| Problem::too_many_calls(WHAT))?;
     reads::begin_read(&node, &principal, WHAT).await?;
-    let request: ActionRequest = serde_json::from_str(&query.request)
+    let request: ActionRequest = serde_json::from_slice(query.request.as_bytes())
         .map_err(|error| Problem::bad_request(WHAT, format!("`request`: {error}")))?;
     let ruled = node.rules.evaluate_request(&node.machine, &request);
     let check = node.machine.read(|state| {

@@ -135,7 +135,7 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
     pub async fn open_on(disk: C::Disk, dir: &Path, settings: Settings) -> Result<Self, LogError> {
         let file = SnapshotFile::in_dir(disk.clone(), dir);
         let settings_json = load_or_store_settings(&disk, dir, &settings).await?;
-        let settings: Settings = serde_json::from_str(&settings_json).map_err(|e| {
+        let settings: Settings = serde_json::from_slice(settings_json.as_bytes()).map_err(|e| {
             file.damage_error(0, &format!("the stored settings cannot be parsed: {e}"))
         })?;
         let first_safeguards = Arc::new(settings.safeguards());

@@ -69,6 +69,16 @@ pub(crate) fn transition_with(
     event: LedgerEvent,
     edit: impl FnOnce(&mut Entry),
 ) -> Result<EntryState, ForbiddenTransition> {
+    edit_and_transition(state, id, event, Box::new(edit))
+}
+
+/// Takes `edit` in a box, so that this function is not compiled again for each caller.
+fn edit_and_transition(
+    state: &mut State,
+    id: &EntryId,
+    event: LedgerEvent,
+    edit: Box<dyn FnOnce(&mut Entry) + '_>,
+) -> Result<EntryState, ForbiddenTransition> {
     let now = state.now();
     // A missing entry was removed. `Expired` is terminal, so `next` refuses every event for it.
     let from = state

@@ -32,7 +32,7 @@ struct SnapshotFormatHeader {
 /// Start of the header. The JSON of a state never starts like this.
 const HEADER_PREFIX: &[u8] = br#"{"rule_level":"#;
 
-/// Writes a state, or the result of [`State::frozen`].
+/// Writes a state, or the result of [`State::copy_for_snapshot`].
 ///
 /// # Errors
 /// Returns an error if the state cannot be serialised.

@@ -14,21 +14,37 @@ pub(crate) fn reason(command: &Command, level: RuleLevel) -> Option<Message> {
     use RuleLevel as L;
     let say = Wording::Current;
     Some(match command {
-        _ if level < L::SET_REQUESTS && names_set_requests(command) => say.set_requests_not_in_force(),
-        _ if level < L::CONTAINMENT && names_hold_or_containment(command) => say.containment_not_in_force(),
+        _ if level < L::SET_REQUESTS && names_set_requests(command) => {
+            say.set_requests_not_in_force()
+        }
+        _ if level < L::CONTAINMENT && names_hold_or_containment(command) => {
+            say.containment_not_in_force()
+        }
         _ if level < L::REVERTS && names_revert(command) => say.revert_not_in_force(),
-        _ if level < L::MODEL_PROPOSALS && names_model(command) => say.model_proposal_not_in_force(),
-        _ if level < L::OWN_GATES && names_own_gate_or_restoring(command) => say.autonomy_not_in_force(),
+        _ if level < L::MODEL_PROPOSALS && names_model(command) => {
+            say.model_proposal_not_in_force()
+        }
+        _ if level < L::OWN_GATES && names_own_gate_or_restoring(command) => {
+            say.autonomy_not_in_force()
+        }
         _ if level < L::MITIGATIONS && names_mitigation(command) => say.mitigations_not_in_force(),
         _ if level < L::SELECTORS && names_selectors(command) => say.selectors_not_in_force(),
         _ if level < L::STEERING && names_steering(command) => say.steering_not_in_force(),
         _ if level < L::PLAYBOOKS && names_playbook(command) => say.playbooks_not_in_force(),
-        _ if level < L::SUGGESTIONS && suggested::is_named_by(command) => say.suggestions_not_in_force(),
-        _ if level < L::APPROVAL_REASONS && offer::is_named_by(command) => say.approval_reasons_not_in_force(),
+        _ if level < L::SUGGESTIONS && suggested::is_named_by(command) => {
+            say.suggestions_not_in_force()
+        }
+        _ if level < L::APPROVAL_REASONS && offer::is_named_by(command) => {
+            say.approval_reasons_not_in_force()
+        }
         Command::Preview { .. } if level < L::PREVIEWS => say.preview_not_in_force(),
         Command::ShareClusters { .. } if level < L::SHARED_CLUSTERS => say.sharing_not_in_force(),
-        Command::Configure { .. } if level < L::CONFIGURED_SAFEGUARDS => say.withdraw_not_in_force(),
-        Command::Steer { step } if level < L::TUNING && step.is_tuning() => say.page_settings_not_in_force(),
+        Command::Configure { .. } if level < L::CONFIGURED_SAFEGUARDS => {
+            say.withdraw_not_in_force()
+        }
+        Command::Steer { step } if level < L::TUNING && step.is_tuning() => {
+            say.page_settings_not_in_force()
+        }
         Command::ChangePhase { .. } if level < L::SEEN_PHASES => say.phase_change_not_in_force(),
         _ => return None,
     })
