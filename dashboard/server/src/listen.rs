@@ -118,11 +118,11 @@ impl Poller {
             ask_bus(mesh.latest(topics::UNATTRIBUTED.prefix, cursor.unattributed)),
             ask_bus(mesh.latest(topics::INVESTIGATION.prefix, cursor.investigations)),
         );
-        // A coordinator of an earlier release has no roles, which is no fault.
-        if let Ok(roles) = roles {
-            polled.roles = Some(Arc::new(roles));
-        }
         let mut fault = None;
+        match roles {
+            Ok(roles) => polled.roles = Some(Arc::new(roles)),
+            Err(error) => fault = Some(error),
+        }
         if let Ok(status) = &status {
             let versions = Some((status.policy_version, status.restrictions_version));
             if versions != cursor.policy {
