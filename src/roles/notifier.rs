@@ -131,10 +131,7 @@ async fn wait_for_duty(on_duty: &mut watch::Receiver<bool>, wanted: bool) {
     _ = on_duty.wait_for(|is_on| *is_on == wanted).await;
 }
 
-fn vouching_clients(
-    settings: &ChatOpsSettings,
-    client: &CoordinatorClient,
-) -> ClientsByPerson<CoordinatorClient> {
+fn vouching_clients(settings: &ChatOpsSettings, client: &CoordinatorClient) -> ClientsByPerson {
     let people = settings.slack.people_directory().approvers();
     ClientsByPerson::new(people.iter().map(|person| {
         let name = person.to_string();

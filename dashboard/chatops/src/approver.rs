@@ -1,120 +1,67 @@
 //! Submits approvals, denials and acknowledgements to the coordinator on behalf of a user.
 
 use crate::people::ApproverName;
-use picket_core::action::Digest;
+use futures::future::BoxFuture;
 use picket_core::coordination::{Answer, Command};
-use picket_core::ids::{EntryId, RequestId};
+use picket_core::ids::RequestId;
 use picket_core::ports::{Coordinator, PortError, PortResult};
-use picket_core::steering::{IncidentRef, SteeringStep};
 use std::collections::BTreeMap;
 
-/// Approves and denies ledger entries on behalf of a user.
-pub trait Approver: Send + Sync + 'static {
-    /// Returns the name under which the coordinator records the user's decisions.
-    fn recorded_name(&self, person: &ApproverName) -> String;
-
-    /// Approves the ledger entry if its action is unchanged and no emergency stop was set since the
-    /// user saw it (protocol rules M7, M8). A retry with the same `request_id` MUST return the
-    /// original response.
-    fn approve(
+/// [`Coordinator::submit`] as a trait object, so that the handler of buttons is not generic.
+trait Submit: Send + Sync {
+    fn submit_boxed(
         &self,
-        person: &ApproverName,
         request_id: RequestId,
-        entry: EntryId,
-        digest: Digest,
-        stop_epoch: u64,
-    ) -> impl Future<Output = PortResult<Answer>> + Send;
+        command: Command,
+    ) -> BoxFuture<'_, PortResult<Answer>>;
+}
 
-    /// Denies the entry. A retry with the same `request_id` MUST return the original response.
-    fn deny(
+impl<C: Coordinator> Submit for C {
+    fn submit_boxed(
         &self,
-        person: &ApproverName,
         request_id: RequestId,
-        entry: EntryId,
-        why: String,
-    ) -> impl Future<Output = PortResult<Answer>> + Send;
-
-    /// Records that the user takes care of the incident.
-    fn acknowledge(
-        &self,
-        person: &ApproverName,
-        request_id: RequestId,
-        incident: IncidentRef,
-    ) -> impl Future<Output = PortResult<Answer>> + Send;
+        command: Command,
+    ) -> BoxFuture<'_, PortResult<Answer>> {
+        Box::pin(self.submit(request_id, command))
+    }
 }
 
 /// One coordinator client per user, each of which acts in that user's name.
-#[derive(Debug)]
-pub struct ClientsByPerson<C> {
-    clients: BTreeMap<String, C>,
+pub struct ClientsByPerson {
+    clients: BTreeMap<String, Box<dyn Submit>>,
 }
 
-impl<C> ClientsByPerson<C> {
+impl ClientsByPerson {
     /// Takes pairs of a user name and a client with which the notifier vouches for that user.
     #[must_use]
-    pub fn new(clients: impl IntoIterator<Item = (String, C)>) -> Self {
+    pub fn new<C: Coordinator + 'static>(clients: impl IntoIterator<Item = (String, C)>) -> Self {
+        let clients = clients
+            .into_iter()
+            .map(|(name, client)| (name, Box::new(client) as Box<dyn Submit>));
         Self {
-            clients: clients.into_iter().collect(),
+            clients: clients.collect(),
         }
     }
 
-    fn client_for(&self, person: &ApproverName) -> PortResult<&C> {
-        let name = person.person();
-        self.clients.get(name.as_str()).ok_or_else(|| {
+    /// Submits a command in the user's name. A retry with the same `request_id` gets the original
+    /// response.
+    pub(crate) async fn submit(
+        &self,
+        person: &ApproverName,
+        request_id: RequestId,
+        command: Command,
+    ) -> PortResult<Answer> {
+        let client = self.clients.get(person.person().as_str()).ok_or_else(|| {
             PortError::refused(
-                format!("the coordinator as chat:{name}"),
+                format!("the coordinator as {}", recorded_name(person)),
                 "the notifier does not vouch for this person",
             )
-        })
+        })?;
+        client.submit_boxed(request_id, command).await
     }
 }
 
-impl<C: Coordinator + 'static> Approver for ClientsByPerson<C> {
-    fn recorded_name(&self, person: &ApproverName) -> String {
-        format!("chat:{}", person.person())
-    }
-
-    async fn approve(
-        &self,
-        person: &ApproverName,
-        request_id: RequestId,
-        entry: EntryId,
-        digest: Digest,
-        stop_epoch: u64,
-    ) -> PortResult<Answer> {
-        self.client_for(person)?
-            .submit(
-                request_id,
-                Command::Approve {
-                    entry,
-                    digest,
-                    stop_epoch,
-                },
-            )
-            .await
-    }
-
-    async fn deny(
-        &self,
-        person: &ApproverName,
-        request_id: RequestId,
-        entry: EntryId,
-        why: String,
-    ) -> PortResult<Answer> {
-        self.client_for(person)?
-            .submit(request_id, Command::Deny { entry, why })
-            .await
-    }
-
-    async fn acknowledge(
-        &self,
-        person: &ApproverName,
-        request_id: RequestId,
-        incident: IncidentRef,
-    ) -> PortResult<Answer> {
-        let step = SteeringStep::Acknowledge { incident };
-        self.client_for(person)?
-            .submit(request_id, step.into())
-            .await
-    }
+/// Returns the name under which the coordinator records the user's decisions.
+pub(crate) fn recorded_name(person: &ApproverName) -> String {
+    format!("chat:{}", person.person())
 }

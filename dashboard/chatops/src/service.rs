@@ -12,7 +12,7 @@ use crate::answers::silence::{
 };
 use crate::answers::silence_requests::{SignatureVerifier, SilenceRequestListener};
 use crate::answers::thread::SlackThreadReplier;
-use crate::approver::Approver;
+use crate::approver::ClientsByPerson;
 use crate::bridge::changes::{CHANGES_FILE, ChangeLog};
 use crate::bridge::conclusions::ConclusionNotifier;
 use crate::bridge::decide::NotificationChannel;
@@ -43,6 +43,7 @@ use crate::slack::press::{
 use crate::slack::press_log::ButtonClickLog;
 use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
+use futures::future::BoxFuture;
 use picket_core::ids::ClusterName;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult};
@@ -66,7 +67,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 pub const SENT_LOG_FILES: [&str; 2] = ["told.json", "told-of-parts.json"];
 
 /// The chat and paging service, ready to run.
-pub struct ChatOps<A> {
+pub struct ChatOps {
     store: Arc<SentMessageLogFile>,
     parts_store: Arc<SentMessageLogFile>,
     changes: Arc<ChangeLog>,
@@ -79,7 +80,7 @@ pub struct ChatOps<A> {
     queues: Vec<Arc<ChannelQueue>>,
     workers: JoinSet<()>,
     clock: Clock,
-    server: Option<ButtonServer<A>>,
+    server: Option<ButtonServer>,
     parts: ComponentHealthProvider,
     grace_period: Duration,
     problems: ProblemsView,
@@ -148,12 +149,12 @@ pub struct AlertReplyContext<B> {
     pub pace: NotifierIntervals,
 }
 
-struct ButtonServer<A> {
+struct ButtonServer {
     listener: TcpListener,
-    handler: Arc<ButtonClickHandler<A>>,
+    handler: Arc<ButtonClickHandler>,
 }
 
-impl<A: Approver> ChatOps<A> {
+impl ChatOps {
     /// Reads the secrets, opens `folder`, binds the listener for button clicks, and starts the
     /// channels. `folder` stores the record of sent messages, which is read only now, and the key
     /// for buttons. Needs a Tokio runtime.
@@ -161,10 +162,20 @@ impl<A: Approver> ChatOps<A> {
     /// # Errors
     /// Returns an error if the settings are invalid, the folder cannot be read, or the address cannot
     /// be bound. It names the key or file. A secret that cannot be read only stops what needs it.
-    pub async fn start(
+    pub fn start<'a>(
+        settings: &'a ChatOpsSettings,
+        folder: &'a Path,
+        approver: ClientsByPerson,
+        clocks: ServiceClocks,
+    ) -> BoxFuture<'a, PortResult<Self>> {
+        // Boxed, so that the channels are compiled in this crate and not in each that starts them.
+        Box::pin(Self::open(settings, folder, approver, clocks))
+    }
+
+    async fn open(
         settings: &ChatOpsSettings,
         folder: &Path,
-        approver: A,
+        approver: ClientsByPerson,
         clocks: ServiceClocks,
     ) -> PortResult<Self> {
         if let Some(problem) = settings.find_problems("chatops").into_iter().next() {
@@ -385,7 +396,7 @@ impl<A: Approver> ChatOps<A> {
         &mut self,
         settings: &ChatOpsSettings,
         opener: &ChannelOpener,
-        approver: A,
+        approver: ClientsByPerson,
     ) -> PortResult<()> {
         let (slack, clocks) = (&settings.slack, &opener.clocks);
         // A response to a click goes to the click's own address, so any client can send it.
@@ -510,19 +521,7 @@ impl<A: Approver> ChatOps<A> {
             },
         };
         let presses = server.as_ref().map(|server| server.handler.clone());
-        let served = async {
-            match server {
-                None => std::future::pending().await,
-                Some(ButtonServer { listener, handler }) => {
-                    let router = routes::router(handler, RequestLimits::default());
-                    axum::serve(
-                        listener,
-                        router.into_make_service_with_connect_info::<SocketAddr>(),
-                    )
-                    .await
-                }
-            }
-        };
+        let served = serve_buttons(server);
         let follower = LedgerFollower::new(coordinator, entry_cache, store, queues.clone(), clock);
         let coordinator = follower.coordinator();
         let health = ChannelHealth {
@@ -553,6 +552,16 @@ impl<A: Approver> ChatOps<A> {
         }
         ended
     }
+}
+
+/// Ends only if the listener fails. Boxed, so that the server is compiled in this crate.
+fn serve_buttons(server: Option<ButtonServer>) -> BoxFuture<'static, std::io::Result<()>> {
+    let Some(ButtonServer { listener, handler }) = server else {
+        return Box::pin(std::future::pending());
+    };
+    let router = routes::router(handler, RequestLimits::default());
+    let service = router.into_make_service_with_connect_info::<SocketAddr>();
+    Box::pin(axum::serve(listener, service).into_future())
 }
 
 /// Creates the folder for the service's state. A full disk is no error, because it must stop no page.

@@ -43,6 +43,7 @@ pub use pages::conclusions::{advice_on, describe_conclusion};
 pub use picket_dashboard_api::wire;
 
 use axum::Router;
+use futures::future::BoxFuture;
 use guard::AllowedHosts;
 use inventory::Inventory;
 use listen::{Audience, Poller};
@@ -284,6 +285,25 @@ impl Dashboard {
         mesh: Arc<dyn Mesh>,
         clock: Clock,
         shutdown: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<(), DashboardError> {
+        self.serve_boxed(mesh, clock, Box::pin(shutdown)).await
+    }
+
+    /// A future is compiled in the crate that boxes or awaits it. This keeps the server here.
+    fn serve_boxed(
+        self,
+        mesh: Arc<dyn Mesh>,
+        clock: Clock,
+        shutdown: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Result<(), DashboardError>> {
+        Box::pin(self.serve(mesh, clock, shutdown))
+    }
+
+    async fn serve(
+        self,
+        mesh: Arc<dyn Mesh>,
+        clock: Clock,
+        shutdown: BoxFuture<'static, ()>,
     ) -> Result<(), DashboardError> {
         let config = self.config;
         let server = Arc::new(ServerState {

@@ -12,7 +12,9 @@ use axum::extract::{DefaultBodyLimit, Request};
 use axum::handler::Handler;
 use axum::http::Uri;
 use axum::middleware::{from_fn, from_fn_with_state};
+use axum::response::Response;
 use axum::routing::{any, get, post};
+use futures::future::BoxFuture;
 use picket_dashboard_api::routes::{self as api, Route};
 use picket_sign_in::api::{CALLBACK, CONFIRM};
 use std::sync::Arc;
@@ -22,10 +24,25 @@ const BODY_BYTES_MAX: usize = 16 * 1024;
 /// Maximum size of a post-mortem, and of a policy's form, which includes its rules.
 const DOCUMENT_BYTES_MAX: usize = 128 * 1024;
 
+type Responding = BoxFuture<'static, Response>;
+
 struct Api(Router);
 
 impl Api {
-    fn serve<H: Handler<T, ()>, T: 'static>(self, route: Route, handler: H) -> Self {
+    /// Hides the handler's type, so that axum's routing is compiled once and not for each route.
+    fn serve<H: Handler<T, (), Future = Responding>, T: 'static>(
+        self,
+        route: Route,
+        handler: H,
+    ) -> Self {
+        self.add(
+            route,
+            Arc::new(move |request| handler.clone().call(request, ())),
+        )
+    }
+
+    fn add(self, route: Route, respond: Arc<dyn Fn(Request) -> Responding + Send + Sync>) -> Self {
+        let handler = move |request: Request| respond(request);
         let documents = [
             api::VALIDATE_POLICY,
             api::PREVIEW_POLICY,

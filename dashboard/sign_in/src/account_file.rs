@@ -50,16 +50,20 @@ impl AccountFile {
         let mut accounts = self.lock();
         let mut changed = Accounts::clone(&accounts);
         let result = change(&mut changed)?;
-        let json = serde_json::to_vec(&changed).map_err(io::Error::from);
+        self.save(&changed)?;
+        *accounts = changed;
+        Ok(result)
+    }
+
+    fn save(&self, accounts: &Accounts) -> Result<(), Failure> {
+        let json = serde_json::to_vec(accounts).map_err(io::Error::from);
         json.and_then(|json| write_private_file(&self.path, &json))
             .map_err(|error| {
                 tracing::error!(file = %self.path.display(), %error, "cannot save the accounts");
                 Failure::unavailable(format!(
                     "The sign-in process cannot write to its disk ({error}). Nothing was changed."
                 ))
-            })?;
-        *accounts = changed;
-        Ok(result)
+            })
     }
 }
 

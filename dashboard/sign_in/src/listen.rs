@@ -2,9 +2,9 @@
 
 use axum::Router;
 use axum::body::Body;
+use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use picket_core::ids::Principal;
 use picket_listener::{Incoming, ListenerSettings, TlsListener};
 use rustls::pki_types::CertificateDer;
@@ -60,12 +60,9 @@ async fn serve_connection(
         request.extensions_mut().insert(peer.clone());
         router.clone().oneshot(request.map(Body::new))
     });
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder
-        .http1()
+    http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIMEOUT);
-    builder
+        .header_read_timeout(HEADER_TIMEOUT)
         .serve_connection(TokioIo::new(stream), service)
         .await
         .map_err(|e| e.to_string())

@@ -28,9 +28,6 @@ const FOLDER: &str = "chatops";
 /// restart takes.
 const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
-/// The chat channels, with a coordinator client for each person who may decide in them.
-pub type ChatService = ChatOps<ClientsByPerson<CoordinatorClient>>;
-
 pub(super) fn folder(wiring: &Wiring) -> PortResult<PathBuf> {
     let folder = Path::new(&wiring.config.mesh.data_dir).join(FOLDER);
     picket_chatops::service::create_folder(&folder).map(|()| folder)
@@ -43,8 +40,8 @@ pub(super) fn folder(wiring: &Wiring) -> PortResult<PathBuf> {
 pub async fn open(
     wiring: &Wiring,
     settings: &ChatOpsSettings,
-    approvers: ClientsByPerson<CoordinatorClient>,
-) -> anyhow::Result<ChatService> {
+    approvers: ClientsByPerson,
+) -> anyhow::Result<ChatOps> {
     let clocks = ServiceClocks {
         run: wiring.clock_fn(),
         wall: Arc::new(wall_clock),
@@ -64,11 +61,11 @@ pub async fn open(
 /// Returns an error if the notifier's certificate cannot be read.
 pub fn connect_to_bus(
     wiring: &Wiring,
-    chat: ChatService,
+    chat: ChatOps,
     parts: ComponentHealthProvider,
     bus: JetStreamBus,
     record_delivery: RecordDelivery,
-) -> anyhow::Result<ChatService> {
+) -> anyhow::Result<ChatOps> {
     let process = &Principal::Notifier;
     let reporter = parts::health_reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = TlsIdentity::read(wiring.pki_dir(), process)?;

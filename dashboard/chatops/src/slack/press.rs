@@ -7,7 +7,7 @@ use super::interaction::{AllowedSource, UnverifiedButtonClick, VerifiedButtonCli
 use super::message::{self, MessageContext};
 use super::press_log::{ButtonClickLog, ButtonClickStatus};
 use crate::answers::silence::AlertSilencer;
-use crate::approver::Approver;
+use crate::approver::{ClientsByPerson, recorded_name};
 use crate::bridge::decide::MessageKind;
 use crate::bridge::entry_cache::EntryCache;
 use crate::dashboard_link::DashboardLinks;
@@ -15,12 +15,12 @@ use crate::people::{ApproverName, PeopleDirectory};
 use crate::retry::RetryLimits;
 use crate::routing::surroundings::Surroundings;
 use crate::summary;
-use picket_core::coordination::{Answer, Decision};
+use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
-use picket_core::steering::IncidentRef;
+use picket_core::steering::{IncidentRef, SteeringStep};
 use picket_core::time::Clock;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,14 +28,14 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 /// Verifies Slack button clicks, submits the decisions to the coordinator and responds in Slack.
-pub struct ButtonClickHandler<A> {
+pub struct ButtonClickHandler {
     /// The app's signing secret.
     pub signing: Secret,
     /// Signs and verifies buttons.
     pub key: ButtonKey,
     pub directory: PeopleDirectory,
     /// Submits decisions to the coordinator on behalf of a user.
-    pub approver: A,
+    pub approver: ClientsByPerson,
     /// Sends the responses.
     pub client: Arc<SlackClient>,
     /// The newest known state of the ledger entries.
@@ -119,7 +119,7 @@ enum ButtonClickReply {
     Silent,
 }
 
-impl<A: Approver> ButtonClickHandler<A> {
+impl ButtonClickHandler {
     /// Handles a button click and responds through its `response_url`. If Slack does not accept the
     /// response, an error is logged.
     pub async fn handle(&self, unverified: UnverifiedButtonClick) {
@@ -176,7 +176,7 @@ impl<A: Approver> ButtonClickHandler<A> {
         press: &VerifiedButtonClick,
     ) -> (&'static str, Option<Value>) {
         let incident = press.entry.as_str().into();
-        let by = self.approver.recorded_name(person);
+        let by = recorded_name(person);
         match self.silences.confirm(&incident, &press.digest, &by).await {
             Ok(proposal) => (
                 "done",
@@ -288,36 +288,12 @@ impl<A: Approver> ButtonClickHandler<A> {
         person: &ApproverName,
         press: &VerifiedButtonClick,
     ) -> PortResult<Answer> {
+        let command = command_of(press)?;
         let mut tried = 0;
         loop {
-            let call = async {
-                let (id, entry) = (press.request_id.clone(), press.entry.clone());
-                match press.verb {
-                    ButtonAction::Approve => {
-                        self.approver
-                            .approve(person, id, entry, press.digest.clone(), press.stop_epoch)
-                            .await
-                    }
-                    ButtonAction::Deny => {
-                        self.approver
-                            .deny(
-                                person,
-                                id,
-                                entry,
-                                "denied in Slack, no reason given".to_owned(),
-                            )
-                            .await
-                    }
-                    ButtonAction::Acknowledge => match acknowledged_incident(press) {
-                        Some(incident) => self.approver.acknowledge(person, id, incident).await,
-                        None => Err(PortError::refused("the button", "it names no incident")),
-                    },
-                    ButtonAction::Silence => Err(PortError::refused(
-                        "the ledger",
-                        "a silence is not a ledger entry",
-                    )),
-                }
-            };
+            let call = self
+                .approver
+                .submit(person, press.request_id.clone(), command.clone());
             let answer = tokio::time::timeout(self.approve_deadline, call).await;
             let error = match answer.unwrap_or_else(|_| {
                 Err(PortError::Timeout {
@@ -346,7 +322,7 @@ impl<A: Approver> ButtonClickHandler<A> {
 
     /// Builds the response to an accepted click. A decision replaces its approval request.
     fn decision_message(&self, person: &ApproverName, press: &VerifiedButtonClick) -> Value {
-        let (now, by) = ((self.clock)(), self.approver.recorded_name(person));
+        let (now, by) = ((self.clock)(), recorded_name(person));
         if let Some(incident) = acknowledged_incident(press) {
             return message::acknowledged_response_body(&by, &incident);
         }
@@ -412,6 +388,30 @@ impl<A: Approver> ButtonClickHandler<A> {
 
     fn lock_click_log(&self) -> std::sync::MutexGuard<'_, ButtonClickLog> {
         self.answered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// An approval holds only if the action is unchanged and no emergency stop was set since the user
+/// saw it (protocol rules M7, M8).
+fn command_of(press: &VerifiedButtonClick) -> PortResult<Command> {
+    let entry = press.entry.clone();
+    match press.verb {
+        ButtonAction::Approve => Ok(Command::Approve {
+            entry,
+            digest: press.digest.clone(),
+            stop_epoch: press.stop_epoch,
+        }),
+        ButtonAction::Deny => Ok(Command::Deny {
+            entry,
+            why: "denied in Slack, no reason given".to_owned(),
+        }),
+        ButtonAction::Acknowledge => acknowledged_incident(press)
+            .map(|incident| SteeringStep::Acknowledge { incident }.into())
+            .ok_or_else(|| PortError::refused("the button", "it names no incident")),
+        ButtonAction::Silence => Err(PortError::refused(
+            "the ledger",
+            "a silence is not a ledger entry",
+        )),
     }
 }
 

@@ -5,7 +5,6 @@ use super::interaction::{self, Interaction};
 use super::press::ButtonClickHandler;
 use super::rate::RateLimit;
 use super::signature::{self, BODY_BYTES_MAX};
-use crate::approver::Approver;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, State};
@@ -38,28 +37,28 @@ impl Default for RequestLimits {
     }
 }
 
-struct InteractionEndpoint<A> {
-    handler: Arc<ButtonClickHandler<A>>,
+struct InteractionEndpoint {
+    handler: Arc<ButtonClickHandler>,
     rate: Mutex<RateLimit>,
     bounds: RequestLimits,
 }
 
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
 /// [`Router::into_make_service_with_connect_info`] with [`SocketAddr`].
-pub fn router<A: Approver>(handler: Arc<ButtonClickHandler<A>>, bounds: RequestLimits) -> Router {
+pub fn router(handler: Arc<ButtonClickHandler>, bounds: RequestLimits) -> Router {
     let endpoint = InteractionEndpoint {
         handler,
         rate: Mutex::new(RateLimit::new(bounds.per_s, bounds.burst)),
         bounds,
     };
     Router::new()
-        .route("/slack/interactions", post(handle_interaction::<A>))
+        .route("/slack/interactions", post(handle_interaction))
         .route("/healthz", get(async || "ok\n"))
         .with_state(Arc::new(endpoint))
 }
 
-async fn handle_interaction<A: Approver>(
-    State(endpoint): State<Arc<InteractionEndpoint<A>>>,
+async fn handle_interaction(
+    State(endpoint): State<Arc<InteractionEndpoint>>,
     request: Request,
 ) -> (StatusCode, &'static str) {
     let answer = endpoint.handle(request).await;
@@ -67,7 +66,7 @@ async fn handle_interaction<A: Approver>(
     answer
 }
 
-impl<A: Approver> InteractionEndpoint<A> {
+impl InteractionEndpoint {
     async fn handle(&self, request: Request) -> (StatusCode, &'static str) {
         let from = request
             .extensions()
