@@ -142,92 +142,47 @@ fn reason_to_reject(
 mod tests {
     use super::*;
 
-    fn rejection_status(
-        method: Method,
-        headers: &[(&'static str, &'static str)],
-    ) -> Option<StatusCode> {
+    type Header = (&'static str, &'static str);
+
+    const OWN_HOST: Header = ("host", "localhost:8080");
+
+    fn rejection_status(method: Method, headers: &[Header]) -> Option<StatusCode> {
         let hosts = AllowedHosts::new(([127, 0, 0, 1], 8080).into(), &[]);
-        let map = headers
-            .iter()
-            .map(|(name, value)| {
-                (
-                    HeaderName::from_static(name),
-                    HeaderValue::from_static(value),
-                )
-            })
-            .collect();
+        let mut map = HeaderMap::new();
+        for (name, value) in headers {
+            map.insert(*name, HeaderValue::from_static(value));
+        }
         reason_to_reject(&hosts, &method, &map).map(|(status, _)| status)
     }
 
     #[test]
-    fn accepts_same_origin_requests() {
-        for host in ["127.0.0.1:8080", "picket.localhost:8080"] {
-            assert_eq!(rejection_status(Method::GET, &[("host", host)]), None);
+    fn accepts_only_known_hosts() {
+        let misdirected = Some(StatusCode::MISDIRECTED_REQUEST);
+        assert_eq!(rejection_status(Method::GET, &[]), misdirected);
+        for (host, expected) in [
+            ("127.0.0.1:8080", None),
+            ("picket.localhost:8080", None),
+            ("evil.example:8080", misdirected),
+        ] {
+            let status = rejection_status(Method::GET, &[("host", host)]);
+            assert_eq!(status, expected, "{host}");
         }
-        assert_eq!(
-            rejection_status(
-                Method::POST,
-                &[
-                    ("host", "localhost:8080"),
-                    ("x-picket", "1"),
-                    ("origin", "http://localhost:8080")
-                ]
-            ),
-            None
-        );
-        assert_eq!(
-            rejection_status(
-                Method::POST,
-                &[
-                    ("host", "localhost:8080"),
-                    ("x-picket", "1"),
-                    ("sec-fetch-site", "same-origin")
-                ]
-            ),
-            None
-        );
     }
 
     #[test]
-    fn rejects_cross_origin_posts() {
-        let no = Some(StatusCode::FORBIDDEN);
-        assert_eq!(
-            rejection_status(Method::POST, &[("host", "localhost:8080")]),
-            no
-        );
-        assert_eq!(
-            rejection_status(
-                Method::POST,
-                &[
-                    ("host", "localhost:8080"),
-                    ("x-picket", "1"),
-                    ("origin", "http://evil.example")
-                ]
-            ),
-            no
-        );
-        assert_eq!(
-            rejection_status(
-                Method::POST,
-                &[
-                    ("host", "localhost:8080"),
-                    ("x-picket", "1"),
-                    ("origin", "null")
-                ]
-            ),
-            no
-        );
-        assert_eq!(
-            rejection_status(
-                Method::POST,
-                &[
-                    ("host", "localhost:8080"),
-                    ("x-picket", "1"),
-                    ("sec-fetch-site", "cross-site")
-                ]
-            ),
-            no
-        );
+    fn accepts_only_same_origin_posts() {
+        let forbidden = Some(StatusCode::FORBIDDEN);
+        assert_eq!(rejection_status(Method::POST, &[OWN_HOST]), forbidden);
+        for (source, expected) in [
+            (("origin", "http://localhost:8080"), None),
+            (("sec-fetch-site", "same-origin"), None),
+            (("origin", "http://evil.example"), forbidden),
+            (("origin", "null"), forbidden),
+            (("sec-fetch-site", "cross-site"), forbidden),
+        ] {
+            let status = rejection_status(Method::POST, &[OWN_HOST, ("x-picket", "1"), source]);
+            assert_eq!(status, expected, "{source:?}");
+        }
     }
 
     #[test]
@@ -248,17 +203,5 @@ mod tests {
                 "{host}{path}"
             );
         }
-    }
-
-    #[test]
-    fn rejects_unknown_host() {
-        assert_eq!(
-            rejection_status(Method::GET, &[("host", "evil.example:8080")]),
-            Some(StatusCode::MISDIRECTED_REQUEST)
-        );
-        assert_eq!(
-            rejection_status(Method::GET, &[]),
-            Some(StatusCode::MISDIRECTED_REQUEST)
-        );
     }
 }

@@ -208,14 +208,25 @@ mod tests {
         }
     }
 
+    fn silent(part: Part, silent_s: i64) -> PartState {
+        component_state(part, PartHealth::Silent, silent_s)
+    }
+
+    fn observer(cluster: &str) -> Part {
+        Part::Observer {
+            cluster: cluster.into(),
+        }
+    }
+
+    fn polled(parts: Vec<PartState>) -> PolledState {
+        PolledState {
+            parts,
+            ..PolledState::default()
+        }
+    }
+
     fn outage_text(parts: Vec<PartState>) -> String {
-        describe_outage(
-            &PolledState {
-                parts,
-                ..PolledState::default()
-            },
-            NOW,
-        )
+        describe_outage(&polled(parts), NOW)
     }
 
     #[test]
@@ -223,57 +234,34 @@ mod tests {
         let sre = Part::Agent {
             kind: AgentKind::Sre,
         };
+        let working = component_state(sre.clone(), PartHealth::Working, 1);
+        let unknown = component_state(Part::Gateway, PartHealth::Unknown, 500);
+        assert_eq!(outage_text(vec![working, unknown]), "");
         assert_eq!(
-            outage_text(vec![
-                component_state(sre.clone(), PartHealth::Working, 1),
-                component_state(Part::Gateway, PartHealth::Unknown, 500)
-            ]),
-            ""
-        );
-        assert_eq!(
-            outage_text(vec![component_state(sre.clone(), PartHealth::Silent, 130)]),
+            outage_text(vec![silent(sre.clone(), 130)]),
             "The SRE agent has been silent for 2 min: new faults are not detected."
         );
-        let failing = outage_text(vec![component_state(
-            Part::Observer {
-                cluster: "east".into(),
-            },
-            PartHealth::Failing,
-            40,
-        )]);
-        assert!(
-            failing.starts_with(
-                "The observer of east has been failing for less than a minute: east is not watched"
-            ),
-            "{failing}"
-        );
-        let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard]
-            .map(|part| component_state(part, PartHealth::Silent, 60))
-            .to_vec();
+        let failing = component_state(observer("east"), PartHealth::Failing, 40);
+        let said = outage_text(vec![failing]);
+        let start =
+            "The observer of east has been failing for less than a minute: east is not watched";
+        assert!(said.starts_with(start), "{said}");
+        let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard];
         assert_eq!(
-            outage_text(many),
+            outage_text(many.map(|part| silent(part, 60)).to_vec()),
             "4 Picket components are not working: gateway, SRE agent, chat and 1 more."
         );
     }
 
     #[test]
     fn omits_failures_caused_by_coordinator_outage() {
-        let parts = vec![
-            component_state(Part::Chat, PartHealth::Failing, 300),
-            component_state(Part::Gateway, PartHealth::Silent, 300),
-        ];
-        let coordinator = LastResponse {
+        let chat = component_state(Part::Chat, PartHealth::Failing, 300);
+        let mut polled = polled(vec![chat, silent(Part::Gateway, 300)]);
+        polled.coordinator = LastResponse {
             at: Some(NOW.plus_ms(-300_000)),
             is_old: true,
         };
-        let said = describe_outage(
-            &PolledState {
-                parts,
-                coordinator,
-                ..PolledState::default()
-            },
-            NOW,
-        );
+        let said = describe_outage(&polled, NOW);
         assert!(
             said.starts_with("The coordinator has not answered for 5 min:")
                 && said.contains("The gateway has been silent"),
@@ -284,63 +272,33 @@ mod tests {
 
     #[test]
     fn freshness_is_unknown_during_outage() {
-        let clusters = ["east", "west"]
-            .map(|name| wire::ClusterFreshness {
-                cluster: name.into(),
-                ..Default::default()
-            })
-            .to_vec();
-        let unknown = |polled: &PolledState| {
-            let freshness = wire::Freshness {
-                clusters: clusters.clone(),
-                ..Default::default()
-            };
-            mark_unknown_freshness(freshness, polled)
-                .clusters
-                .iter()
-                .map(|cluster| cluster.unknown)
-                .collect::<Vec<_>>()
-        };
-        let with = |parts| PolledState {
-            parts,
-            ..PolledState::default()
-        };
-        assert_eq!(unknown(&with(vec![])), [false, false]);
-        assert_eq!(
-            unknown(&with(vec![component_state(
-                Part::Observer {
-                    cluster: "west".into()
-                },
-                PartHealth::Silent,
-                60
-            )])),
-            [false, true]
-        );
-        assert_eq!(
-            unknown(&with(vec![component_state(
-                Part::Gateway,
-                PartHealth::Silent,
-                60
-            )])),
-            [true, true]
-        );
+        let clusters = ["east", "west"].map(|name| wire::ClusterFreshness {
+            cluster: name.into(),
+            ..Default::default()
+        });
         let old = LastResponse {
             at: Some(NOW),
             is_old: true,
         };
-        assert_eq!(
-            unknown(&PolledState {
-                bus: old,
-                ..PolledState::default()
-            }),
-            [true, true]
-        );
-        assert_eq!(
-            unknown(&PolledState {
-                coordinator: old,
-                ..PolledState::default()
-            }),
-            [true, true]
-        );
+        let without = |part| polled(vec![silent(part, 60)]);
+        let mut without_bus = polled(Vec::new());
+        without_bus.bus = old;
+        let mut without_coordinator = polled(Vec::new());
+        without_coordinator.coordinator = old;
+        for (down, polled, expected) in [
+            ("nothing", PolledState::default(), [false, false]),
+            ("an observer", without(observer("west")), [false, true]),
+            ("the gateway", without(Part::Gateway), [true, true]),
+            ("the bus", without_bus, [true, true]),
+            ("the coordinator", without_coordinator, [true, true]),
+        ] {
+            let freshness = wire::Freshness {
+                clusters: clusters.to_vec(),
+                ..Default::default()
+            };
+            let marked = mark_unknown_freshness(freshness, &polled).clusters;
+            let unknown: Vec<_> = marked.iter().map(|cluster| cluster.unknown).collect();
+            assert_eq!(unknown, expected, "{down} is down");
+        }
     }
 }

@@ -305,18 +305,21 @@ mod tests {
         parse_interaction(&encode_as_form(&altered), &allowed_source())
     }
 
-    fn valid_button_click() -> UnverifiedButtonClick {
-        match parse_interaction(&encode_as_form(&sample_payload()), &allowed_source()).unwrap() {
-            Interaction::Press(press) => *press,
-            Interaction::Other => panic!("not a button click"),
-        }
+    fn verified(parsed: Result<Interaction, PayloadError>) -> VerifiedButtonClick {
+        let Ok(Interaction::Press(press)) = parsed else {
+            panic!("not a button click: {parsed:?}");
+        };
+        press.verify(&test_button_key(), Timestamp(0)).unwrap()
+    }
+
+    fn valid_button_click() -> VerifiedButtonClick {
+        let body = encode_as_form(&sample_payload());
+        verified(parse_interaction(&body, &allowed_source()))
     }
 
     #[test]
     fn parses_button_click() {
-        let press = valid_button_click()
-            .verify(&test_button_key(), Timestamp(0))
-            .unwrap();
+        let press = valid_button_click();
         assert_eq!(
             (press.user.as_str(), press.verb, press.stop_epoch),
             ("U1AB", ButtonAction::Approve, 3)
@@ -334,49 +337,31 @@ mod tests {
 
     #[test]
     fn request_id_identifies_button_click() {
-        let id = |press: UnverifiedButtonClick| {
-            press
-                .verify(&test_button_key(), Timestamp(0))
-                .unwrap()
-                .request_id
-        };
-        assert_eq!(id(valid_button_click()), id(valid_button_click()));
-        let Interaction::Press(later) =
-            parse_payload_with_field("/actions/0/action_ts", json!("1548426417.840181")).unwrap()
-        else {
-            panic!()
-        };
-        let Interaction::Press(other) =
-            parse_payload_with_field("/user/id", json!("U2AB")).unwrap()
-        else {
-            panic!()
-        };
-        assert_ne!(id(valid_button_click()), id(*later));
-        assert_ne!(id(valid_button_click()), id(*other));
+        let id = valid_button_click().request_id;
+        assert_eq!(valid_button_click().request_id, id);
+        for (pointer, value) in [
+            ("/actions/0/action_ts", "1548426417.840181"),
+            ("/user/id", "U2AB"),
+        ] {
+            let other = verified(parse_payload_with_field(pointer, json!(value)));
+            assert_ne!(other.request_id, id, "{pointer}");
+        }
     }
 
     #[test]
     fn classifies_other_payloads() {
-        assert_eq!(
-            parse_payload_with_field("/actions/0/action_id", json!(OPEN_ACTION_ID)),
-            Ok(Interaction::Other)
-        );
-        assert_eq!(
-            parse_payload_with_field("/type", json!("message_action")),
-            Ok(Interaction::Other)
-        );
-        assert_eq!(
-            parse_payload_with_field("/team/id", json!("T2AB")),
-            Err(PayloadError::Foreign("workspace"))
-        );
-        assert_eq!(
-            parse_payload_with_field("/team", Value::Null),
-            Err(PayloadError::Foreign("workspace"))
-        );
-        assert_eq!(
-            parse_payload_with_field("/api_app_id", json!("A2AB")),
-            Err(PayloadError::Foreign("app"))
-        );
+        let other = || Ok(Interaction::Other);
+        let foreign = |what| Err(PayloadError::Foreign(what));
+        for (pointer, value, expected) in [
+            ("/actions/0/action_id", json!(OPEN_ACTION_ID), other()),
+            ("/type", json!("message_action"), other()),
+            ("/team/id", json!("T2AB"), foreign("workspace")),
+            ("/team", Value::Null, foreign("workspace")),
+            ("/api_app_id", json!("A2AB"), foreign("app")),
+        ] {
+            let parsed = parse_payload_with_field(pointer, value);
+            assert_eq!(parsed, expected, "{pointer}");
+        }
         for (pointer, value) in [
             ("/actions", json!([])),
             ("/actions/0/action_id", json!("other")),

@@ -97,95 +97,52 @@ mod tests {
         &user_id=U2CERLKJA&user_name=roadrunner&command=%2Fwebhook-collect&text=&response_url=https%3A%2F%2Fhooks.slack.com%2Fcommands\
         %2FT1DC2JH3J%2F397700885554%2F96rGlfmibIGlgcZRskXaIFfN&trigger_id=398738663015.47445629121.803a0bc887a14d10d2c447fce8b6703c";
 
-    fn verify_with_example_secret(
+    fn check(
         timestamp: &str,
         signature: &str,
         body: &str,
         now_s: i64,
     ) -> Result<(), SignatureError> {
-        verify(
-            &Secret::new(SECRET),
-            timestamp,
-            signature,
-            body.as_bytes(),
-            now_s,
-        )
+        let secret = Secret::new(SECRET);
+        verify(&secret, timestamp, signature, body.as_bytes(), now_s)
     }
 
     #[test]
     fn accepts_example_from_slack_docs() {
-        assert_eq!(
-            verify_with_example_secret(TIMESTAMP, SIGNATURE, BODY, NOW_S),
-            Ok(())
-        );
-        assert_eq!(
-            sign(&Secret::new(SECRET), TIMESTAMP, BODY.as_bytes()),
-            SIGNATURE
-        );
+        assert_eq!(check(TIMESTAMP, SIGNATURE, BODY, NOW_S), Ok(()));
+        let signature = sign(&Secret::new(SECRET), TIMESTAMP, BODY.as_bytes());
+        assert_eq!(signature, SIGNATURE);
     }
 
     #[test]
     fn rejects_altered_request() {
-        assert_eq!(
-            verify_with_example_secret(
-                TIMESTAMP,
-                SIGNATURE,
-                &BODY.replace("roadrunner", "coyote"),
-                NOW_S
-            ),
-            Err(SignatureError::Wrong)
-        );
-        assert_eq!(
-            verify_with_example_secret("1531420619", SIGNATURE, BODY, NOW_S),
-            Err(SignatureError::Wrong)
-        );
-        let other = verify(
-            &Secret::new("other"),
-            TIMESTAMP,
-            SIGNATURE,
-            BODY.as_bytes(),
-            NOW_S,
-        );
-        assert_eq!(other, Err(SignatureError::Wrong));
-        assert_eq!(
-            verify(
-                &Secret::default(),
-                TIMESTAMP,
-                SIGNATURE,
-                BODY.as_bytes(),
-                NOW_S
-            ),
-            Err(SignatureError::NoSecret)
-        );
-        assert_eq!(
-            verify_with_example_secret(
-                TIMESTAMP,
-                SIGNATURE,
-                &"a".repeat(BODY_BYTES_MAX + 1),
-                NOW_S
-            ),
-            Err(SignatureError::TooLarge)
-        );
+        let altered = BODY.replace("roadrunner", "coyote");
+        let long = "a".repeat(BODY_BYTES_MAX + 1);
+        for (secret, timestamp, body, error) in [
+            (SECRET, TIMESTAMP, altered.as_str(), SignatureError::Wrong),
+            (SECRET, "1531420619", BODY, SignatureError::Wrong),
+            ("other", TIMESTAMP, BODY, SignatureError::Wrong),
+            ("", TIMESTAMP, BODY, SignatureError::NoSecret),
+            (SECRET, TIMESTAMP, &long, SignatureError::TooLarge),
+        ] {
+            let key = Secret::new(secret);
+            let result = verify(&key, timestamp, SIGNATURE, body.as_bytes(), NOW_S);
+            assert_eq!(result, Err(error), "{secret} {timestamp} {body:.400}");
+        }
     }
 
     #[test]
     fn limits_clock_skew_in_both_directions() {
-        for (off, expected) in [
-            (300, Ok(())),
-            (-300, Ok(())),
-            (301, Err(SignatureError::Stale)),
-            (-301, Err(SignatureError::Stale)),
+        for (now_s, expected) in [
+            (NOW_S + 300, Ok(())),
+            (NOW_S - 300, Ok(())),
+            (NOW_S + 301, Err(SignatureError::Stale)),
+            (NOW_S - 301, Err(SignatureError::Stale)),
+            (i64::MIN, Err(SignatureError::Stale)),
         ] {
-            assert_eq!(
-                verify_with_example_secret(TIMESTAMP, SIGNATURE, BODY, NOW_S + off),
-                expected,
-                "{off}"
-            );
+            let result = check(TIMESTAMP, SIGNATURE, BODY, now_s);
+            assert_eq!(result, expected, "{now_s}");
         }
-        assert_eq!(
-            verify_with_example_secret(TIMESTAMP, SIGNATURE, BODY, i64::MIN),
-            Err(SignatureError::Stale)
-        );
     }
 
     #[test]
@@ -200,11 +157,8 @@ mod tests {
             "99999999999999999999",
             "１５３１４２０６１８",
         ] {
-            assert_eq!(
-                verify_with_example_secret(timestamp, SIGNATURE, BODY, NOW_S),
-                Err(SignatureError::Timestamp),
-                "{timestamp}"
-            );
+            let result = check(timestamp, SIGNATURE, BODY, NOW_S);
+            assert_eq!(result, Err(SignatureError::Timestamp), "{timestamp}");
         }
         let upper = SIGNATURE.replacen("v0", "v1", 1);
         for signature in [
@@ -218,11 +172,8 @@ mod tests {
             "v0=zz",
             "v0=é",
         ] {
-            assert_eq!(
-                verify_with_example_secret(TIMESTAMP, signature, BODY, NOW_S),
-                Err(SignatureError::Form),
-                "{signature}"
-            );
+            let result = check(TIMESTAMP, signature, BODY, NOW_S);
+            assert_eq!(result, Err(SignatureError::Form), "{signature}");
         }
     }
 

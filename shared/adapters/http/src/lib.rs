@@ -126,28 +126,27 @@ pub fn describe_error(error: reqwest::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use axum::response::Redirect;
-    use axum::routing::get;
+    use wiremock::{Mock, MockServer, ResponseTemplate, matchers};
 
-    async fn request(path: &str, max_bytes: usize) -> reqwest::Result<Response> {
-        let routes = axum::Router::new()
-            .route("/text", get(async || "0123456789"))
-            .route("/moved", get(async || Redirect::temporary("/text")))
-            .route("/hangs", get(std::future::pending::<()>));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Url::parse(&format!("http://{}{path}", listener.local_addr().unwrap())).unwrap();
-        tokio::spawn(axum::serve(listener, routes).into_future());
-        let seconds = if path.starts_with("/hangs") { 2 } else { 60 };
-        let client = client_for(&url)
-            .timeout(Duration::from_secs(seconds))
-            .build()?;
+    async fn request(
+        answer: ResponseTemplate,
+        seconds: u64,
+        max_bytes: usize,
+    ) -> reqwest::Result<Response> {
+        let server = MockServer::start().await;
+        let mock = Mock::given(matchers::path("/")).respond_with(answer);
+        server.register(mock).await;
+        let url = Url::parse(&format!("{}/?token=hush", server.uri())).unwrap();
+        let timeout = Duration::from_secs(seconds);
+        let client = client_for(&url).timeout(timeout).build()?;
         send(client.get(url), max_bytes).await
     }
 
     #[tokio::test]
     async fn truncates_only_above_the_limit() {
         for (max_bytes, is_truncated) in [(10, false), (9, true)] {
-            let response = request("/text", max_bytes).await.unwrap();
+            let text = ResponseTemplate::new(200).set_body_string("0123456789");
+            let response = request(text, 60, max_bytes).await.unwrap();
             assert_eq!(
                 (response.body.len(), response.is_truncated),
                 (max_bytes, is_truncated)
@@ -157,12 +156,14 @@ mod tests {
 
     #[tokio::test]
     async fn follows_no_redirect() {
-        assert_eq!(request("/moved", 10).await.unwrap().status, 307);
+        let moved = ResponseTemplate::new(307).insert_header("location", "/text");
+        assert_eq!(request(moved, 60, 10).await.unwrap().status, 307);
     }
 
     #[tokio::test]
     async fn describes_the_cause_without_the_url() {
-        let message = describe_error(request("/hangs?token=hush", 10).await.unwrap_err());
+        let late = ResponseTemplate::new(200).set_delay(Duration::from_secs(3600));
+        let message = describe_error(request(late, 1, 10).await.unwrap_err());
         assert!(
             message.contains("timed out") && !message.contains("hush"),
             "{message}"
