@@ -1,10 +1,11 @@
 //! `picket bench policy`: measures how long it takes to decide on a proposed action, in the agent's
 //! local policy check and in the coordinator.
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
+use picket_adapters::clock::wall_clock;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_coordinator::{NodeConfig, RaftTimers, pki, serve_on};
-use picket_coordinator_client::{ClientConfig, CoordinatorClient};
+use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -73,10 +74,8 @@ pub struct PolicyReport {
 /// # Errors
 /// Returns an error if the coordinator cannot be started or does not answer.
 pub async fn run(options: &PolicyOptions) -> anyhow::Result<()> {
-    let folder = std::env::temp_dir().join(format!("picket-bench-{}", std::process::id()));
-    let measured = run_benchmark(options, &folder).await;
-    _ = std::fs::remove_dir_all(&folder);
-    let report = measured?;
+    let folder = tempfile::tempdir()?;
+    let report = run_benchmark(options, folder.path()).await?;
     if options.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
         return Ok(());
@@ -110,8 +109,6 @@ async fn run_benchmark(options: &PolicyOptions, folder: &Path) -> anyhow::Result
     let actuator = Principal::Actuator(CLUSTER.into());
     principals.extend([&agent, &observer, &actuator, &human].map(Clone::clone));
     let keys = folder.join("pki");
-    std::fs::create_dir_all(folder)
-        .with_context(|| format!("cannot create {}", folder.display()))?;
     pki::init_demo(&keys, &principals, &["127.0.0.1".to_owned()])?;
     let (mut listeners, mut addresses) = (Vec::new(), BTreeMap::new());
     for id in 1..=3 {
@@ -131,27 +128,14 @@ async fn run_benchmark(options: &PolicyOptions, folder: &Path) -> anyhow::Result
                 demonstration: true,
                 ..Settings::default()
             },
-            clock: Arc::new(now),
+            clock: Arc::new(wall_clock),
             bootstrap: id == 1,
             timers: RaftTimers::default(),
         };
         nodes.push(serve_on(listener, config).await?);
     }
-    let client = |who: &Principal| {
-        let read = |name: String| {
-            std::fs::read_to_string(keys.join(&name))
-                .with_context(|| format!("{name} cannot be read"))
-        };
-        let stem = who.file_stem();
-        let config = ClientConfig {
-            endpoints: addresses.values().cloned().collect(),
-            ca_pem: read("ca.pem".to_owned())?,
-            cert_pem: read(format!("{stem}.pem"))?,
-            key_pem: read(format!("{stem}.key"))?,
-            request_timeout_ms: 10_000,
-        };
-        anyhow::Ok(CoordinatorClient::connect(config)?)
-    };
+    let endpoints: Vec<_> = addresses.into_values().collect();
+    let client = |who: &Principal| CoordinatorClient::from_pki_dir(&keys, who, endpoints.clone());
     // In a cluster without an actuator, the coordinator permits nothing.
     client(&actuator)?
         .submit("register".into(), Command::Register)
@@ -167,13 +151,6 @@ async fn run_benchmark(options: &PolicyOptions, folder: &Path) -> anyhow::Result
         node.shutdown().await;
     }
     report
-}
-
-fn now() -> Timestamp {
-    let since = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
 async fn measure_decisions(

@@ -22,6 +22,15 @@ pub struct Usage {
 }
 
 impl Process {
+    /// Returns the process that runs this code.
+    pub fn this(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            pid: std::process::id(),
+            log: PathBuf::new(),
+        }
+    }
+
     /// Returns what the process has used since its start. Fails if it has exited.
     pub fn usage(&self) -> anyhow::Result<Usage> {
         anyhow::ensure!(cfg!(target_os = "linux"), NEEDS_LINUX);

@@ -5,9 +5,11 @@ pub(super) mod cluster;
 mod metered;
 mod surroundings;
 
+use super::process::Process;
 use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
 use metered::{MeteredPort, NullBus};
+use picket::commands::local_mesh::bind_free_port;
 use picket_adapters::clock::RunClock;
 use picket_assembly::ClusterSource;
 use picket_core::config::Config;
@@ -104,7 +106,7 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
     }
     let mut reports = Vec::new();
     for workloads in &options.workloads {
-        let address = free_address()?;
+        let address = bind_free_port()?.local_addr()?;
         let mut server = spawn_child(options, *workloads, "--serve", address)?;
         let output = server
             .stdout
@@ -147,12 +149,6 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn free_address() -> anyhow::Result<SocketAddr> {
-    Ok(std::net::TcpListener::bind("127.0.0.1:0")
-        .context("no free port on 127.0.0.1")?
-        .local_addr()?)
-}
-
 /// Starts the API server or the observer in its own process, so that the resources of one are not
 /// counted for the other.
 fn spawn_child(
@@ -162,22 +158,12 @@ fn spawn_child(
     address: SocketAddr,
 ) -> anyhow::Result<Child> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args([
-        "bench",
-        "observer",
-        part,
-        &address.to_string(),
-        "--workloads",
-        &workloads.to_string(),
-    ]);
-    command.args([
-        "--pods",
-        &options.pods.to_string(),
-        "--changing",
-        &options.changing.to_string(),
-    ]);
-    command.args(["--seconds", &options.seconds.to_string()]);
     command
+        .args(["bench", "observer", part, &address.to_string()])
+        .arg(format!("--workloads={workloads}"))
+        .arg(format!("--pods={}", options.pods))
+        .arg(format!("--changing={}", options.changing))
+        .arg(format!("--seconds={}", options.seconds))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .kill_on_drop(true)
@@ -189,6 +175,7 @@ async fn measure_observer(
     address: SocketAddr,
     options: &ObserverOptions,
 ) -> anyhow::Result<ObserverReport> {
+    let own = Process::this("the observer");
     let config = Config::default();
     let clock = RunClock::real();
     let key = SigningKey::from_bytes(&[7; 32]);
@@ -245,7 +232,7 @@ async fn measure_observer(
     let inventory_s = begun.elapsed().as_secs_f64();
     let (from, cpu, on_bus, in_log) = (
         Instant::now(),
-        process_cpu_seconds()?,
+        own.usage()?.cpu_s,
         bus.byte_count(),
         coordinator.byte_count(),
     );
@@ -261,36 +248,9 @@ async fn measure_observer(
         first_reading_s,
         inventory_s,
         inventory_mb: inventory_bytes as f64 / 1e6,
-        memory_mb: memory_mb()?,
-        cpu_percent: 100.0 * (process_cpu_seconds()? - cpu) / length_s,
+        memory_mb: own.usage()?.rss_mb,
+        cpu_percent: 100.0 * (own.usage()?.cpu_s - cpu) / length_s,
         bus_kb_per_minute: per_minute(bus.byte_count() - on_bus),
         log_kb_per_minute: per_minute(coordinator.byte_count() - in_log),
     })
-}
-
-/// Returns the CPU time of this process from `/proc/self/stat` (proc(5)). The unit is a hundredth
-/// of a second on every Linux that Rust supports.
-fn process_cpu_seconds() -> anyhow::Result<f64> {
-    let stat = std::fs::read_to_string("/proc/self/stat")?;
-    // The program name is in parentheses and may contain any character.
-    let (_, rest) = stat
-        .rsplit_once(')')
-        .context("/proc/self/stat has no program name")?;
-    let ticks: Vec<f64> = rest
-        .split_whitespace()
-        .skip(11)
-        .take(2)
-        .map(str::parse)
-        .collect::<Result<_, _>>()?;
-    Ok(ticks.iter().sum::<f64>() / 100.0)
-}
-
-fn memory_mb() -> anyhow::Result<f64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .context("/proc/self/status has no VmRSS")?;
-    let kb: f64 = line.trim().trim_end_matches(" kB").parse()?;
-    Ok(kb / 1000.0)
 }
