@@ -207,6 +207,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "picket-coordinator-chaos",
         &[
+            "picket-test-kit",
             "picket-core",
             "picket-state-machine",
             "picket-coordinator",

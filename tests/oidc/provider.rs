@@ -5,18 +5,15 @@
 
 use crate::cached_packages::OIDC_PROVIDER;
 use picket_core::config::IdentityProvider;
-use std::io::{BufRead as _, BufReader};
+use picket_test_kit::{Launcher, command, eventually_blocking};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 /// It has characters that a client must encode.
 const CLIENT_SECRET: &str = "secret:of+the/test%client";
 
 pub struct Provider {
     pub issuer: String,
-    process: Child,
-    folder: tempfile::TempDir,
+    launcher: Launcher,
 }
 
 impl Provider {
@@ -28,42 +25,25 @@ impl Provider {
     /// With `claims_in_id_token`, the provider has no UserInfo. `tls` is the path of its
     /// certificate and key, without `.pem` and `.key`.
     pub fn start_with(dashboard_url: &str, claims_in_id_token: bool, tls: Option<&Path>) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("secret"), CLIENT_SECRET).unwrap();
+        let launcher = Launcher::default();
+        launcher.write("secret", CLIENT_SECRET);
         let options = serde_json::json!({
             "redirect": format!("{dashboard_url}/auth/callback"),
             "secret": CLIENT_SECRET,
             "claimsInIdToken": claims_in_id_token,
             "tls": tls,
         });
-        let process = Command::new("node")
-            .args([
-                "--input-type=module",
-                "--eval",
-                include_str!("provider.mjs"),
-            ])
+        let mut node = command("node", "--input-type=module --eval");
+        node.arg(include_str!("provider.mjs"))
             .env("PROVIDER_OPTIONS", options.to_string())
-            .current_dir(OIDC_PROVIDER.install().unwrap())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn();
-        let mut provider = Self {
-            issuer: String::new(),
-            process: process.expect("node is installed"),
-            folder,
-        };
-        let output = BufReader::new(provider.process.stdout.take().unwrap());
-        let (sender, issuers) = std::sync::mpsc::channel();
-        std::thread::spawn(move || {
-            for line in output.lines().map_while(Result::ok) {
-                if let Some(issuer) = line.strip_prefix("issuer ") {
-                    _ = sender.send(issuer.to_owned());
-                }
-            }
+            .current_dir(OIDC_PROVIDER.install().unwrap());
+        launcher.start("provider", &mut node);
+        let issuer = eventually_blocking("the provider starts", || {
+            let printed = launcher.read("provider.out");
+            let (issuer, _) = printed.split_once("issuer ")?.1.split_once('\n')?;
+            Some(issuer.to_owned())
         });
-        let started = issuers.recv_timeout(Duration::from_secs(60));
-        provider.issuer = started.expect("the provider starts");
-        provider
+        Self { issuer, launcher }
     }
 
     /// Returns the value for `sign_in.provider`.
@@ -71,15 +51,8 @@ impl Provider {
         IdentityProvider {
             issuer: self.issuer.clone(),
             client_id: "picket".to_owned(),
-            client_secret_file: self.folder.path().join("secret").display().to_string(),
+            client_secret_file: self.launcher.path("secret").display().to_string(),
             ..IdentityProvider::default()
         }
-    }
-}
-
-impl Drop for Provider {
-    fn drop(&mut self) {
-        _ = self.process.kill();
-        _ = self.process.wait();
     }
 }

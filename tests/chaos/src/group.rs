@@ -1,16 +1,14 @@
 //! Starts, kills, pauses and resumes the processes of a Raft group.
 
 use crate::namespaces::{self, CLIENT_ENDPOINT, NetworkNamespaces};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use picket_coordinator::pki;
 use picket_coordinator_client::{ClientConfig, CoordinatorClient};
 use picket_core::ids::Principal;
+use picket_test_kit::{Launcher, free_address};
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::{fs, io};
 
 const NODE_COUNT: u64 = 3;
 const PORT: u16 = 7_501;
@@ -18,12 +16,15 @@ const PORT: u16 = 7_501;
 /// Three node processes with their files and network. Dropping the group kills the processes.
 pub struct NodeGroup {
     program: PathBuf,
-    dir: tempfile::TempDir,
+    launcher: Launcher,
     addresses: BTreeMap<u64, String>,
-    processes: BTreeMap<u64, Child>,
     namespaces: Option<NetworkNamespaces>,
     /// Processes that ended without being killed.
     pub unexpected_exits: Vec<String>,
+}
+
+fn process_name(id: u64) -> String {
+    format!("node-{id}")
 }
 
 impl NodeGroup {
@@ -31,35 +32,33 @@ impl NodeGroup {
     /// processes: `program node …`.
     ///
     /// # Errors
-    /// Returns an error if a process cannot be started.
+    /// Returns an error if the certificates cannot be created.
     pub fn start(
         program: &Path,
         callers: &[Principal],
         namespaces: Option<NetworkNamespaces>,
     ) -> io::Result<Self> {
-        let dir = tempfile::tempdir()?;
-        let addresses: BTreeMap<u64, String> = match namespaces {
-            Some(_) => (1..=NODE_COUNT)
-                .map(|id| (id, format!("{}:{PORT}", namespaces::address(id))))
-                .collect(),
-            None => free_addresses()?,
+        let launcher = Launcher::default();
+        let address = |id| match namespaces {
+            Some(_) => format!("{}:{PORT}", namespaces::address(id)),
+            None => free_address(),
         };
+        let addresses = (1..=NODE_COUNT).map(|id| (id, address(id))).collect();
         let principals: Vec<_> = (1..=NODE_COUNT)
             .map(Principal::Node)
             .chain(callers.iter().cloned())
             .collect();
         let hosts: Vec<_> = (1..=NODE_COUNT).map(namespaces::address).collect();
-        pki::init_demo(&dir.path().join("pki"), &principals, &hosts).map_err(io::Error::other)?;
+        pki::init_demo(&launcher.path("pki"), &principals, &hosts).map_err(io::Error::other)?;
         let mut group = Self {
             program: program.to_owned(),
-            dir,
+            launcher,
             addresses,
-            processes: BTreeMap::new(),
             namespaces,
             unexpected_exits: Vec::new(),
         };
         for id in group.ids() {
-            group.start_node(id)?;
+            group.start_node(id);
         }
         Ok(group)
     }
@@ -78,100 +77,68 @@ impl NodeGroup {
     /// Returns the directory with the certificates.
     #[must_use]
     pub fn pki_dir(&self) -> PathBuf {
-        self.dir.path().join("pki")
+        self.launcher.path("pki")
     }
 
     /// Returns the process id of a node.
     #[must_use]
     pub fn process_id(&self, id: u64) -> Option<u32> {
-        self.processes.get(&id).map(Child::id)
+        self.launcher.pid(&process_name(id))
     }
 
-    fn log_path(&self, id: u64) -> PathBuf {
-        self.dir.path().join(format!("node-{id}.log"))
-    }
-
-    /// Starts a node if it is not running.
-    ///
-    /// # Errors
-    /// Returns an error if the process cannot be started.
-    pub fn start_node(&mut self, id: u64) -> io::Result<()> {
-        if let Some(child) = self.processes.get_mut(&id) {
-            let Some(status) = child.try_wait()? else {
-                return Ok(());
-            };
+    /// Returns true if a node is running. Records it if it has ended by itself.
+    fn is_running(&mut self, id: u64) -> bool {
+        let name = process_name(id);
+        if let Some(status) = self.launcher.exit_status(&name) {
+            self.launcher.kill(&name);
             self.unexpected_exits
                 .push(format!("node {id} exited unexpectedly: {status}"));
         }
-        let mut command = match &self.namespaces {
-            Some(namespaces) => {
-                let mut command = Command::new("ip");
-                command
-                    .args(["netns", "exec", &namespaces.name(id)])
-                    .arg(&self.program);
-                command
-            }
-            None => Command::new(&self.program),
-        };
-        let log: File = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.log_path(id))?;
-        command.args([
-            "node",
-            "--id",
-            &id.to_string(),
-            "--listen",
-            &self.addresses[&id],
-        ]);
-        for (peer, address) in &self.addresses {
-            command.arg("--peer").arg(format!("{peer}={address}"));
-        }
-        command
-            .arg("--data")
-            .arg(self.dir.path().join(format!("node-{id}")))
-            .arg("--pki")
-            .arg(self.pki_dir());
-        let child = command
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
-        self.processes.insert(id, child);
-        Ok(())
+        self.launcher.is_started(&name)
     }
 
-    fn send_signal(&self, id: u64, signal: Signal) {
-        if let Some(child) = self.processes.get(&id) {
-            // This fails if the process has ended. `start_node` reports that.
-            let _ = kill(Pid::from_raw(child.id().cast_signed()), signal);
+    /// Starts a node if it is not running.
+    pub fn start_node(&mut self, id: u64) {
+        if self.is_running(id) {
+            return;
+        }
+        let mut command = match &self.namespaces {
+            Some(namespaces) => {
+                let mut command = self.launcher.command("ip", "netns exec");
+                command.arg(namespaces.name(id)).arg(&self.program);
+                command
+            }
+            None => self.launcher.command(&self.program, ""),
+        };
+        let name = process_name(id);
+        command.args(["node", "--pki", "pki", "--data", &name]);
+        command.args(["--id", &id.to_string(), "--listen", self.address(id)]);
+        for (peer, address) in &self.addresses {
+            command.arg(format!("--peer={peer}={address}"));
+        }
+        self.launcher.start(&name, &mut command);
+    }
+
+    fn send_signal(&mut self, id: u64, signal: Signal) {
+        if self.is_running(id) {
+            self.launcher.signal(&process_name(id), signal);
         }
     }
 
     /// Kills a node with SIGKILL.
-    ///
-    /// # Errors
-    /// Returns an error if waiting for the process fails.
-    pub fn sigkill(&mut self, id: u64) -> io::Result<()> {
-        let Some(mut child) = self.processes.remove(&id) else {
-            return Ok(());
-        };
-        if let Some(status) = child.try_wait()? {
-            self.unexpected_exits
-                .push(format!("node {id} exited unexpectedly: {status}"));
-            return Ok(());
+    pub fn sigkill(&mut self, id: u64) {
+        if self.is_running(id) {
+            self.launcher.kill(&process_name(id));
         }
-        child.kill()?;
-        child.wait().map(drop)
     }
 
     /// Pauses a node with SIGSTOP.
-    pub fn pause(&self, id: u64) {
+    pub fn pause(&mut self, id: u64) {
         self.send_signal(id, Signal::SIGSTOP);
     }
 
     /// Resumes a node with SIGCONT.
-    pub fn resume(&self, id: u64) {
+    pub fn resume(&mut self, id: u64) {
         self.send_signal(id, Signal::SIGCONT);
     }
 
@@ -198,14 +165,14 @@ impl NodeGroup {
     /// Restores all links, resumes paused processes and restarts dead ones.
     ///
     /// # Errors
-    /// Returns an error if a process cannot be started.
+    /// Returns the error of the `ip` command.
     pub fn heal_all_faults(&mut self) -> io::Result<()> {
         if let Some(namespaces) = &mut self.namespaces {
             namespaces.heal_all_links()?;
         }
         for id in self.ids() {
             self.resume(id);
-            self.start_node(id)?;
+            self.start_node(id);
         }
         Ok(())
     }
@@ -245,50 +212,18 @@ impl NodeGroup {
     /// Returns the panics in the nodes' logs. A panic in a task does not end the process.
     #[must_use]
     pub fn panics(&self) -> Vec<String> {
-        let of = |id: u64| {
-            let text = fs::read_to_string(self.log_path(id)).unwrap_or_default();
-            let panics: Vec<_> = text
-                .lines()
-                .filter(|line| line.contains("panicked at"))
-                .map(|line| format!("node {id}: {line}"))
-                .collect();
-            panics
-        };
-        self.ids().into_iter().flat_map(of).collect()
+        let mut panics = Vec::new();
+        for id in self.ids() {
+            let log = self.launcher.read(&format!("{}.log", process_name(id)));
+            let lines = log.lines().filter(|line| line.contains("panicked at"));
+            panics.extend(lines.map(|line| format!("node {id}: {line}")));
+        }
+        panics
     }
 
     /// Returns the last lines of the nodes' logs.
     #[must_use]
     pub fn log_tails(&self) -> String {
-        let tail = |path: &Path| {
-            let text = fs::read_to_string(path).unwrap_or_default();
-            let lines: Vec<_> = text.lines().collect();
-            lines[lines.len().saturating_sub(15)..].join("\n")
-        };
-        self.ids()
-            .into_iter()
-            .map(|id| format!("== node {id}\n{}\n", tail(&self.log_path(id))))
-            .collect()
+        self.launcher.logs(15)
     }
-}
-
-impl Drop for NodeGroup {
-    fn drop(&mut self) {
-        for child in self.processes.values_mut() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-}
-
-/// Returns addresses with free ports.
-fn free_addresses() -> io::Result<BTreeMap<u64, String>> {
-    // Bind all of them at the same time, so that they are distinct.
-    let listeners: Vec<_> = (1..=NODE_COUNT)
-        .map(|_| std::net::TcpListener::bind("127.0.0.1:0"))
-        .collect::<Result<_, _>>()?;
-    (1..)
-        .zip(&listeners)
-        .map(|(id, listener)| Ok((id, listener.local_addr()?.to_string())))
-        .collect()
 }

@@ -48,14 +48,13 @@ fn start_fault(
     let outside = NodeGroup::client_endpoint();
     let links: Vec<(u64, u64)> = match scheduled.fault {
         Fault::KillNine => {
-            group.sigkill(node)?;
+            group.sigkill(node);
             return Ok(FaultCleanup::Start);
         }
         Fault::Blackout => {
-            group
-                .ids()
-                .into_iter()
-                .try_for_each(|id| group.sigkill(id))?;
+            for id in group.ids() {
+                group.sigkill(id);
+            }
             return Ok(FaultCleanup::Start);
         }
         Fault::Pause => {
@@ -82,16 +81,11 @@ fn start_fault(
 fn end_fault(group: &mut NodeGroup, recovery: &FaultCleanup) -> io::Result<()> {
     match recovery {
         // A blackout kills all nodes, so every node that is down is started.
-        FaultCleanup::Start => group
-            .ids()
-            .into_iter()
-            .try_for_each(|id| group.start_node(id)),
-        FaultCleanup::Resume(node) => {
-            group.resume(*node);
-            Ok(())
-        }
-        FaultCleanup::HealLinks(links) => group.heal_links(links),
+        FaultCleanup::Start => group.ids().into_iter().for_each(|id| group.start_node(id)),
+        FaultCleanup::Resume(node) => group.resume(*node),
+        FaultCleanup::HealLinks(links) => group.heal_links(links)?,
     }
+    Ok(())
 }
 
 async fn sleep_until(at_us: u64) {

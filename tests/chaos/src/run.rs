@@ -124,7 +124,7 @@ async fn run_schedule(
     }
     // Everything acknowledged must be on disk, so kill all processes before checking it.
     for id in &ids {
-        group.sigkill(*id)?;
+        group.sigkill(*id);
     }
     group.heal_all_faults()?;
     if let Err(error) = wait_until_serving(group).await {

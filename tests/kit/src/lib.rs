@@ -1,14 +1,19 @@
-//! What the tests of several crates share: a scripted coordinator, and a way to wait.
+//! What the tests of several crates share: a scripted coordinator, a launcher of processes, and a way
+//! to wait.
 //!
 //! Prefer `InMemoryBus` and `InMemoryCoordinator`, which follow the real rules. The scripted
 //! coordinator is for states and answers that those rules make hard to reach.
 
+mod command;
 mod coordinator;
+mod launcher;
 mod ledger;
 mod users;
 mod wait;
 
+pub use command::{Outcome, Run, assert_has, assert_lacks, command, picket, program_path, words};
 pub use coordinator::ScriptedCoordinator;
+pub use launcher::{Launcher, files_below, free_address, free_port};
 pub use ledger::{APPROVAL_TTL_MS, Ledger, Submission, move_to, refusal};
 pub use wait::{Attempt, eventually, eventually_blocking, eventually_within};
 

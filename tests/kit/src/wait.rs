@@ -66,16 +66,21 @@ pub async fn eventually_within<A: Attempt>(
 }
 
 /// Like [`eventually`], for a test without a runtime.
-pub fn eventually_blocking<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+pub fn eventually_blocking<A: Attempt>(what: &str, mut attempt: impl FnMut() -> A) -> A::Value {
     let began = Instant::now();
     loop {
-        if let Some(value) = attempt() {
-            return value;
+        match attempt().into_result() {
+            Ok(value) => return value,
+            Err(why) => assert!(
+                began.elapsed() < WAIT_TIMEOUT,
+                "not within {WAIT_TIMEOUT:?}: {what}{why}"
+            ),
         }
-        assert!(
-            began.elapsed() < WAIT_TIMEOUT,
-            "not within {WAIT_TIMEOUT:?}: {what}"
-        );
-        std::thread::sleep(Duration::from_millis(100));
+        std::thread::sleep(pause_after(began.elapsed()));
     }
+}
+
+/// Returns the pause between attempts that may each start a process. It grows with the wait.
+pub(crate) fn pause_after(waited: Duration) -> Duration {
+    (waited / 5).clamp(Duration::from_millis(100), Duration::from_secs(1))
 }
