@@ -7,7 +7,6 @@ pub(crate) mod counter;
 pub(crate) mod distribution;
 pub mod exporters;
 mod future;
-pub(crate) mod keys;
 pub mod measure;
 pub(crate) mod processes;
 

@@ -7,6 +7,7 @@ pub mod blind_spot;
 pub mod clues;
 pub mod graph;
 pub mod harm;
+pub mod keys;
 pub mod log_patterns;
 pub mod lookup;
 pub mod request_metrics;

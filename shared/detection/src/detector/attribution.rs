@@ -4,11 +4,11 @@
 use super::Detector;
 use crate::attribution::directory::{UnattributedReason, is_non_workload_object, sender_name};
 use crate::detector::limits::Limit;
-use crate::intake::keys::{KeyMap, key_of};
 use crate::intake::measure::BURN_RATE_METRIC;
 use crate::service::ServiceState;
 use crate::service::security::is_intrusion;
 use picket_core::ids::ServiceId;
+use picket_core::keys::{KeyMap, key_of};
 use picket_core::signal::{Resource, Signal};
 use picket_core::time::Timestamp;
 use std::collections::btree_map::Entry;
@@ -46,7 +46,7 @@ impl Attributions {
     }
 
     fn get(&self, key: u64) -> Option<Attribution> {
-        let known = *self.by_resource.get(&key)?;
+        let known = *self.by_resource.get(key)?;
         let holds = known.is_lasting || self.previous.is_some_and(|(last, _)| last == key);
         (holds && known.generation == self.generation).then_some(known)
     }
@@ -75,6 +75,7 @@ impl Detector {
     pub(super) fn attribute(&mut self, signal: &Signal, resource: &Resource) -> Option<usize> {
         let (key, at) = (resource_key(resource), signal.at());
         let is_metric = matches!(signal, Signal::Metric(_));
+        self.attributions.by_resource.seek(key);
         let known = self.attributions.get(key);
         let previous = self.attributions.previous.take();
         let found = known.or_else(|| self.look_up(key, signal, resource))?;
@@ -153,7 +154,7 @@ impl Detector {
             position,
             is_lasting: self.directory.resolves_without_name(resource),
         };
-        let before = self.attributions.by_resource.get(&key);
+        let before = self.attributions.by_resource.get(key);
         let has_moved = before.is_some_and(|before| before.position != position);
         self.note_backend(resource, position, has_moved);
         let remembered = &mut self.attributions.by_resource;

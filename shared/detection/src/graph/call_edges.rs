@@ -3,9 +3,7 @@
 
 use crate::attribution::directory::described_resource;
 use crate::detector::Detector;
-use crate::intake::measure::{
-    CallSide, MetricMeaning, Peer, interpret_metric, service_graph_endpoints, span_call,
-};
+use crate::intake::measure::{CallSide, Peer, sent_calls, service_graph_endpoints, span_call};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{Resource, Signal};
 use std::net::IpAddr;
@@ -31,10 +29,7 @@ impl Detector {
                     };
                     return Some((of(sides.client)?, of(sides.server)?));
                 }
-                let MetricMeaning::Calls(calls) = interpret_metric(point) else {
-                    return None;
-                };
-                let peer = calls.peer.filter(|_| calls.side == CallSide::Sent)?;
+                let peer = sent_calls(point)?.peer?;
                 let caller = caller()?;
                 Some((
                     caller.clone(),
@@ -74,12 +69,7 @@ impl Detector {
     pub(crate) fn caller_and_failed_host(&self, signal: &Signal) -> Option<(ServiceId, String)> {
         let peer = match signal {
             Signal::Span(span) => span_call(span).filter(|call| call.failed)?.peer?,
-            Signal::Metric(point) => match interpret_metric(point) {
-                MetricMeaning::Calls(calls) if calls.failed && calls.side == CallSide::Sent => {
-                    calls.peer?
-                }
-                _ => return None,
-            },
+            Signal::Metric(point) => sent_calls(point).filter(|calls| calls.failed)?.peer?,
             Signal::Flow(flow) => return self.failed_connection_host(flow),
             _ => return None,
         };

@@ -1,7 +1,7 @@
 //! Remembers the error messages of a service's spans and logs, one for each pattern.
 
-use crate::intake::keys::key_of;
 use picket_core::clues::{ErrorKind, SeenError};
+use picket_core::keys::key_of;
 use picket_core::redact::Redacted;
 use picket_core::time::Timestamp;
 

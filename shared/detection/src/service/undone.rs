@@ -3,13 +3,13 @@
 use super::pod::sender_key;
 use super::{DetectedAnomaly, OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, ServiceState};
 use crate::detector::limits::Limit;
-use crate::intake::keys::key_of;
 use crate::intake::measure::{
     CallMetricSource, QueueReading, REDIS_LENGTH, REDIS_SIGN_OF_LIFE, values_of,
 };
 use crate::undone::{Circumstances, Shortfall, WorkHabits, WorkWatch};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction};
 use picket_core::harm::WORK_STOPPED;
+use picket_core::keys::key_of;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Span, SpanKind, Temporality};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};

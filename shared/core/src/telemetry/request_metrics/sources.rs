@@ -2,10 +2,10 @@
 //! They differ if a library has the status only on a counter.
 
 use super::{CountedRequests, RequestMetric, SOURCE_ATTRIBUTE};
+use crate::keys::{KeyMap, key_of};
 use crate::signal::{MetricPoint, MetricValue};
 use crate::time::Timestamp;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// The maximum number of tracked pods.
 const PODS_MAX: usize = 200_000;
@@ -15,7 +15,7 @@ const STALE_AFTER_MS: i64 = 600_000;
 /// The metrics that are in use, by the namespace and the name of the pod.
 #[derive(Clone, Debug, Default)]
 pub struct RequestSources {
-    pods: BTreeMap<(String, String), PodSources>,
+    pods: KeyMap<PodSources>,
     expired_at: Timestamp,
 }
 
@@ -144,17 +144,15 @@ impl RequestSources {
         let sender = (resource.pod.as_deref())
             .or_else(|| resource.attributes.value("service.instance.id"))
             .unwrap_or(&resource.service.name);
-        let key = (resource.service.namespace.clone(), sender.to_owned());
+        let key = key_of((&resource.service.namespace, sender));
         if at.since_ms(self.expired_at) >= STALE_AFTER_MS {
             // One poll of the past offers the points of up to an hour.
             self.pods
-                .retain(|_, pod| at.since_ms(pod.last) < 6 * STALE_AFTER_MS);
+                .retain(|pod| at.since_ms(pod.last) < 6 * STALE_AFTER_MS);
             self.expired_at = at;
         }
-        if self.pods.len() >= PODS_MAX && !self.pods.contains_key(&key) {
-            return None;
-        }
-        let pod = self.pods.entry(key).or_default();
+        let create = || Some(PodSources::default());
+        let pod = self.pods.get_or_create(key, PODS_MAX, create)?;
         pod.last = pod.last.max(at);
         Some(pod)
     }

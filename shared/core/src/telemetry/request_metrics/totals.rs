@@ -2,7 +2,6 @@
 
 use crate::signal::{MetricValue, Temporality};
 use crate::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// What one series of a metric holds.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,20 +27,32 @@ impl SeriesPart {
     }
 }
 
-/// The cumulative values of the requests with one status, route and callee.
+/// The cumulative values of the requests with one status, route and callee, ordered by part.
 #[derive(Clone, Debug, Default)]
-pub struct RequestTotals(BTreeMap<SeriesPart, f64>);
+pub struct RequestTotals(Vec<(SeriesPart, f64)>);
 
 impl RequestTotals {
     /// Adds to a part, unless `value` cannot be a total.
     pub fn add(&mut self, part: SeriesPart, value: f64) {
         if value.is_finite() && value >= 0.0 {
-            *self.0.entry(part).or_default() += value;
+            let place = self.position(part).unwrap_or_else(|place| {
+                self.0.insert(place, (part, 0.0));
+                place
+            });
+            self.0[place].1 += value;
         }
     }
 
+    fn position(&self, part: SeriesPart) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&part, |(known, _)| *known)
+    }
+
+    fn get(&self, part: SeriesPart) -> Option<f64> {
+        Some(self.0[self.position(part).ok()?].1)
+    }
+
     pub fn forget_detail(&mut self) {
-        self.0.retain(|part, _| !part.is_detail());
+        self.0.retain(|(part, _)| !part.is_detail());
     }
 
     /// Returns a histogram, which has no bounds if there are only a count and a sum, or a counter
@@ -52,7 +63,8 @@ impl RequestTotals {
     #[must_use]
     pub fn value(&self) -> Option<MetricValue> {
         let (temporality, start) = (Temporality::Cumulative, Timestamp(0));
-        let (mut bounds, mut counts, mut count) = (Vec::new(), Vec::new(), 0);
+        let mut bounds = Vec::with_capacity(self.0.len());
+        let (mut counts, mut count) = (Vec::with_capacity(self.0.len()), 0);
         for (part, up_to) in &self.0 {
             if let SeriesPart::Bucket(bits) = part {
                 let more = (up_to.round() as u64).saturating_sub(count);
@@ -61,10 +73,10 @@ impl RequestTotals {
                 count += more;
             }
         }
-        let sum = self.0.get(&SeriesPart::Sum).copied();
+        let sum = self.get(SeriesPart::Sum);
         let in_buckets = (bounds.pop() == Some(f64::INFINITY)).then_some(count as f64);
         // Some routes may have no buckets.
-        let counted = self.0.get(&SeriesPart::Count).copied();
+        let counted = self.get(SeriesPart::Count);
         let value = in_buckets.into_iter().chain(counted).reduce(f64::max)?;
         let count = value.round() as u64;
         if in_buckets.is_none() || bounds.is_empty() {

@@ -2,7 +2,7 @@
 
 use super::expiring_map::ExpiringMap;
 use super::sample::{Sample, packed_attributes};
-use crate::intake::keys::key_of;
+use picket_core::keys::key_of;
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
 
@@ -115,7 +115,7 @@ struct Container {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct ContainerMetricConverter(ExpiringMap<u64, Container>);
+pub(super) struct ContainerMetricConverter(ExpiringMap<Container>);
 
 impl ContainerMetricConverter {
     pub fn is_full(&self) -> bool {

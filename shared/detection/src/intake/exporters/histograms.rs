@@ -6,8 +6,8 @@
 //! slower than they were. Late samples count in the next histogram.
 
 use super::sample::Sample;
-use crate::intake::keys::{KeyMap, key_of};
 use foldhash::fast::FixedState;
+use picket_core::keys::{KeyMap, key_of};
 use picket_core::request_metrics::{
     RequestMetric, RequestSources, RequestTotals, SeriesPart, StatusAndCallee,
 };
@@ -98,7 +98,7 @@ pub(super) struct RequestHistogramBuilder {
 
 impl RequestHistogramBuilder {
     pub fn remove_older_than(&mut self, oldest: Timestamp) {
-        self.families.retain(|_, family| family.times[0] >= oldest);
+        self.families.retain(|family| family.times[0] >= oldest);
         self.series = self.families.values().map(|family| family.last.len()).sum();
     }
 
@@ -109,7 +109,13 @@ impl RequestHistogramBuilder {
         metric: &RequestMetric,
         sources: &mut RequestSources,
     ) -> Vec<MetricPoint> {
-        let family = self.families.entry(series.family).or_default();
+        let create = || Some(HistogramFamilyState::default());
+        let Some(family) = self
+            .families
+            .get_or_create(series.family, usize::MAX, create)
+        else {
+            return Vec::new();
+        };
         if sample.at > family.times[0] {
             family.begin_scrape(sample.at);
         }

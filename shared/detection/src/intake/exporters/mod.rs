@@ -28,12 +28,11 @@ mod ways;
 pub use table::{queried_series_names, raw_queried_series_names, supported_series_names};
 pub(crate) use ways::TAKEOVERS_ATTRIBUTE;
 
-use crate::intake::keys::KeyMap;
 use containers::{ContainerMetricConverter, ContainerSeries};
 use histograms::{RequestHistogramBuilder, RequestSeries};
-use indexmap::map::Entry;
 use objects::{ObjectMetricConverter, ObjectSeriesKind};
 use picket_core::config::{OwnQueueMetric, OwnRequestMetric};
+use picket_core::keys::KeyMap;
 use picket_core::request_metrics::{
     CountedRequests, RequestMetric, RequestSources, SOURCE_ATTRIBUTE, request_metrics,
 };
@@ -174,18 +173,18 @@ impl PrometheusSampleConverter {
             return self.convert_collected(point, each);
         };
         self.remove_expired_state(sample.at);
-        let has_room = self.known.len() < KNOWN_SERIES_MAX;
+        let read = || KnownSeries::read(&sample, &self.requests, &self.queues);
+        let is_full = self.known.len() >= KNOWN_SERIES_MAX;
         let mut unstored;
-        let series = match self.known.entry(sample.key()) {
-            Entry::Occupied(known) => Some(known.into_mut()),
-            Entry::Vacant(place) if has_room => {
-                KnownSeries::read(&sample, &self.requests, &self.queues)
-                    .map(|series| place.insert(series))
-            }
-            Entry::Vacant(_) => {
-                unstored = KnownSeries::read(&sample, &self.requests, &self.queues);
+        let series = match self
+            .known
+            .get_or_create(sample.key(), KNOWN_SERIES_MAX, read)
+        {
+            None if is_full => {
+                unstored = read();
                 unstored.as_mut()
             }
+            series => series,
         };
         let Some(series) = series else {
             self.ignored += 1;
@@ -279,7 +278,7 @@ impl PrometheusSampleConverter {
         self.expired_at = self.newest;
         let oldest = self.newest.plus_ms(-STATE_EXPIRY_MS);
         self.known
-            .retain(|_, series| std::mem::take(&mut series.is_reported));
+            .retain(|series| std::mem::take(&mut series.is_reported));
         self.replicas.remove_older_than(oldest);
         self.containers.remove_older_than(oldest);
         self.histograms.remove_older_than(oldest);

@@ -1,16 +1,17 @@
 //! Converts the metrics of workloads, volumes, nodes, databases, queues and service level
 //! objectives.
 
-use super::expiring_map::ExpiringMap;
+use super::expiring_map::{ENTRIES_MAX, ExpiringMap};
 use super::sample::Sample;
 use crate::attribution::directory::OTHER_OBJECT_KIND_ATTRIBUTE;
 use crate::detector::{SECRET_ATTRIBUTE, SECRET_CHANGED_METRIC};
-use crate::intake::keys::key_of;
 use crate::intake::measure::BURN_RATE_METRIC;
 use crate::intake::measure::{read_queue, read_store};
 use picket_core::ids::ServiceId;
+use picket_core::keys::key_of;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
 
 /// Maximum number of pods for which a volume is reported. All pods that share a volume see the same
 /// values.
@@ -69,18 +70,18 @@ struct PyrraObjectiveValues {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct ObjectMetricConverter {
-    /// Keys are namespace, claim and pod.
-    volume_users: ExpiringMap<(String, String, String), ()>,
-    /// Node names by the address of the node's exporter.
-    nodes: ExpiringMap<String, String>,
-    objectives: ExpiringMap<u64, PyrraObjectiveValues>,
+    /// The time of the last report, by namespace, claim and pod.
+    volume_users: BTreeMap<(String, String, String), Timestamp>,
+    /// Node names by a hash of the address of the node's exporter.
+    nodes: ExpiringMap<String>,
+    objectives: ExpiringMap<PyrraObjectiveValues>,
     /// The versions of Secrets, by a hash of namespace and name.
-    secrets: ExpiringMap<u64, Option<f64>>,
+    secrets: ExpiringMap<Option<f64>>,
 }
 
 impl ObjectMetricConverter {
     pub fn remove_older_than(&mut self, oldest: Timestamp) {
-        self.volume_users.remove_older_than(oldest);
+        self.volume_users.retain(|_, last| *last >= oldest);
         self.nodes.remove_older_than(oldest);
         self.objectives.remove_older_than(oldest);
         self.secrets.remove_older_than(oldest);
@@ -117,7 +118,11 @@ impl ObjectMetricConverter {
                         claim.to_owned(),
                         pod.to_owned(),
                     );
-                    self.volume_users.touch(key, sample.at);
+                    let users = &mut self.volume_users;
+                    if users.len() < ENTRIES_MAX || users.contains_key(&key) {
+                        let last = users.entry(key).or_insert(sample.at);
+                        *last = sample.at.max(*last);
+                    }
                 }
             }
             ObjectSeriesKind::Volume(name) => self.convert_volume(sample, name, points),
@@ -125,7 +130,7 @@ impl ObjectMetricConverter {
             ObjectSeriesKind::NodeName => {
                 if let (Some(instance), Some(node)) =
                     (sample.label("instance"), sample.label("nodename"))
-                    && let Some(known) = self.nodes.touch(instance.to_owned(), sample.at)
+                    && let Some(known) = self.nodes.touch(key_of(instance), sample.at)
                 {
                     node.clone_into(known);
                 }
@@ -185,11 +190,11 @@ impl ObjectMetricConverter {
             return;
         };
         let namespace = sample.object_label("namespace").unwrap_or_default();
-        let users =
-            self.volume_users
-                .entries_from((namespace.to_owned(), claim.to_owned(), String::new()));
+        let users = self
+            .volume_users
+            .range((namespace.to_owned(), claim.to_owned(), String::new())..);
         let users = users
-            .map(|(key, ())| key)
+            .map(|(key, _)| key)
             .take_while(|(of, used, _)| of == namespace && used == claim);
         for (_, _, pod) in users.take(PODS_PER_VOLUME_MAX) {
             let mut point = sample.gauge(
@@ -235,7 +240,7 @@ impl ObjectMetricConverter {
         if !is_disk || is_read_only || IGNORED_MOUNTS.iter().any(|folder| is_below(folder)) {
             return None;
         }
-        let node = self.nodes.get(&sample.label("instance")?.to_owned())?;
+        let node = self.nodes.get(key_of(sample.label("instance")?))?;
         let cluster = sample.resource("", None).service.cluster;
         let resource = Resource {
             service: ServiceId::of_workload(cluster, "", "Node", node),

@@ -7,7 +7,7 @@
 
 use super::expiring_map::ExpiringMap;
 use super::sample::{REPLICA_LABELS, Sample};
-use crate::intake::keys::key_of;
+use picket_core::keys::key_of;
 use picket_core::time::Timestamp;
 
 /// Time in ms without a sample from the selected server after which another one is selected.
@@ -15,7 +15,7 @@ const SWITCH_REPLICA_AFTER_MS: i64 = 90_000;
 
 /// Hash of the selected server and time of its last sample, by hash of the target.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ReplicaSelector(ExpiringMap<u64, Option<(u64, Timestamp)>>);
+pub(super) struct ReplicaSelector(ExpiringMap<Option<(u64, Timestamp)>>);
 
 /// The server of a pair that scraped a series, and the target. Both are hashes.
 #[derive(Copy, Clone, Debug)]

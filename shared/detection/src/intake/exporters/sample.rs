@@ -1,8 +1,8 @@
 //! A Prometheus sample with its labels.
 
 use super::ways::Way;
-use crate::intake::keys::key_of;
 use picket_core::ids::ServiceId;
+use picket_core::keys::key_of;
 use picket_core::request_metrics::QUERIED_ATTRIBUTE;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, SharedAttributes};
 use picket_core::time::Timestamp;

@@ -5,7 +5,7 @@
 
 use super::expiring_map::ExpiringMap;
 use super::sample::Sample;
-use crate::intake::keys::key_of;
+use picket_core::keys::key_of;
 use picket_core::signal::{MetricPoint, Signal};
 use picket_core::time::Timestamp;
 
@@ -36,7 +36,7 @@ struct Selection {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct WaySelector {
-    selections: ExpiringMap<u64, Selection>,
+    selections: ExpiringMap<Selection>,
     expired_at: Timestamp,
 }
 

@@ -263,11 +263,26 @@ const GRPC_CALLEE_FAILURE_CODES: [(&str, &str); 6] = [
     ("15", "DATA_LOSS"),
 ];
 
+fn duration_metric(point: &MetricPoint) -> Option<DurationMetric> {
+    if matches!(point.value, MetricValue::Gauge { .. }) {
+        return None;
+    }
+    let mut all = DURATION_METRICS.iter();
+    all.find(|(name, ..)| *name == point.name).copied()
+}
+
+/// Returns the calls that a point counts if its sender made them. Most points show by their name
+/// that they count none.
+pub(crate) fn sent_calls(point: &MetricPoint) -> Option<CallMetric<'_>> {
+    let (_, side, source, _) = duration_metric(point)?;
+    if side == CallSide::Served && source != CallMetricSource::SpanMetrics {
+        return None;
+    }
+    parse_call_metric(point).filter(|calls| calls.side == CallSide::Sent)
+}
+
 pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
-    let (_, side, source, ms) = DURATION_METRICS
-        .iter()
-        .copied()
-        .find(|(name, ..)| *name == point.name)?;
+    let (_, side, source, ms) = duration_metric(point)?;
     let source = match (source, point.attributes.value(SOURCE_ATTRIBUTE)) {
         (_, Some(WAYPOINT_SOURCE)) => CallMetricSource::Waypoint,
         (_, Some(INGRESS_SOURCE | INGRESS_LATENCY_SOURCE)) => CallMetricSource::Ingress,
@@ -280,7 +295,7 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
         .attributes
         .value("messaging.operation.type")
         .is_some_and(|operation| operation == "receive");
-    if waits || matches!(point.value, MetricValue::Gauge { .. }) {
+    if waits {
         return None;
     }
     let side = match source {

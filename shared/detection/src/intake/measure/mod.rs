@@ -16,7 +16,7 @@ mod stores;
 mod workloads;
 
 pub use calls::{CallMetric, CallMetricSource, CallSide};
-pub(crate) use calls::{has_status, refusal, service_graph_endpoints};
+pub(crate) use calls::{has_status, refusal, sent_calls, service_graph_endpoints};
 pub use levels::is_error_log;
 pub use peers::Peer;
 pub(crate) use peers::probed_host;
