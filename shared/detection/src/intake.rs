@@ -16,7 +16,7 @@ use crate::intake::future::FutureSignals;
 use crate::settings::DetectionSettings;
 use picket_core::blind_spot::BlindSpot;
 use picket_core::ids::ClusterName;
-use picket_core::ports::{Bus, PortResult, Subscription};
+use picket_core::ports::{Bus, Delivery, PortResult, Subscription};
 use picket_core::signal::{Signal, sanitize_subject_token};
 use picket_core::time::Timestamp;
 
@@ -161,13 +161,7 @@ impl TelemetryConsumer {
                 break;
             };
             for delivery in deliveries {
-                match delivery.batch() {
-                    Ok(batch) => self.pass_on(&batch.signals, &mut each),
-                    Err(_) => {
-                        self.limits
-                            .record(Limit::Unreadable, self.newest.unwrap_or_default(), "");
-                    }
-                }
+                self.read(&delivery, &mut each);
             }
             bus.acknowledge(&self.subscription, last).await?;
             if !self.has_more || !has_time() {
@@ -177,26 +171,33 @@ impl TelemetryConsumer {
         Ok((self.received - before) as usize)
     }
 
-    fn pass_on(&mut self, signals: &[Signal], each: &mut impl FnMut(&Signal)) {
+    /// It is not generic, so that it is optimised with this crate and not with its user.
+    fn read(&mut self, delivery: &Delivery, each: &mut dyn FnMut(&Signal)) {
         let dropped = self.exporters.dropped_points();
-        self.received += signals.len() as u64;
-        for signal in signals {
-            let is_measurement = !matches!(signal, Signal::Log(_) | Signal::Event(_));
-            let present = self.future.present_if_ahead(signal.at());
-            let at = present.unwrap_or_else(|| signal.at());
-            if is_measurement && present.is_some() && !self.future.is_steadily_ahead(signal, at) {
-                self.limits.record(Limit::Future, at, "");
-                continue;
-            }
-            self.newest = self.newest.max(Some(at));
-            self.is_measured |= is_measurement;
-            if !self.exporters.convert(signal, each) {
-                each(signal);
-            }
+        let lent = delivery.lend_signals(&mut |signal| self.pass_on(signal, each));
+        let newest = self.newest.unwrap_or_default();
+        if lent.is_err() {
+            self.limits.record(Limit::Unreadable, newest, "");
+        } else if self.exporters.dropped_points() > dropped
+            || self.exporters.has_too_many_containers()
+        {
+            self.limits.record(Limit::RemoteWrite, newest, "");
         }
-        if self.exporters.dropped_points() > dropped || self.exporters.has_too_many_containers() {
-            self.limits
-                .record(Limit::RemoteWrite, self.newest.unwrap_or_default(), "");
+    }
+
+    fn pass_on(&mut self, signal: &Signal, each: &mut dyn FnMut(&Signal)) {
+        self.received += 1;
+        let is_measurement = !matches!(signal, Signal::Log(_) | Signal::Event(_));
+        let present = self.future.present_if_ahead(signal.at());
+        let at = present.unwrap_or_else(|| signal.at());
+        if is_measurement && present.is_some() && !self.future.is_steadily_ahead(signal, at) {
+            self.limits.record(Limit::Future, at, "");
+            return;
+        }
+        self.newest = self.newest.max(Some(at));
+        self.is_measured |= is_measurement;
+        if !self.exporters.convert(signal, each) {
+            each(signal);
         }
     }
 

@@ -33,6 +33,7 @@ mod security_rules;
 mod settings;
 mod suffering;
 mod suggestions;
+mod telemetry;
 mod triggers;
 mod unclear;
 mod unused_routes;
@@ -62,7 +63,6 @@ use picket_core::incident_record::Freshness;
 use picket_core::outcome::Outcome;
 use picket_core::pods::WorkloadPods;
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
-use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_detection::edges::CallEdgeFinder;
@@ -483,43 +483,26 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Returns the time of the update of the baselines, if one was due.
     async fn read_telemetry(&mut self, now: Timestamp) -> PortResult<Option<Timestamp>> {
         self.intake.set_time(now);
-        let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
-        let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
-        let (activity, signed) = (&mut self.activity, &mut self.triggers.signed);
-        let (suspects, isolated) = (&mut self.suspects, &mut self.isolated);
         let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
-        let mut backlog =
-            is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
-        let taken = self
+        let mut readers = telemetry::SignalReaders {
+            detector: &mut self.detector,
+            edges: &mut self.edges,
+            graph: &mut self.graph,
+            signed: &mut self.triggers.signed,
+            suspects: &mut self.suspects,
+            isolated: &mut self.isolated,
+            activity: &mut self.activity,
+            newest: &mut self.others_at.0,
+            newest_of_container: &mut self.others_at.1,
+            backlog: is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now)),
+            now,
+        };
+        let draining = self
             .intake
-            .drain(&self.bus, |signal| {
-                let at = Some(signal.at());
-                let is_of_container = matches!(signal, Signal::Metric(point) if point.name == "container.memory.working_set");
-                let is_new = at > *newest || (is_of_container && at > *newest_of_container);
-                // Flows do not show the agents that a workload's pods have a problem.
-                let is_new = is_new && !matches!(signal, Signal::Flow(_));
-                if is_new && signal.resource().attributes.value(SignalBatch::SOURCE_ATTRIBUTE).is_none() {
-                    *newest = (*newest).max(at);
-                    if is_of_container {
-                        *newest_of_container = (*newest_of_container).max(at);
-                    }
-                }
-                if let Some(at) = backlog.as_mut().and_then(|backlog| backlog.advance(signal.at())) {
-                    detector.tick(at);
-                }
-                detector.observe(signal);
-                signed.observe(signal);
-                edges.observe(signal, graph, detector);
-                if let Signal::Flow(flow) = signal {
-                    let ungraded = suspects.values_mut().filter_map(|one| one.check.watch.as_mut());
-                    isolated.observe(flow, ungraded, detector, now);
-                }
-                if let Some(activity) = activity {
-                    activity.observe(signal, detector);
-                }
-            })
-            .await?;
-        self.tick_at = backlog
+            .drain(&self.bus, |signal| readers.observe(signal));
+        let taken = draining.await?;
+        self.tick_at = readers
+            .backlog
             .and_then(|backlog| backlog.last_tick())
             .or(self.tick_at);
         self.is_behind = taken > 0 && !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);

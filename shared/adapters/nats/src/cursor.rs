@@ -22,11 +22,10 @@ use async_nats::jetstream::stream::Stream;
 use futures::{StreamExt, TryStreamExt};
 use picket_core::ports::{Delivery, PortError, PortResult, Subscription};
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::bus::REQUEST_TIMEOUT;
-use super::payload;
+use super::payload::StoredMessage;
 use super::streams::creation_stamp;
 
 /// Time after which the server redelivers unacknowledged messages. It rarely applies, because a
@@ -196,20 +195,13 @@ impl ConsumerCursor {
             if sequence <= known.unwrap_or(self.floor) {
                 return Err(unavailable("the server has lost its position".to_owned()));
             }
-            let encoding = message
-                .headers
-                .as_ref()
-                .and_then(|headers| headers.get(payload::ENCODING_HEADER))
-                .map(|encoding| encoding.as_str().to_owned());
-            let bytes = message.payload.clone();
-            let decode = move || payload::decode(&bytes, encoding.as_deref()).map(Arc::new);
             let reply = message
                 .reply
                 .as_ref()
                 .map(ToString::to_string)
                 .unwrap_or_default();
             self.pending.push_back(PendingMessage {
-                delivery: Delivery::new(sequence, decode),
+                delivery: Delivery::new(sequence, StoredMessage(message.message)),
                 reply,
             });
         }

@@ -8,8 +8,10 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use picket_core::config::TelemetryPayload;
-use picket_core::signal::SignalBatch;
+use picket_core::ports::StoredBatch;
+use picket_core::signal::{Signal, SignalBatch};
 use std::io::{Read, Write};
+use std::sync::Arc;
 
 /// A payload without this header is plain JSON.
 pub(super) const ENCODING_HEADER: &str = "Content-Encoding";
@@ -63,6 +65,30 @@ pub(super) fn decode(payload: &[u8], encoding: Option<&str>) -> Result<SignalBat
             format!("the encoding `{other:.40}` is unknown: upgrade the program that reads it")
         }),
         None => from_json(payload),
+    }
+}
+
+/// A message of the telemetry stream.
+pub(super) struct StoredMessage(pub async_nats::Message);
+
+impl StoredMessage {
+    fn encoding(&self) -> Option<&str> {
+        Some(self.0.headers.as_ref()?.get(ENCODING_HEADER)?.as_str())
+    }
+}
+
+impl StoredBatch for StoredMessage {
+    fn batch(&self) -> Result<Arc<SignalBatch>, String> {
+        decode(&self.0.payload, self.encoding()).map(Arc::new)
+    }
+
+    fn lend_signals(&self, each: &mut dyn FnMut(&Signal)) -> Result<(), String> {
+        if self.encoding() == Some(BINARY) {
+            let bytes = decompress_snappy(&self.0.payload)?;
+            return binary::lend(&bytes, DECOMPRESSED_BYTES_MAX, each);
+        }
+        self.batch()?.signals.iter().for_each(each);
+        Ok(())
     }
 }
 

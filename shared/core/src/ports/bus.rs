@@ -2,27 +2,38 @@
 
 use super::{PortError, PortResult};
 use crate::action::Digest;
-use crate::signal::SignalBatch;
+use crate::signal::{Signal, SignalBatch};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-type ReadBatch = dyn Fn() -> Result<Arc<SignalBatch>, String> + Send + Sync;
+/// A batch in the form in which a bus holds it. [`Delivery`] describes the methods.
+pub trait StoredBatch: Send + Sync {
+    fn batch(&self) -> Result<Arc<SignalBatch>, String>;
+
+    fn lend_signals(&self, each: &mut dyn FnMut(&Signal)) -> Result<(), String> {
+        self.batch()?.signals.iter().for_each(each);
+        Ok(())
+    }
+}
+
+impl<F: Fn() -> Result<Arc<SignalBatch>, String> + Send + Sync> StoredBatch for F {
+    fn batch(&self) -> Result<Arc<SignalBatch>, String> {
+        self()
+    }
+}
 
 /// A batch from the bus, and the handle by which it is acknowledged.
 #[derive(Clone)]
 pub struct Delivery {
-    read: Arc<ReadBatch>,
+    stored: Arc<dyn StoredBatch>,
     /// Position in the stream. Pass it to `acknowledge`.
     pub sequence: u64,
 }
 
 impl Delivery {
-    pub fn new(
-        sequence: u64,
-        read: impl Fn() -> Result<Arc<SignalBatch>, String> + Send + Sync + 'static,
-    ) -> Self {
-        let read = Arc::new(read);
-        Self { read, sequence }
+    pub fn new(sequence: u64, stored: impl StoredBatch + 'static) -> Self {
+        let stored = Arc::new(stored);
+        Self { stored, sequence }
     }
 
     /// Decodes the batch. One batch at a time fits in the CPU's cache, but a whole pull does not.
@@ -30,7 +41,15 @@ impl Delivery {
     /// # Errors
     /// Returns why it cannot be decoded. The consumer then acknowledges it and continues.
     pub fn batch(&self) -> Result<Arc<SignalBatch>, String> {
-        (self.read)()
+        self.stored.batch()
+    }
+
+    /// Lends the signals of [`Self::batch`] to `each`, which spares a bus allocating each one.
+    ///
+    /// # Errors
+    /// As for [`Self::batch`]. `each` has then seen no signal.
+    pub fn lend_signals(&self, each: &mut dyn FnMut(&Signal)) -> Result<(), String> {
+        self.stored.lend_signals(each)
     }
 }
 

@@ -9,7 +9,7 @@ mod pod_logs;
 mod readings;
 mod series;
 
-pub use bus::{Bus, Delivery, Subscription, TopicValue};
+pub use bus::{Bus, Delivery, StoredBatch, Subscription, TopicValue};
 pub use error::{PortError, PortResult, RefusalReason};
 pub use pod_logs::{ContainerRun, LogRequest, PodLogSource, RunEnd, RunningPod, Task};
 pub use readings::{Autoscaler, ContainerReading, ContainerRole, PeakRatios, Readings};

@@ -2,7 +2,7 @@
 
 mod attributes;
 
-pub use attributes::SharedAttributes;
+pub use attributes::{PackedAttributes, SharedAttributes};
 
 use crate::ids::{ClusterName, ServiceId};
 use crate::time::Timestamp;

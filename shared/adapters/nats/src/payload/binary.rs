@@ -5,16 +5,19 @@
 
 use picket_core::ids::ServiceId;
 use picket_core::signal::{
-    LogRecord, MetricPoint, MetricValue, Resource, SharedAttributes, Signal, SignalBatch,
+    LogRecord, MetricPoint, MetricValue, PackedAttributes, Resource, Signal, SignalBatch,
     SignalKind, Span, SpanKind, Temporality,
 };
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::convert::Infallible;
+use std::rc::Rc;
 
 /// What a signal counts for without its item and its resource; it would be larger as JSON.
 const SIGNAL_BYTES_MIN: usize = 64;
+/// A sample with the labels of a Kubernetes cluster has about this size.
+const SIGNAL_BYTES_USUAL: usize = 512;
 
 #[derive(Serialize, Deserialize)]
 struct Header<'a> {
@@ -121,7 +124,7 @@ fn take<'a, T: Deserialize<'a>>(rest: &mut &'a [u8]) -> Result<T, String> {
 }
 
 pub(super) fn write(batch: &SignalBatch) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::with_capacity(batch.signals.len() * 256);
+    let mut bytes = Vec::with_capacity(batch.signals.len() * SIGNAL_BYTES_USUAL);
     let header = Header {
         cluster: batch.cluster.as_str(),
         namespace: &batch.namespace,
@@ -189,8 +192,98 @@ fn signal_item(signal: &Signal, at: i64) -> Result<Item<'_>, String> {
     })
 }
 
+pub(super) fn read(bytes: &[u8], bytes_max: usize) -> Result<SignalBatch, String> {
+    let (header, signals) = parse(bytes, bytes_max)?;
+    Ok(SignalBatch {
+        cluster: header.cluster.into(),
+        namespace: header.namespace.to_owned(),
+        kind: header.kind,
+        replay: header.replay,
+        signals: signals.into_iter().map(Parsed::into_signal).collect(),
+    })
+}
+
+/// Lends the signals of [`read`] to `each`. The points of a resource share one piece of memory.
+pub(super) fn lend(
+    bytes: &[u8],
+    bytes_max: usize,
+    each: &mut dyn FnMut(&Signal),
+) -> Result<(), String> {
+    let (mut lent, mut lent_resource) = (None, Rc::default());
+    for parsed in parse(bytes, bytes_max)?.1 {
+        match (parsed, &mut lent) {
+            (Parsed::Other(signal), _) => {
+                each(&signal);
+                continue;
+            }
+            (Parsed::Point(point), Some(Signal::Metric(previous)))
+                if Rc::ptr_eq(&point.resource, &lent_resource) =>
+            {
+                point.overwrite(previous);
+            }
+            (Parsed::Point(point), _) => {
+                lent_resource = Rc::clone(&point.resource);
+                lent = Some(Parsed::Point(point).into_signal());
+            }
+        }
+        if let Some(signal) = &lent {
+            each(signal);
+        }
+    }
+    Ok(())
+}
+
+/// A valid signal. Points are by far the most, so their texts are not copied yet.
+enum Parsed<'a> {
+    Point(Point<'a>),
+    Other(Box<Signal>),
+}
+
+struct Point<'a> {
+    resource: Rc<Resource>,
+    name: &'a str,
+    unit: &'a str,
+    attributes: PackedAttributes<'a>,
+    at: Timestamp,
+    value: MetricValue,
+}
+
+impl Parsed<'_> {
+    fn at(&self) -> Timestamp {
+        match self {
+            Self::Point(point) => point.at,
+            Self::Other(signal) => signal.at(),
+        }
+    }
+
+    fn into_signal(self) -> Signal {
+        match self {
+            Self::Point(point) => Signal::Metric(MetricPoint {
+                resource: Rc::unwrap_or_clone(point.resource),
+                name: point.name.to_owned(),
+                unit: point.unit.to_owned(),
+                attributes: point.attributes.into(),
+                at: point.at,
+                value: point.value,
+            }),
+            Self::Other(signal) => *signal,
+        }
+    }
+}
+
+impl Point<'_> {
+    /// Makes a point of the same resource equal to this one.
+    fn overwrite(self, other: &mut MetricPoint) {
+        self.name.clone_into(&mut other.name);
+        self.unit.clone_into(&mut other.unit);
+        other.attributes.assign(self.attributes);
+        other.at = self.at;
+        other.value = self.value;
+    }
+}
+
 /// Refuses a batch that would have more than `bytes_max` if each signal repeated its resource.
-pub(super) fn read(mut rest: &[u8], bytes_max: usize) -> Result<SignalBatch, String> {
+fn parse(mut rest: &[u8], bytes_max: usize) -> Result<(Header<'_>, Vec<Parsed<'_>>), String> {
     let too_large = || format!("the batch expands to more than {bytes_max} bytes");
     let header: Header<'_> = take(&mut rest)?;
     let fixed = header.signals.saturating_mul(SIGNAL_BYTES_MIN);
@@ -210,19 +303,13 @@ pub(super) fn read(mut rest: &[u8], bytes_max: usize) -> Result<SignalBatch, Str
     if !rest.is_empty() {
         return Err("the batch has bytes after its last signal".to_owned());
     }
-    Ok(SignalBatch {
-        cluster: header.cluster.into(),
-        namespace: header.namespace.to_owned(),
-        kind: header.kind,
-        replay: header.replay,
-        signals,
-    })
+    Ok((header, signals))
 }
 
 /// What the items so far have stated for the next one.
 #[derive(Default)]
 struct Reader {
-    resource: Resource,
+    resource: Rc<Resource>,
     resource_bytes: usize,
     previous: Timestamp,
 }
@@ -230,7 +317,11 @@ struct Reader {
 impl Reader {
     /// Returns the signal of an item with `bytes`, and its size together with its resource.
     #[inline]
-    fn read(&mut self, item: Item<'_>, bytes: usize) -> Result<Option<(Signal, usize)>, String> {
+    fn read<'a>(
+        &mut self,
+        item: Item<'a>,
+        bytes: usize,
+    ) -> Result<Option<(Parsed<'a>, usize)>, String> {
         let signal = match item {
             Item::Resource {
                 cluster,
@@ -241,13 +332,13 @@ impl Reader {
                 version,
                 attributes,
             } => {
-                self.resource = Resource {
+                self.resource = Rc::new(Resource {
                     service: service_id(cluster, namespace, name)?,
                     pod: pod.map(str::to_owned),
                     node: node.map(str::to_owned),
                     version: version.map(str::to_owned),
-                    attributes: unpack(attributes)?,
-                };
+                    attributes: unpack(attributes)?.into(),
+                });
                 self.resource_bytes = bytes;
                 return Ok(None);
             }
@@ -257,10 +348,10 @@ impl Reader {
                 attributes,
                 at,
                 value,
-            } => Signal::Metric(MetricPoint {
-                resource: self.resource.clone(),
-                name: name.to_owned(),
-                unit: unit.to_owned(),
+            } => Parsed::Point(Point {
+                resource: Rc::clone(&self.resource),
+                name,
+                unit,
                 attributes: unpack(attributes)?,
                 at: after(self.previous, at),
                 value: value.into_metric_value(after(self.previous, at))?,
@@ -276,8 +367,8 @@ impl Reader {
                 attributes,
                 at,
                 start,
-            } => Signal::Span(Span {
-                resource: self.resource.clone(),
+            } => Parsed::Other(Box::new(Signal::Span(Span {
+                resource: Resource::clone(&self.resource),
                 trace_id: trace_id.to_owned(),
                 span_id: span_id.to_owned(),
                 parent_span_id: parent_span_id.to_owned(),
@@ -287,22 +378,23 @@ impl Reader {
                 end: after(self.previous, at),
                 error,
                 peer_service: peer_service.map(str::to_owned),
-                attributes: unpack(attributes)?,
-            }),
+                attributes: unpack(attributes)?.into(),
+            }))),
             Item::Log {
                 severity,
                 attributes,
                 body,
                 at,
-            } => Signal::Log(LogRecord {
-                resource: self.resource.clone(),
+            } => Parsed::Other(Box::new(Signal::Log(LogRecord {
+                resource: Resource::clone(&self.resource),
                 at: after(self.previous, at),
                 severity,
                 body: body.to_owned(),
-                attributes: unpack(attributes)?,
-            }),
+                attributes: unpack(attributes)?.into(),
+            }))),
             Item::Json(json) => {
                 let signal = serde_json::from_str(&json).map_err(|error| error.to_string())?;
+                let signal = Parsed::Other(Box::new(signal));
                 return Ok(Some((signal, bytes.saturating_sub(SIGNAL_BYTES_MIN))));
             }
         };
@@ -314,8 +406,8 @@ const fn after(time: Timestamp, ms: i64) -> Timestamp {
     Timestamp(time.0.wrapping_add(ms))
 }
 
-fn unpack(packed: &str) -> Result<SharedAttributes, String> {
-    SharedAttributes::from_packed(packed).ok_or_else(|| "a set of attributes is invalid".to_owned())
+fn unpack(packed: &str) -> Result<PackedAttributes<'_>, String> {
+    PackedAttributes::new(packed).ok_or_else(|| "a set of attributes is invalid".to_owned())
 }
 
 /// Only the name of a service may have a slash. Other ids are read as their text is.

@@ -109,12 +109,39 @@ fn round_trip(batch: &SignalBatch, form: TelemetryPayload) -> Result<SignalBatch
     decode(&payload, Some(encoding))
 }
 
+/// Returns clones of the signals that are lent, even if the batch is then refused.
+fn lent_signals(bytes: &[u8]) -> Vec<Signal> {
+    let mut signals = Vec::new();
+    _ = binary::lend(bytes, 1 << 20, &mut |signal| signals.push(signal.clone()));
+    signals
+}
+
+#[test]
+fn a_lent_point_keeps_nothing_of_the_previous_one() {
+    let mut signals = every_signal("x", || 3);
+    for (number, signal) in signals.iter_mut().enumerate() {
+        if let Signal::Metric(point) = signal {
+            let text = "x".repeat(2 - number);
+            point.attributes = text.chars().map(|c| (c.into(), text.clone())).collect();
+            point.name.clone_from(&text);
+            point.unit = text;
+        }
+    }
+    let bytes = binary::write(&batch_of(signals.clone())).unwrap();
+    let mut expected = signals.iter();
+    let mut compare = |signal: &Signal| assert_eq!(Some(signal), expected.next());
+    binary::lend(&bytes, 1 << 20, &mut compare).unwrap();
+    assert_eq!(expected.next(), None);
+}
+
 #[test]
 fn every_form_gives_the_batch_back() {
     for seed in 0..50 {
         let batch = random_batch(&mut StdRng::seed_from_u64(seed));
         let plain = decode(&serde_json::to_vec(&batch).unwrap(), None);
         assert_eq!(plain.as_ref(), Ok(&batch), "seed {seed}");
+        let lent = lent_signals(&binary::write(&batch).unwrap());
+        assert_eq!(lent, batch.signals, "seed {seed}");
         for form in [TelemetryPayload::Binary, TelemetryPayload::Json] {
             assert_eq!(round_trip(&batch, form).as_ref(), Ok(&batch), "seed {seed}");
         }
@@ -149,7 +176,10 @@ fn damaged_payload_gives_an_error_or_what_json_could_carry() {
                 let choices = [0, b'/', 0x7f, 0xff, random.random()];
                 bytes[random.random_range(0..whole.len())] = choices[random.random_range(0..5)];
             }
-            if let Ok(batch) = binary::read(&bytes, 1 << 20) {
+            let read = binary::read(&bytes, 1 << 20);
+            let signals = read.as_ref().map_or(&[][..], |batch| &batch.signals);
+            assert_eq!(lent_signals(&bytes), signals);
+            if let Ok(batch) = read {
                 assert_eq!(
                     decode(&serde_json::to_vec(&batch).unwrap(), None),
                     Ok(batch)

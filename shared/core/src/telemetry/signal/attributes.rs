@@ -27,7 +27,7 @@ pub struct SharedAttributes(Option<Arc<Forms>>);
 #[derive(Clone)]
 enum Forms {
     Packed {
-        text: Box<str>,
+        text: String,
         count: usize,
         map: OnceLock<Map>,
     },
@@ -35,6 +35,36 @@ enum Forms {
         map: Map,
         text: OnceLock<Box<str>>,
     },
+}
+
+/// A text that [`SharedAttributes::packed`] returns for some set.
+#[derive(Copy, Clone, Debug)]
+pub struct PackedAttributes<'a> {
+    text: &'a str,
+    count: usize,
+}
+
+impl<'a> PackedAttributes<'a> {
+    #[must_use]
+    pub fn new(text: &'a str) -> Option<Self> {
+        // Lengths are ASCII, so a piece that ends within a character is followed by no length.
+        let (mut rest, mut count, mut previous) = (text.as_bytes(), 0, &[][..]);
+        while !rest.is_empty() {
+            let (key, _) = (take_bytes(&mut rest)?, take_bytes(&mut rest)?);
+            if count > 0 && !is_before(previous, key) {
+                return None;
+            }
+            count += 1;
+            previous = key;
+        }
+        Some(Self { text, count })
+    }
+}
+
+impl From<PackedAttributes<'_>> for SharedAttributes {
+    fn from(packed: PackedAttributes<'_>) -> Self {
+        Self::with_text(packed.text.to_owned(), packed.count)
+    }
 }
 
 impl SharedAttributes {
@@ -46,24 +76,27 @@ impl SharedAttributes {
         }
         // ASCII separates the pieces, so each is valid if the whole is.
         let text = String::from_utf8(pack(pairs.iter().copied())).ok()?;
-        Some(Self::with_text(text.into(), pairs.len()))
+        Some(Self::with_text(text, pairs.len()))
     }
 
     /// Returns `None` unless `text` is what [`Self::packed`] returns for some set.
     #[must_use]
     pub fn from_packed(text: &str) -> Option<Self> {
-        let (mut rest, mut count, mut previous) = (text, 0, "");
-        while !rest.is_empty() {
-            let (key, _) = (take_text(&mut rest)?, take_text(&mut rest)?);
-            if count > 0 && !is_before(previous.as_bytes(), key.as_bytes()) {
-                return None;
-            }
-            (count, previous) = (count + 1, key);
-        }
-        Some(Self::with_text(text.into(), count))
+        PackedAttributes::new(text).map(Self::from)
     }
 
-    fn with_text(text: Box<str>, count: usize) -> Self {
+    /// Replaces the set, and uses its memory again unless a clone shares it.
+    pub fn assign(&mut self, packed: PackedAttributes<'_>) {
+        if let Some(Forms::Packed { text, count, map }) = self.0.as_mut().and_then(Arc::get_mut) {
+            packed.text.clone_into(text);
+            *count = packed.count;
+            map.take();
+        } else {
+            *self = packed.into();
+        }
+    }
+
+    fn with_text(text: String, count: usize) -> Self {
         let map = OnceLock::new();
         Self((count > 0).then(|| Arc::new(Forms::Packed { text, count, map })))
     }
@@ -95,7 +128,13 @@ impl SharedAttributes {
     pub fn value(&self, key: &str) -> Option<&str> {
         match self.0.as_deref()? {
             Forms::Map { map, .. } => map.get(key).map(String::as_str),
-            Forms::Packed { .. } => self.pairs().find(|pair| pair.0 == key).map(|pair| pair.1),
+            Forms::Packed { text, .. } => {
+                let mut rest = text.as_bytes();
+                while take_bytes(&mut rest)? != key.as_bytes() {
+                    take_bytes(&mut rest)?;
+                }
+                take_text(&mut text.get(text.len() - rest.len()..)?)
+            }
         }
     }
 
@@ -158,21 +197,28 @@ fn pack<'a>(pairs: impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone) -> Vec<u8
 /// Removes a length and its text from the front of `rest`.
 #[inline]
 fn take_text<'a>(rest: &mut &'a str) -> Option<&'a str> {
-    let (mut length, mut start) = (0_usize, 0);
-    loop {
-        let digit = *rest.as_bytes().get(start)?;
-        length = length.checked_mul(1 << DIGIT_BITS)? | usize::from(digit & DIGIT_MASK);
-        start += 1;
-        match digit & !DIGIT_MASK {
-            0 => break,
-            // A leading zero would give one set two forms.
-            MORE_DIGITS if length > 0 => {}
-            _ => return None,
-        }
-    }
-    let (text, after) = rest.get(start..)?.split_at_checked(length)?;
+    let mut after = rest.as_bytes();
+    let length = take_bytes(&mut after)?.len();
+    let (taken, after) = rest.split_at_checked(rest.len() - after.len())?;
     *rest = after;
-    Some(text)
+    taken.get(taken.len() - length..)
+}
+
+#[inline]
+fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let mut digit = *rest.split_off_first()?;
+    let mut length = usize::from(digit & DIGIT_MASK);
+    while digit > DIGIT_MASK {
+        // A leading zero would give one set two forms.
+        if digit & !DIGIT_MASK != MORE_DIGITS || length == 0 {
+            return None;
+        }
+        digit = *rest.split_off_first()?;
+        length = length.checked_mul(1 << DIGIT_BITS)? | usize::from(digit & DIGIT_MASK);
+    }
+    let (bytes, after) = rest.split_at_checked(length)?;
+    *rest = after;
+    Some(bytes)
 }
 
 impl Deref for SharedAttributes {
@@ -290,6 +336,18 @@ mod tests {
                 prop_assert_eq!(before.value(key), None);
             }
         }
+    }
+
+    #[test]
+    fn assigning_changes_every_form_and_no_clone() {
+        let packed = |text| PackedAttributes::new(text).unwrap();
+        let mut set = SharedAttributes::from(packed("\x01a\x011"));
+        assert_eq!(set["a"], "1");
+        set.assign(packed("\x01a\x012\x01b\x00"));
+        assert_eq!((set["a"].as_str(), set.len()), ("2", 2));
+        let clone = set.clone();
+        set.assign(packed(""));
+        assert_eq!((set.len(), clone.value("a")), (0, Some("2")));
     }
 
     #[test]
