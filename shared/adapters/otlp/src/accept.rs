@@ -7,6 +7,7 @@ use super::logs::add_logs;
 use super::metrics::add_metrics;
 use super::priority::Priority;
 use super::rejections::{RejectionCounters, RejectionReason};
+use super::remote_write::SeriesCache;
 use super::room::{Room, Slots};
 use super::traces::add_spans;
 use axum::http::header::{AUTHORIZATION, RETRY_AFTER};
@@ -119,6 +120,7 @@ pub(super) struct RequestIntake<I> {
     slots: Arc<Slots>,
     pub(super) body_max_bytes: usize,
     pub(super) rejections: Arc<RejectionCounters>,
+    pub(super) series: SeriesCache,
 }
 
 impl<I: TelemetryIngestor> RequestIntake<I> {
@@ -146,6 +148,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
             slots: Arc::new(slots),
             body_max_bytes: config.body_max_bytes,
             rejections,
+            series: SeriesCache::default(),
         }
     }
 

@@ -2,10 +2,14 @@
 
 use super::decoded_size::MAP_ENTRY_BYTES;
 use super::redaction::redact_labels;
+use super::resource::service_id;
 use super::room::Room;
 use super::size::json_size_upper_bound;
 use picket_core::ids::ClusterName;
-use picket_core::signal::{Signal, SignalBatch, SignalKind};
+use picket_core::signal::{
+    MetricPoint, MetricValue, Resource, SharedAttributes, Signal, SignalBatch, SignalKind,
+};
+use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 pub const BATCH_SIGNALS_MAX: usize = 512;
@@ -67,6 +71,60 @@ fn signal_bytes(signal: &Signal) -> usize {
     json_size_upper_bound(signal) + ",".len()
 }
 
+/// A series of Prometheus samples. Its labels are redacted and measured once for all of them.
+#[derive(Clone, Debug)]
+pub(super) struct GaugeSeries {
+    namespace: String,
+    name: String,
+    labels: SharedAttributes,
+    signal_bytes: usize,
+}
+
+impl GaugeSeries {
+    pub fn new(
+        cluster: &ClusterName,
+        namespace: &str,
+        name: &str,
+        labels: SharedAttributes,
+    ) -> Self {
+        let mut series = Self {
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            labels,
+            signal_bytes: 0,
+        };
+        redact_labels(&mut series.labels);
+        series.signal_bytes = signal_bytes(&series.point(cluster, Timestamp(0), 0.0));
+        series
+    }
+
+    fn point(&self, cluster: &ClusterName, at: Timestamp, value: f64) -> Signal {
+        Signal::Metric(MetricPoint {
+            resource: Resource {
+                service: service_id(cluster, &self.namespace, ""),
+                ..Resource::default()
+            },
+            name: self.name.clone(),
+            unit: String::new(),
+            attributes: self.labels.clone(),
+            at,
+            value: MetricValue::Gauge { value },
+        })
+    }
+
+    /// Returns the size of its texts after [`Self::shrink`].
+    pub fn text_bytes(&self) -> usize {
+        self.namespace.len() + self.name.len() + self.labels.packed().len()
+    }
+
+    /// Drops the map in which labels were cleaned or redacted.
+    pub fn shrink(&mut self) {
+        if let Some(packed) = SharedAttributes::from_packed(self.labels.packed()) {
+            self.labels = packed;
+        }
+    }
+}
+
 impl SignalBatcher {
     pub fn new(cluster: &ClusterName) -> Self {
         Self::within(cluster, &Room::default())
@@ -83,16 +141,26 @@ impl SignalBatcher {
         }
     }
 
-    /// Redacts the labels of a metric, because all its sources meet here.
+    /// Redacts the labels of a metric, because all its sources but [`GaugeSeries`] meet here.
     pub fn push(&mut self, kind: SignalKind, mut signal: Signal) {
         if self.room.is_refused() {
             return;
         }
         if let Signal::Metric(point) = &mut signal {
-            redact_labels(point);
+            redact_labels(&mut point.attributes);
         }
         // This counts the resource for each signal, as the bus and its readers may copy it.
         let bytes = signal_bytes(&signal);
+        self.push_redacted(kind, signal, bytes);
+    }
+
+    pub(super) fn push_sample(&mut self, series: &GaugeSeries, at: Timestamp, value: f64) {
+        let point = series.point(&self.cluster, at, value);
+        self.push_redacted(SignalKind::Metrics, point, series.signal_bytes);
+    }
+
+    #[inline]
+    fn push_redacted(&mut self, kind: SignalKind, signal: Signal, bytes: usize) {
         let map_bytes = match &signal {
             Signal::Event(event) => event.fields.len() * MAP_ENTRY_BYTES,
             _ => 0,

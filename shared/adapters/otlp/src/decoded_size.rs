@@ -77,7 +77,6 @@ impl Shape {
                 let last_bytes = rest.iter().filter(|byte| **byte < 0x80);
                 return Ok(last_bytes.count() * NUMBER_BYTES);
             }
-            Self::Message { fields: [], .. } => return Ok(0),
             _ if depth > NESTING_DEPTH_MAX => return Err("it is nested too deeply"),
             Self::Message { fields, .. } => fields,
         };
@@ -92,6 +91,8 @@ impl Shape {
                 total += bytes * if is_first { LIST_CAPACITY_MIN } else { 1 };
             }
             total += match field {
+                // A call for each label would cost more than the rest of this loop.
+                Field::Bytes(_) if matches!(shape, Self::Message { fields: [], .. }) => 0,
                 Field::Bytes(content) => shape.content_bytes(content, depth + 1)?,
                 _ => NUMBER_BYTES,
             };

@@ -6,7 +6,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use picket_core::action::Digest;
 use picket_core::redact::{LabelKind, Redacted, names_secret_object};
-use picket_core::signal::{MetricPoint, Resource};
+use picket_core::signal::{Resource, SharedAttributes};
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hash};
 use std::sync::LazyLock;
@@ -24,6 +24,9 @@ const PLACE_PREFIXES: [&str; 7] = [
 ];
 /// Half a megabyte for each cache. A miss costs only time.
 const CACHE_SLOTS: usize = 1 << 16;
+/// A hash may take any slot of its group. With one slot each, a quarter of 20,000 series would
+/// displace each other in every report.
+const GROUP_SLOTS: usize = 8;
 /// Enough to tell hundreds of series apart.
 const SERIES_TAG_CHARS: usize = 6;
 
@@ -49,12 +52,20 @@ impl CleanCache {
     /// Calls `redact`, unless it has lately returned `None` for this input.
     fn unless_clean<T>(&self, input: impl Hash, redact: impl FnOnce() -> Option<T>) -> Option<T> {
         let hash = self.hasher.hash_one(input);
-        let slot = &self.slots[hash as usize % CACHE_SLOTS];
-        if slot.load(Ordering::Relaxed) == hash {
+        let (groups, _) = self.slots.as_chunks::<GROUP_SLOTS>();
+        let group = &groups[hash as usize % groups.len()];
+        let holding = |wanted| {
+            group
+                .iter()
+                .find(|slot| slot.load(Ordering::Relaxed) == wanted)
+        };
+        // An empty slot holds 0.
+        if hash != 0 && holding(hash).is_some() {
             return None;
         }
         let redacted = redact();
         if redacted.is_none() {
+            let slot = holding(0).unwrap_or(&group[(hash >> 32) as usize % GROUP_SLOTS]);
             slot.store(hash, Ordering::Relaxed);
         }
         redacted
@@ -154,8 +165,7 @@ pub fn redact_resource(resource: &mut Resource) {
 }
 
 /// Redacts the labels of a series. Any of them may be an id by which Picket joins series.
-pub(super) fn redact_labels(point: &mut MetricPoint) {
-    let labels = &point.attributes;
+pub(super) fn redact_labels(labels: &mut SharedAttributes) {
     if labels.is_empty() {
         return;
     }
@@ -170,7 +180,7 @@ pub(super) fn redact_labels(point: &mut MetricPoint) {
         (!masked.is_empty()).then_some(masked)
     });
     if let Some(masked) = masked {
-        point.attributes.extend(masked);
+        labels.extend(masked);
     }
 }
 

@@ -4,10 +4,12 @@
 //! requests. Detection sees all requests and assembles them. Native histograms arrive whole, and
 //! are published as the same buckets.
 
+mod cache;
 pub(super) mod messages;
 mod native;
 mod series;
 
+pub(super) use cache::SeriesCache;
 pub use series::normalise_samples;
 
 use super::accept::{RequestIntake, RequestRefusal};
@@ -21,7 +23,6 @@ use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use picket_core::ports::TelemetryIngestor;
-use series::SampleConverter;
 use std::sync::Arc;
 
 /// Message names in the content type.
@@ -136,13 +137,10 @@ async fn ingest<I: TelemetryIngestor>(
     let invalid = |why: String| format!("invalid {name}: {why}");
     let bytes = shape.decoded_bytes(&body);
     room.reserve(bytes.map_err(|refusal| invalid(refusal.message))?)?;
-    let mut samples = SampleConverter::new(&grant.cluster, &room);
-    let added = match version {
-        ProtocolVersion::One => samples.add_version_1(&body),
-        ProtocolVersion::Two => samples.add_version_2(&body),
-    };
-    added.map_err(invalid)?;
-    let (batches, rejected, written) = samples.finish();
+    let converted = intake.series.lend(&grant.cluster, intake.now(), |cache| {
+        series::convert(&body, version, &grant.cluster, &room, cache)
+    });
+    let (batches, rejected, written) = converted.map_err(invalid)?;
     intake.publish(&grant, &room, batches).await?;
     intake.rejections.count_invalid(&rejected);
     let wrong: Vec<_> = REJECTION_MESSAGES
