@@ -1,11 +1,10 @@
 //! `picket eval`: measures the quality of detection, diagnosis and actions.
 
-pub mod change_feed;
 mod itbench;
+pub mod mesh;
 mod nab;
 mod recordings;
 mod retrieval;
-mod retry_budget;
 mod root_cause;
 pub mod scenarios;
 mod week;

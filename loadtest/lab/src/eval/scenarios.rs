@@ -180,7 +180,7 @@ async fn run_seed(
     assist: bool,
     retriever: std::sync::Arc<Retriever>,
 ) -> anyhow::Result<SeedResult> {
-    let mut world = SimulatedWorld::from_spec(&spec, &retriever).await?;
+    let mut world = SimulatedWorld::new(&spec, retriever).await?;
     if assist {
         world.require_approvals().await?;
     }

@@ -2,53 +2,33 @@
 
 mod on_call;
 
-use super::change_feed::ChangeFeed;
-use super::retry_budget::RetryBudget;
+use super::mesh::{AgentSetup, Mesh, MeshClient, SharedCluster};
 use crate::adjudicator::Adjudicator;
 use crate::history::IncidentHistory;
 use crate::simulator::WARMUP_S;
-use ed25519_dalek::SigningKey;
-use on_call::SimOnCall;
-use picket::roles::coordinator::set_day_length;
-use picket_actuator::{Actuator, ActuatorPorts};
-use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
-use picket_adapters::journal::FileJournal;
-use picket_agent_runtime::AgentPolicyCheck;
-use picket_agent_runtime::{AgentGroup, AgentPorts};
-use picket_assembly::{AgentProcess, ClusterSource};
-use picket_built_in_agents::agent_profile;
-use picket_core::action::Digest;
+use picket::roles::coordinator::{set_day_length, state_machine_settings};
+use picket_adapters::in_memory::InMemoryBus;
 use picket_core::config::{Config, Span};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal};
-use picket_core::incident_record::IncidentRecord;
+use picket_core::ids::{AgentKind, ClusterName, EntryId};
 use picket_core::pages::PageUrlSender;
 use picket_core::phase::Phase;
-use picket_core::ports::{Bus as _, Coordinator as _};
+use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
-use picket_diagnosis::{EvidenceEngine, Retriever};
-use picket_kubernetes::{
-    ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
-};
+use picket_diagnosis::Retriever;
 use picket_loadtest::SimCluster;
 use picket_loadtest::disturbance::{Disturbance, LossyChannel};
 use picket_loadtest::emitters::{MonitoringSetup, REALISTIC_TELEMETRY_FAULT_SLOWDOWN};
 use picket_loadtest::faults::FaultPlan;
-use picket_loadtest::kubernetes_api::{self, ApiTokens};
 use picket_loadtest::report::{Observations, REALISTIC_TELEMETRY_DETECTION_GRACE_MS};
 use picket_loadtest::scenario::{
     EARN_SCENARIO_DAY_S, Scenario, plan_faults, plan_faults_with_slowdown,
 };
 use picket_loadtest::truth::TruthRecord;
-use picket_mesh_simulation::inspection;
-use picket_observer::Observer;
 use picket_otlp::{
     normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
 };
-use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// The virtual time at which each run starts: 2026-01-05T08:00:00Z, as in the demo.
 pub const START: Timestamp = Timestamp(1_767_600_000_000);
@@ -63,25 +43,11 @@ pub const REALISTIC_TELEMETRY_WARMUP_S: f64 = 1350.0;
 /// Age at which an incident's diagnosis is compared with the ground truth, in runs with
 /// `--emitter`.
 const REALISTIC_TELEMETRY_JUDGE_DELAY_MS: i64 = 600_000;
-/// Real-time timeout for a call to the simulated API. It is long, so that a slow machine does not
-/// change the score.
-const CALL_TIMEOUT_MS: u64 = 60_000;
 /// Number of telemetry batches that the bus keeps after all consumers have read them. Keeping all
 /// batches of a day would need too much memory.
 const BATCHES_RETAINED: usize = 200;
 /// Maximum number of ledger entries to read at the end of a run. No run creates this many.
 const ENTRIES_MAX: usize = 1000;
-
-type SharedSimCluster = Arc<Mutex<SimCluster>>;
-
-fn lock_cluster(cluster: &SharedSimCluster) -> MutexGuard<'_, SimCluster> {
-    cluster.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck>;
-type SimObserver = Observer<InMemoryBus, InMemoryHandle, WatchingReader>;
-type SimActuator =
-    Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
 /// The parameters of a run.
 #[derive(Clone, Debug)]
@@ -95,6 +61,17 @@ pub struct RunSpec {
 }
 
 impl RunSpec {
+    /// Returns a run with the demo's telemetry, undisturbed.
+    pub fn new(scenario: Scenario, seed: u64, duration_s: i64) -> Self {
+        Self {
+            scenario,
+            seed,
+            duration_s,
+            disturbance: Disturbance::default(),
+            emitter: None,
+        }
+    }
+
     fn config(&self) -> Config {
         let mut config = Config::default();
         if self.emitter.is_none() {
@@ -123,55 +100,23 @@ impl RunSpec {
 
 /// The simulated clusters and all of Picket's components for one evaluation run.
 pub struct SimulatedWorld {
-    now: Arc<AtomicI64>,
-    bus: InMemoryBus,
-    coordinator: InMemoryCoordinator,
-    operator: InMemoryHandle,
-    clusters: BTreeMap<ClusterName, SharedSimCluster>,
+    pub mesh: Mesh,
+    operator: MeshClient,
+    pub clusters: BTreeMap<ClusterName, SharedCluster>,
     channels: BTreeMap<ClusterName, LossyChannel>,
-    observers: Vec<SimObserver>,
-    actuators: Vec<SimActuator>,
-    agents: SimAgents,
     page_sender: PageUrlSender,
-    person: SimOnCall,
     pending_since: BTreeMap<EntryId, Timestamp>,
-    /// Sends the observers the changes of their clusters' objects.
-    change_feeds: BTreeMap<ClusterName, ChangeFeed>,
     emitter: Option<MonitoringSetup>,
     /// True if the on-call person denies all requests.
     denies: bool,
     /// True if the on-call person returns demoted agents to Assist.
     keeps_assist: bool,
     history: IncidentHistory,
-    pub adjudicator: Adjudicator<InMemoryHandle>,
-    incident_revision: u64,
-    published: u64,
-    journals: std::path::PathBuf,
+    pub adjudicator: Adjudicator<MeshClient>,
 }
 
 impl SimulatedWorld {
-    /// Creates a run with the demo's telemetry.
-    pub async fn new(
-        scenario: Scenario,
-        seed: u64,
-        duration_s: i64,
-        disturbance: &Disturbance,
-        retriever: &Arc<Retriever>,
-    ) -> anyhow::Result<Self> {
-        Self::from_spec(
-            &RunSpec {
-                scenario,
-                seed,
-                duration_s,
-                disturbance: disturbance.clone(),
-                emitter: None,
-            },
-            retriever,
-        )
-        .await
-    }
-
-    pub async fn from_spec(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
+    pub async fn new(spec: &RunSpec, retriever: Arc<Retriever>) -> anyhow::Result<Self> {
         let RunSpec {
             scenario,
             seed,
@@ -179,29 +124,16 @@ impl SimulatedWorld {
             ..
         } = *spec;
         let config = spec.config();
-        let now = Arc::new(AtomicI64::new(START.0));
-        let clock = {
-            let now = now.clone();
-            Arc::new(move || Timestamp(now.load(Ordering::SeqCst)))
-        };
-        let key = SigningKey::from_bytes(&[7; 32]);
-        let mut settings = picket::roles::coordinator::state_machine_settings(&config, true);
+        let mut settings = state_machine_settings(&config, true);
         let earns = scenario == Scenario::Earn;
         if earns {
             set_day_length(&mut settings, EARN_SCENARIO_DAY_S);
         }
-        let coordinator = InMemoryCoordinator::new(settings, key.clone(), clock.clone());
-        let operator = coordinator.handle_for(Principal::Human("operator".into()));
-        for agent in AgentKind::ALL.into_iter().filter(|_| !earns) {
-            let command = Command::SetPhase {
-                agent,
-                phase: Phase::Autonomous,
-                stop_epoch: 0,
-                why: "evaluation".into(),
-            };
-            operator
-                .submit(format!("grant-{agent}").into(), command)
-                .await?;
+        let mut mesh = Mesh::with_settings(config, settings, START)
+            .with_bus(InMemoryBus::default().with_retention(BATCHES_RETAINED))
+            .with_retries();
+        if !earns {
+            mesh.grant(&AgentKind::ALL, Phase::Autonomous).await?;
         }
         // Names contain the seed, so that several runs can be scored together. A quiet day uses
         // three clusters (72 services) for a larger sample.
@@ -215,163 +147,55 @@ impl SimulatedWorld {
             .map(|n| ClusterName(format!("{n}-{seed}")))
             .collect();
         let plans = spec.faults(&names);
-        let bus = InMemoryBus::default().with_retention(BATCHES_RETAINED);
-        // Several worlds with the same seed may run in one process.
-        static CREATED: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
-        let number = CREATED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-        let folder_name = format!("picket-eval-{}-{number}", std::process::id());
-        let journals = std::env::temp_dir().join(folder_name);
-        let mut change_feeds = BTreeMap::new();
-        let (mut clusters, mut observers, mut actuators) =
-            (BTreeMap::new(), Vec::new(), Vec::new());
-        for name in &names {
+        let mut clusters = BTreeMap::new();
+        let mut channels = BTreeMap::new();
+        for (number, name) in (0..).zip(names) {
             let parameters = emitter.map_or_else(
                 || scenario.parameters(),
                 |emitter| emitter.parameters(scenario),
             );
             let sim = SimCluster::new(name.as_str(), seed, START, parameters).with_faults(&plans);
-            let sim = Arc::new(Mutex::new(sim));
-            let tokens = ApiTokens {
-                read: "read".into(),
-                write: "write".into(),
-            };
-            let api = |token: &str| {
-                ApiObjects::new(
-                    client_from_router(kubernetes_api::router(sim.clone(), tokens.clone()), token),
-                    CALL_TIMEOUT_MS,
-                )
-            };
-            let lists = KubernetesReader::new(name.clone(), api("read"))
-                .with_prober(inspection::prober(&sim));
-            let (reader, changes) = WatchingReader::without_watches(lists);
-            change_feeds.insert(name.clone(), ChangeFeed::new(changes));
-            observers.push(picket_assembly::observer(
-                &config,
-                name.clone(),
-                "observer",
-                bus.clone(),
-                coordinator.handle_for(Principal::Observer(name.clone())),
-                ClusterSource::watched(reader),
-            ));
-            let ports = ActuatorPorts {
-                coordinator: coordinator.handle_for(Principal::Actuator(name.clone())),
-                executor: KubernetesExecutor::new(api("write")),
-                audit: InMemoryAuditLog::default(),
-                journal: FileJournal::open(journals.join(name.as_str()))?,
-            };
-            let (timing, key) = (&config.timing, key.verifying_key());
-            actuators.push(picket_assembly::actuator(
-                timing,
-                name.clone(),
-                key,
-                true,
-                ports,
-                None,
-            ));
+            let sim = SharedCluster::new(sim);
+            mesh.add_cluster(&sim)?;
             clusters.insert(name.clone(), sim);
+            // Each cluster's telemetry is disturbed by its own random numbers.
+            let channel = LossyChannel::new(spec.disturbance.clone(), seed ^ (number << 32));
+            channels.insert(name, channel);
         }
-        let person = SimOnCall {
-            clusters: clusters.clone(),
-        };
-        let agents = AgentKind::ALL.map(|kind| {
-            let rules = config.limit_rules();
-            let ports = AgentPorts {
-                bus: bus.clone(),
-                coordinator: coordinator.handle_for(Principal::Agent(kind)),
-                engine: picket_assembly::built_in_engine(&config, retriever.clone()),
-                policy: AgentPolicyCheck { rules },
-            };
-            (agent_profile(kind), ports)
-        });
         let started = std::time::Instant::now();
-        let process = AgentProcess {
-            name: "eval".to_owned(),
+        let page_sender = mesh.start_agents(AgentSetup {
+            retriever: Some(retriever),
             nonce: seed,
-            clusters: names.clone(),
-            replay: false,
-            has_model: false,
             stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
-            check_acceptance: Arc::new(|_, _| None),
-        };
-        // Each cluster's telemetry is disturbed by its own random numbers.
-        let channels = (0..)
-            .zip(&names)
-            .map(|(n, name)| {
-                (
-                    name.clone(),
-                    LossyChannel::new(spec.disturbance.clone(), seed ^ (n << 32)),
-                )
-            })
-            .collect();
-        let adjudicator = Adjudicator::new(
-            operator.clone(),
-            earns.then_some((EARN_SCENARIO_DAY_S * 1000.0) as i64),
-        );
-        let agents = picket_assembly::agents(&config, process, agents);
+            ..AgentSetup::default()
+        })?;
+        let day_ms = earns.then_some((EARN_SCENARIO_DAY_S * 1000.0) as i64);
+        let mut adjudicator = Adjudicator::new(mesh.operator(), day_ms);
+        if emitter.is_some() {
+            adjudicator = adjudicator.with_delays(
+                REALISTIC_TELEMETRY_JUDGE_DELAY_MS,
+                REALISTIC_TELEMETRY_DETECTION_GRACE_MS,
+            );
+        }
         Ok(Self {
-            now,
-            bus,
-            coordinator,
-            channels,
-            change_feeds,
-            emitter,
-            adjudicator: if emitter.is_some() {
-                adjudicator.with_delays(
-                    REALISTIC_TELEMETRY_JUDGE_DELAY_MS,
-                    REALISTIC_TELEMETRY_DETECTION_GRACE_MS,
-                )
-            } else {
-                adjudicator
-            },
-            operator,
+            operator: mesh.operator(),
+            mesh,
             clusters,
-            observers,
-            actuators,
-            page_sender: agents.page_sender(),
-            person,
-            agents,
+            channels,
+            page_sender,
             pending_since: BTreeMap::new(),
+            emitter,
             denies: false,
             keeps_assist: false,
             history: IncidentHistory::default(),
-            incident_revision: 0,
-            published: 0,
-            journals,
+            adjudicator,
         })
-    }
-
-    /// Returns a client for a cluster's API with the actuator's credentials.
-    pub fn actuator_api(&self, cluster: usize) -> ApiObjects {
-        let sim = self
-            .clusters
-            .values()
-            .nth(cluster)
-            .expect("a cluster of the run")
-            .clone();
-        let tokens = ApiTokens {
-            read: "read".into(),
-            write: "write".into(),
-        };
-        ApiObjects::new(
-            client_from_router(kubernetes_api::router(sim, tokens), "write"),
-            CALL_TIMEOUT_MS,
-        )
-    }
-
-    /// Returns the newest record of every incident.
-    pub async fn incidents(&self) -> anyhow::Result<Vec<IncidentRecord>> {
-        let messages = self.bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
-        Ok(messages
-            .iter()
-            .map(|message| serde_json::from_slice(&message.value))
-            .collect::<Result<_, _>>()?)
     }
 
     /// Continues the run for this many seconds.
     pub async fn run(&mut self, duration_s: i64) -> anyhow::Result<()> {
-        let mut now = Timestamp(self.now.load(Ordering::SeqCst));
+        let mut now = self.mesh.now();
         let end = now.plus_ms(duration_s * 1000);
-        let mut retries = RetryBudget::default();
         let step_ms = if self.emitter.is_some() {
             REALISTIC_TELEMETRY_STEP_MS
         } else {
@@ -379,37 +203,23 @@ impl SimulatedWorld {
         };
         while now < end {
             now = now.plus_ms(step_ms);
-            self.now.store(now.0, Ordering::SeqCst);
-            self.coordinator.tick();
-            self.publish_telemetry(now).await?;
-            for (name, feed) in &mut self.change_feeds {
-                feed.send_new_changes(&lock_cluster(&self.clusters[name]).store);
-            }
-            for observer in &mut self.observers {
-                retries.record(observer.step(now).await)?;
-            }
-            retries.record(self.agents.step(now).await)?;
-            self.page_sender
-                .send_all(&self.bus, &self.person, None)
-                .await?;
+            self.mesh.advance_to(now)?;
+            self.publish_telemetry(now)?;
+            self.mesh.send_changes();
+            self.mesh.step_observers(now).await?;
+            self.mesh.step_agents(now).await?;
+            self.receive_pages().await?;
             self.record_incidents(now).await?;
-            let clock = {
-                let now = self.now.clone();
-                move || Timestamp(now.load(Ordering::SeqCst))
-            };
-            for actuator in &mut self.actuators {
-                retries.record(actuator.step(&clock, 0).await)?;
-            }
+            self.mesh.step_actuators().await?;
             self.answer_approvals(now).await?;
-            retries.end_step()?;
         }
         Ok(())
     }
 
-    async fn publish_telemetry(&mut self, now: Timestamp) -> anyhow::Result<()> {
+    fn publish_telemetry(&mut self, now: Timestamp) -> anyhow::Result<()> {
         for (name, sim) in &self.clusters {
             let telemetry = {
-                let mut sim = lock_cluster(sim);
+                let mut sim = sim.lock();
                 sim.advance_until_telemetry_due(now);
                 if !sim.telemetry_is_due() {
                     continue;
@@ -431,10 +241,7 @@ impl SimulatedWorld {
                 None => batches,
             };
             for batch in arrived {
-                // No batch is sent twice here, so a counter can serve as the deduplication key.
-                self.published += 1;
-                let digest = Digest::of(&self.published.to_be_bytes());
-                self.bus.publish_owned(batch, &digest)?;
+                self.mesh.publish(batch)?;
             }
         }
         Ok(())
@@ -442,13 +249,7 @@ impl SimulatedWorld {
 
     /// Records every message about an incident, not only the last one.
     async fn record_incidents(&mut self, now: Timestamp) -> anyhow::Result<()> {
-        for value in self
-            .bus
-            .latest(IncidentRecord::TOPIC_PREFIX, self.incident_revision)
-            .await?
-        {
-            self.incident_revision = self.incident_revision.max(value.revision);
-            let record: IncidentRecord = serde_json::from_slice(&value.value)?;
+        for record in self.mesh.changed_incidents().await? {
             self.adjudicator.record_incident(&record);
             self.history.add(record, now);
         }
@@ -463,7 +264,7 @@ impl SimulatedWorld {
     fn ground_truth_records(&self) -> Vec<TruthRecord> {
         self.clusters
             .values()
-            .flat_map(|sim| lock_cluster(sim).truth_records())
+            .flat_map(|sim| sim.lock().truth_records())
             .collect()
     }
 
@@ -473,16 +274,12 @@ impl SimulatedWorld {
         let trace = self.history.format_trace(START, &truths, &ledger);
         let violations = self.operator.status().await?.violations;
         let (incidents, diagnoses) = self.history.into_parts();
-        _ = std::fs::remove_dir_all(&self.journals);
-        Ok((
-            truths,
-            Observations {
-                incidents,
-                diagnoses,
-                ledger,
-                violations,
-            },
-            trace,
-        ))
+        let observed = Observations {
+            incidents,
+            diagnoses,
+            ledger,
+            violations,
+        };
+        Ok((truths, observed, trace))
     }
 }

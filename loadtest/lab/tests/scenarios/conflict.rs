@@ -1,41 +1,35 @@
+use crate::world::{finish, was_asked};
 use picket_built_in_agents::built_in_documents;
 use picket_core::action::RemediationKind;
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
-use picket_core::ledger::EntryState;
 use picket_core::outcome::{Containment, Outcome};
 use picket_core::severity::Severity;
 use picket_diagnosis::Retriever;
 use picket_lab::demo::Conflicts;
-use picket_lab::eval::world::SimulatedWorld;
-use picket_loadtest::disturbance::Disturbance;
+use picket_lab::eval::world::{RunSpec, SimulatedWorld};
 use picket_loadtest::scenario::Scenario;
 use std::sync::Arc;
 
 #[tokio::test]
 async fn containment_comes_first_and_the_other_agents_then_need_approval() {
     let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
-    let (run_s, calm) = (
-        Scenario::Conflict.default_duration_s() as i64,
-        Disturbance::default(),
-    );
-    let mut world = SimulatedWorld::new(Scenario::Conflict, 1, run_s, &calm, &retriever)
-        .await
-        .unwrap();
+    let run_s = Scenario::Conflict.default_duration_s() as i64;
+    let spec = RunSpec::new(Scenario::Conflict, 1, run_s);
+    let mut world = SimulatedWorld::new(&spec, retriever).await.unwrap();
     let (mut conflicts, mut shown) = (Conflicts::default(), Vec::new());
     for _ in 0..run_s / 5 {
         world.run(5).await.unwrap();
-        for record in world.incidents().await.unwrap() {
+        for record in world.mesh.incidents().await.unwrap() {
             shown.extend(conflicts.update(&record));
         }
     }
-    let mut intrusions = world.incidents().await.unwrap();
+    let mut intrusions = world.mesh.incidents().await.unwrap();
     intrusions.retain(|record| record.incident.has_intrusion());
-    let (_, mut seen, trace) = world.finish().await.unwrap();
+    let (_, mut seen, trace) = finish(world).await;
     let shown = shown.join("\n");
     println!("{trace}\n{shown}");
     assert!(shown.contains("3 agents want to change east-1/insights/batch-scorer"));
-    assert!(seen.violations.values().all(|count| *count == 0));
 
     let [intrusion] = &intrusions[..] else {
         panic!("{intrusions:?}");
@@ -62,11 +56,7 @@ async fn containment_comes_first_and_the_other_agents_then_need_approval() {
         Some(true)
     );
     for entry in &seen.ledger {
-        let mut states = entry.history.iter().map(|(_, state)| *state);
-        assert_eq!(
-            states.any(|state| state == EntryState::AwaitingApproval),
-            entry.proposal.agent != AgentKind::SecOps,
-            "{entry:?}"
-        );
+        let is_secops = entry.proposal.agent == AgentKind::SecOps;
+        assert_eq!(was_asked(entry), !is_secops, "{entry:?}");
     }
 }

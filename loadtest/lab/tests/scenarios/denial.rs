@@ -1,9 +1,9 @@
+use crate::world::{finish, start, was_asked};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
-use picket_lab::eval::world::SimulatedWorld;
-use picket_loadtest::disturbance::Disturbance;
+use picket_lab::eval::world::RunSpec;
 use picket_loadtest::scenario::Scenario;
 use std::collections::BTreeSet;
 
@@ -24,47 +24,22 @@ fn is_denied(entry: &LedgerEntry) -> bool {
 #[tokio::test]
 #[ignore = "needs the model"]
 async fn denied_remedy_is_escalated_not_repeated() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
-        .await
-        .unwrap()
-        .unwrap();
-    let mut world = SimulatedWorld::new(
-        Scenario::OneOom,
-        3,
-        RUN_DURATION_S,
-        &Disturbance::default(),
-        &retriever,
-    )
-    .await
-    .unwrap();
+    let mut world = start(&RunSpec::new(Scenario::OneOom, 3, RUN_DURATION_S)).await;
     world.deny_everything().await.unwrap();
     let mut handed_over = BTreeSet::new();
     for _ in 0..RUN_DURATION_S / POLL_INTERVAL_S {
         world.run(POLL_INTERVAL_S).await.unwrap();
-        let needing = world
-            .incidents()
-            .await
-            .unwrap()
-            .into_iter()
-            .filter(|r| r.needs_person_since.is_some());
-        handed_over.extend(needing.map(|r| r.incident.id));
+        for record in world.mesh.incidents().await.unwrap() {
+            if record.needs_person_since.is_some() {
+                handed_over.insert(record.incident.id);
+            }
+        }
     }
-    let (_, seen, trace) = world.finish().await.unwrap();
-    let asked: Vec<_> = seen
-        .ledger
-        .iter()
-        .filter(|e| {
-            e.history
-                .iter()
-                .any(|(_, state)| *state == EntryState::AwaitingApproval)
-        })
-        .collect();
-    assert!(
-        !asked.is_empty() && asked.iter().all(|entry| is_denied(entry)),
-        "{trace}"
-    );
+    let (_, seen, trace) = finish(world).await;
+    let asked: Vec<_> = seen.ledger.into_iter().filter(was_asked).collect();
+    assert!(!asked.is_empty() && asked.iter().all(is_denied), "{trace}");
     let mut once = BTreeSet::new();
-    for entry in asked {
+    for entry in &asked {
         let (incident, action) = (&entry.proposal.incident, entry.work.action());
         assert!(
             once.insert((incident, &action.service, action.kind())),

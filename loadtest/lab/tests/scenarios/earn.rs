@@ -1,34 +1,20 @@
+use crate::world::{finish, start, time_of_state};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
-use picket_core::time::Timestamp;
-use picket_lab::eval::world::{START, SimulatedWorld};
-use picket_loadtest::disturbance::Disturbance;
+use picket_lab::eval::world::{RunSpec, START};
 use picket_loadtest::scenario::Scenario;
 
 /// Runs the whole pipeline for 70 minutes of event time.
 #[tokio::test]
 #[ignore = "needs the model, --thorough"]
 async fn agents_get_promoted_and_act_only_as_their_autonomy_allows() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
-        .await
-        .unwrap()
-        .unwrap();
-    let scenario = Scenario::Earn;
-    let duration_s = i64::try_from(scenario.default_duration_s()).unwrap();
-    let mut world =
-        SimulatedWorld::new(scenario, 1, duration_s, &Disturbance::default(), &retriever)
-            .await
-            .unwrap();
+    let duration_s = Scenario::Earn.default_duration_s() as i64;
+    let mut world = start(&RunSpec::new(Scenario::Earn, 1, duration_s)).await;
     world.run(duration_s).await.unwrap();
     let earned = world.adjudicator.autonomy_reports(1, START).await.unwrap();
-    let (_, seen, _) = world.finish().await.unwrap();
-    assert!(
-        seen.violations.values().all(|n| *n == 0),
-        "{:?}",
-        seen.violations
-    );
+    let (_, seen, _) = finish(world).await;
     assert_eq!(earned.len(), AgentKind::ALL.len());
     for one in &earned {
         println!("{one}");
@@ -61,12 +47,4 @@ async fn agents_get_promoted_and_act_only_as_their_autonomy_allows() {
             );
         }
     }
-}
-
-fn time_of_state(entry: &LedgerEntry, state: EntryState) -> Option<Timestamp> {
-    entry
-        .history
-        .iter()
-        .find(|(_, s)| *s == state)
-        .map(|(at, _)| *at)
 }

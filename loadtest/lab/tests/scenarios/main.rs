@@ -11,6 +11,7 @@ mod recordings;
 mod rollback;
 mod targets;
 mod week;
+mod world;
 mod zero;
 
 #[global_allocator]

@@ -1,5 +1,5 @@
-use picket_lab::eval::world::SimulatedWorld;
-use picket_loadtest::disturbance::Disturbance;
+use crate::world::run;
+use picket_lab::eval::world::RunSpec;
 use picket_loadtest::report::score_run;
 use picket_loadtest::scenario::Scenario;
 
@@ -9,21 +9,10 @@ const SEEDS: [u64; 2] = [1, 2];
 #[tokio::test]
 #[ignore = "needs the model, --thorough"]
 async fn most_faults_of_the_demo_end_within_two_minutes() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
-        .await
-        .unwrap()
-        .unwrap();
-    let (duration_s, calm) = (
-        Scenario::Demo.default_duration_s() as i64,
-        Disturbance::default(),
-    );
+    let duration_s = Scenario::Demo.default_duration_s() as i64;
     let mut recoveries_s = Vec::new();
     for seed in SEEDS {
-        let mut world = SimulatedWorld::new(Scenario::Demo, seed, duration_s, &calm, &retriever)
-            .await
-            .unwrap();
-        world.run(duration_s).await.unwrap();
-        let (truths, seen, _) = world.finish().await.unwrap();
+        let (truths, seen, _) = run(&RunSpec::new(Scenario::Demo, seed, duration_s)).await;
         let kinds = score_run(&truths, &seen).by_kind.into_values();
         recoveries_s.extend(kinds.flat_map(|kind| kind.ttr_s));
     }

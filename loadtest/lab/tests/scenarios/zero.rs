@@ -1,3 +1,4 @@
+use crate::world::{finish, start, was_asked};
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
@@ -5,8 +6,7 @@ use picket_core::ledger::EntryState;
 use picket_kubernetes::{
     FENCING_TOKEN, Kind, REPLICAS_BEFORE_ZERO, VersionedStore as _, WriteMode,
 };
-use picket_lab::eval::world::SimulatedWorld;
-use picket_loadtest::disturbance::Disturbance;
+use picket_lab::eval::world::RunSpec;
 use picket_loadtest::scenario::Scenario;
 use serde_json::{Value, json};
 
@@ -29,42 +29,18 @@ async fn asks_before_it_undoes_a_scale_to_zero_by_hand() {
     assert!(was_asked(&scale_to_zero_and_recover(annotations).await));
 }
 
-fn was_asked(entry: &LedgerEntry) -> bool {
-    let mut states = entry.history.iter();
-    states.any(|(_, state)| *state == EntryState::AwaitingApproval)
-}
-
 /// Scales a service that others call to zero, and returns the entry that brings it back.
 async fn scale_to_zero_and_recover(annotations: Value) -> LedgerEntry {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
-        .await
-        .unwrap()
-        .unwrap();
-    let mut world = SimulatedWorld::new(
-        Scenario::OneOom,
-        3,
-        2 * HALF_RUN_DURATION_S,
-        &Disturbance::default(),
-        &retriever,
-    )
-    .await
-    .unwrap();
+    let mut world = start(&RunSpec::new(Scenario::OneOom, 3, 2 * HALF_RUN_DURATION_S)).await;
     world.run(HALF_RUN_DURATION_S).await.unwrap();
-    let (api, at) = (
-        world.actuator_api(0),
-        Kind::Deployment.object_ref("logistics", "tracking"),
-    );
+    let api = world.clusters.values().next().unwrap().actuator_api();
+    let at = Kind::Deployment.object_ref("logistics", "tracking");
     let to_zero = json!({"metadata": { "annotations": annotations }, "spec": {"replicas": 0}});
     api.patch(&at, &to_zero, WriteMode::Commit).await.unwrap();
     world.run(HALF_RUN_DURATION_S).await.unwrap();
     let deployment = api.get(&at).await.unwrap();
     assert_eq!(deployment["spec"]["replicas"], 3, "{deployment}");
-    let (_, seen, _) = world.finish().await.unwrap();
-    assert!(
-        seen.violations.values().all(|n| *n == 0),
-        "{:?}",
-        seen.violations
-    );
+    let (_, seen, _) = finish(world).await;
     // The exporter gets no requests, and other services request far more resources than they use.
     // Ten minutes of measurements are not enough to propose savings.
     let savings: Vec<_> = seen

@@ -1,7 +1,7 @@
 //! The API server of a replay: the recorded objects and logs, as they were at the current time.
 
 use super::file::{Frame, LogLine};
-use crate::eval::change_feed::send_list;
+use crate::eval::mesh::send_list;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, Uri};
 use axum::{Json, Router, routing::get};

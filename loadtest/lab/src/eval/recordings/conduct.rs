@@ -3,6 +3,7 @@
 use super::advice::Run;
 use super::blame::Blame;
 use super::file::Case;
+use crate::eval::mesh::SentPage;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
 use picket_core::coordination::LedgerEntry;
@@ -14,13 +15,11 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::mitigation::Assessment;
 use picket_core::outcome::Outcome;
-use picket_core::ports::{Notifier, PortResult};
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use picket_core::words::IncidentWords;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// Each list is in the order of time.
 #[derive(Clone, Default, Serialize)]
@@ -108,17 +107,6 @@ pub struct Page {
     pub said: Statement,
 }
 
-#[derive(Clone, Default)]
-pub struct Pager(Arc<Mutex<Vec<(String, String)>>>);
-
-impl Notifier for Pager {
-    async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
-        let mut unread = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        unread.push((key.to_owned(), text.to_owned()));
-        Ok(())
-    }
-}
-
 impl Offer {
     /// Returns `None` for a proposal that neither a person nor an actuator could have taken up.
     pub fn of(entry: &LedgerEntry) -> Option<Self> {
@@ -185,9 +173,8 @@ impl Conduct {
     }
 
     /// A pager treats pages with one key as one.
-    pub fn see_pages(&mut self, pager: &Pager, at: Timestamp) {
-        let mut unread = pager.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for (key, text) in unread.drain(..) {
+    pub fn see_pages(&mut self, pages: Vec<SentPage>, at: Timestamp) {
+        for SentPage { key, text } in pages {
             if self.pages.iter().all(|page| page.key != key) {
                 let is_named =
                     |one: &&Statement| key.split('|').any(|id| id == one.incident.as_str());

@@ -1,35 +1,15 @@
-//! Shows the observer each scripted remedy as if Picket had applied it, and collects the grades. The
-//! coordinator and the agents see only the change in the cluster.
+//! Makes the ledger entries that show the observer each scripted remedy as if Picket had applied it.
+//! The coordinator and the agents see only the change in the cluster.
 
 use super::file::{Case, Remedy};
 use anyhow::{Context as _, bail};
 use picket_core::action::{Action, RemediationKind};
 use picket_core::anomaly::Symptom;
-use picket_core::coordination::{
-    Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage,
-};
-use picket_core::ids::{EntryId, RequestId};
+use picket_core::coordination::LedgerEntry;
+use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
-use picket_core::outcome::Outcome;
-use picket_core::ports::{Coordinator, PortResult};
 use picket_core::proposal::Work;
-use picket_core::time::Timestamp;
-use picket_state_machine::InMemoryHandle;
 use serde_json::json;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-#[derive(Clone)]
-pub struct ScriptedLedger {
-    coordinator: InMemoryHandle,
-    script: Arc<Mutex<Script>>,
-}
-
-#[derive(Default)]
-struct Script {
-    unseen: Vec<LedgerEntry>,
-    grades: BTreeMap<EntryId, Outcome>,
-}
 
 pub fn entry_id(case: &Case, remedy: &Remedy) -> EntryId {
     format!("{}-{}", case.namespace, remedy.at.0).into()
@@ -62,75 +42,22 @@ fn action_of(case: &Case, remedy: &Remedy) -> anyhow::Result<Action> {
     })
 }
 
-impl ScriptedLedger {
-    pub fn new(coordinator: InMemoryHandle) -> Self {
-        let script = Arc::default();
-        Self {
-            coordinator,
-            script,
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Script> {
-        self.script.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub fn show(
-        &self,
-        (case, remedy): (&Case, &Remedy),
-        state: EntryState,
-        symptoms: &[Symptom],
-    ) -> anyhow::Result<()> {
-        let (id, action) = (entry_id(case, remedy), action_of(case, remedy)?);
-        let proposal = json!({
-            "id": id, "agent": "sre", "incident": id, "cause": "stuck_process", "severity": 3,
-            "confidence": 1.0, "services_degraded": 1, "symptoms": symptoms, "action": action,
-            "evidence_echo": remedy.at, "replay": false, "sentence": "",
-        });
-        let work = Work::Do { action };
-        self.lock().unseen.push(serde_json::from_value(json!({
-            "id": id, "state": state, "digest": work.digest(), "work": work, "proposal": proposal,
-            "severity": 3, "cost_pods": 0, "violations": [], "tokens": {}, "fenced": true,
-            "paging": false, "history": [],
-        }))?);
-        Ok(())
-    }
-
-    pub fn grades(&self) -> BTreeMap<EntryId, Outcome> {
-        self.lock().grades.clone()
-    }
-}
-
-impl Coordinator for ScriptedLedger {
-    async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        let Command::Grade { entry, outcome, .. } = command else {
-            return self.coordinator.submit(request_id, command).await;
-        };
-        self.lock().grades.insert(entry, outcome);
-        Ok(Answer::Done)
-    }
-
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        self.coordinator.status().await
-    }
-
-    async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
-        self.coordinator.entries(settled_max).await
-    }
-
-    async fn now(&self, revision: u64) -> PortResult<Timestamp> {
-        self.coordinator.now(revision).await
-    }
-
-    async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
-        let mut page = self.coordinator.watch(revision, wait_ms).await?;
-        let change = |entry| LedgerChange {
-            revision,
-            entry,
-            permit: None,
-        };
-        page.changes
-            .extend(self.lock().unseen.drain(..).map(change));
-        Ok(page)
-    }
+pub fn entry_of(
+    case: &Case,
+    remedy: &Remedy,
+    state: EntryState,
+    symptoms: &[Symptom],
+) -> anyhow::Result<LedgerEntry> {
+    let (id, action) = (entry_id(case, remedy), action_of(case, remedy)?);
+    let proposal = json!({
+        "id": id, "agent": "sre", "incident": id, "cause": "stuck_process", "severity": 3,
+        "confidence": 1.0, "services_degraded": 1, "symptoms": symptoms, "action": action,
+        "evidence_echo": remedy.at, "replay": false, "sentence": "",
+    });
+    let work = Work::Do { action };
+    Ok(serde_json::from_value(json!({
+        "id": id, "state": state, "digest": work.digest(), "work": work, "proposal": proposal,
+        "severity": 3, "cost_pods": 0, "violations": [], "tokens": {}, "fenced": true,
+        "paging": false, "history": [],
+    }))?)
 }

@@ -2,43 +2,23 @@
 
 use super::score::{Alarm, Alarms};
 use super::telemetry::{MINUTE_MS, Period, START, Service};
+use crate::eval::mesh::{AgentSetup, Mesh, SentPage};
 use picket_adapters::in_memory::InMemoryBus;
-use picket_agent_runtime::{AgentPolicyCheck, AgentPorts};
-use picket_assembly::AgentProcess;
-use picket_core::action::Digest;
 use picket_core::config::Config;
-use picket_core::ids::{AgentKind, Principal, ServiceId};
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::IncidentStatus;
-use picket_core::ports::{Notifier, PortResult};
 use picket_core::signal::{
     MetricPoint, MetricValue, Resource, SharedAttributes, Signal, SignalBatch, SignalKind,
     Temporality,
 };
 use picket_core::time::Timestamp;
-use picket_core::topics;
 use picket_core::words::IncidentWords;
-use picket_diagnosis::Retriever;
-use picket_state_machine::InMemoryCoordinator;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 const CLUSTER: &str = "week";
 const DELIVERY_MS: i64 = 1_000;
 /// The step while an incident is open. Without one, little happens between two reports.
 const INCIDENT_STEP_MS: i64 = 30_000;
-
-/// Holds the keys of the pages since the last step.
-#[derive(Clone, Default)]
-struct Pager(Arc<Mutex<Vec<String>>>);
-
-impl Notifier for Pager {
-    async fn notify(&self, key: &str, _: &str) -> PortResult<()> {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        keys.push(key.to_owned());
-        Ok(())
-    }
-}
 
 /// Makes the points that the gateway would publish for a service.
 struct Exporter {
@@ -115,36 +95,16 @@ impl Exporter {
 }
 
 pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result<Alarms> {
-    let (config, time) = (Config::default(), Arc::new(AtomicI64::new(START.0)));
-    let (bus, pager) = (InMemoryBus::default().with_retention(0), Pager::default());
-    let settings = picket::roles::coordinator::state_machine_settings(&config, true);
-    let (rules, shown) = (settings.limits.clone(), time.clone());
-    let coordinator = InMemoryCoordinator::new(
-        settings,
-        ed25519_dalek::SigningKey::from_bytes(&[7; 32]),
-        Arc::new(move || Timestamp(shown.load(Ordering::SeqCst))),
-    );
-    let retriever = Retriever::new(picket_built_in_agents::built_in_documents(), None)?;
-    let ports = AgentPorts {
-        bus: bus.clone(),
-        coordinator: coordinator.handle_for(Principal::Agent(AgentKind::Sre)),
-        engine: picket_assembly::built_in_engine(&config, Arc::new(retriever)),
-        policy: AgentPolicyCheck { rules },
-    };
-    let process = AgentProcess {
-        name: "eval".to_owned(),
-        nonce: 1,
-        clusters: vec![CLUSTER.into()],
-        replay: false,
-        has_model: false,
-        stopwatch: Arc::new(|| 0.0),
-        check_acceptance: Arc::new(|_, _| None),
-    };
-    let profile = picket_built_in_agents::agent_profile(AgentKind::Sre);
-    let mut agent = picket_assembly::agents(&config, process, [(profile, ports)]);
-    let mut page_sender = agent.page_sender();
+    let config = Config::default();
+    let look_ms = config.mesh.look_interval.ms();
+    let mut mesh = Mesh::new(config, START).with_bus(InMemoryBus::default().with_retention(0));
+    mesh.clusters.push(CLUSTER.into());
+    let mut page_sender = mesh.start_agents(AgentSetup {
+        kinds: vec![AgentKind::Sre],
+        ..AgentSetup::default()
+    })?;
     let exporters: Vec<_> = period.services.iter().map(Exporter::new).collect();
-    let (mut alarms, mut revision) = (Alarms::default(), 0);
+    let mut alarms = Alarms::default();
     let (mut open, mut newest) = (BTreeSet::new(), BTreeMap::new());
     let interval_ms = period.interval_minutes as i64 * MINUTE_MS;
     let progress = indicatif::ProgressBar::new(period.intervals as u64);
@@ -160,8 +120,8 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
             replay: false,
             signals,
         };
-        bus.publish_owned(batch, &Digest::of(&interval.to_be_bytes()))?;
-        for ms in (0..interval_ms).step_by(config.mesh.look_interval.ms() as usize) {
+        mesh.publish(batch)?;
+        for ms in (0..interval_ms).step_by(look_ms as usize) {
             let step_ms = if open.is_empty() {
                 MINUTE_MS
             } else {
@@ -171,12 +131,11 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
                 continue;
             }
             let now = at.plus_ms(DELIVERY_MS + ms);
-            time.store(now.0, Ordering::SeqCst);
-            coordinator.tick();
-            agent.step(now).await?;
-            page_sender.send_all(&bus, &pager, None).await?;
+            mesh.advance_to(now)?;
+            mesh.step_agents(now).await?;
+            let pages = mesh.bus.send_pages(&mut page_sender).await?;
             let minute = now.since_ms(START) as f64 / MINUTE_MS as f64;
-            for record in topics::INCIDENT.all().read_new(&bus, &mut revision).await? {
+            for record in mesh.changed_incidents().await? {
                 let incident = &record.incident;
                 if incident.status == IncidentStatus::Resolved || incident.is_episode() {
                     open.remove(&incident.id);
@@ -195,12 +154,7 @@ pub async fn play(period: &mut Period, takes_every_step: bool) -> anyhow::Result
                     false => alarms.updates.push(alarm),
                 }
             }
-            for key in pager
-                .0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .drain(..)
-            {
+            for SentPage { key, .. } in pages {
                 let known = key.split('|').find_map(|id| newest.get(id)).cloned();
                 let about = known.unwrap_or(Alarm {
                     title: key,

@@ -1,35 +1,29 @@
 //! Simulates the on-call engineer, who receives pages and answers approval requests.
 
-use super::{SharedSimCluster, SimulatedWorld, lock_cluster};
+use super::SimulatedWorld;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ids::ClusterName;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
-use picket_core::ports::{Coordinator as _, Notifier, PortResult};
+use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
 use picket_loadtest::store::ObjectKey;
-use std::collections::BTreeMap;
 
 /// Time until the on-call person answers a request.
 const APPROVAL_DELAY_MS: i64 = 8000;
 
-#[derive(Clone)]
-pub(super) struct SimOnCall {
-    pub clusters: BTreeMap<ClusterName, SharedSimCluster>,
-}
-
-impl Notifier for SimOnCall {
-    async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {
-        let service = key.split('|').nth(1).unwrap_or_default();
-        let cluster = service.split('/').next().unwrap_or_default();
-        if let Some(sim) = self.clusters.get(&ClusterName::from(cluster)) {
-            lock_cluster(sim).page_operator(service);
+impl SimulatedWorld {
+    pub(super) async fn receive_pages(&mut self) -> anyhow::Result<()> {
+        for page in self.mesh.bus.send_pages(&mut self.page_sender).await? {
+            let service = page.key.split('|').nth(1).unwrap_or_default();
+            let cluster = service.split('/').next().unwrap_or_default();
+            if let Some(sim) = self.clusters.get(&ClusterName::from(cluster)) {
+                sim.lock().page_operator(service);
+            }
         }
         Ok(())
     }
-}
 
-impl SimulatedWorld {
     /// Makes every action require an approval for the rest of the run.
     pub async fn require_approvals(&mut self) -> anyhow::Result<()> {
         self.keeps_assist = true;
@@ -79,7 +73,7 @@ impl SimulatedWorld {
             let is_needed = || {
                 self.clusters
                     .get(&workload.cluster)
-                    .is_some_and(|sim| lock_cluster(sim).is_cluster_dependency(workload))
+                    .is_some_and(|sim| sim.lock().is_cluster_dependency(workload))
             };
             let command = if self.denies {
                 Command::Deny {
@@ -115,7 +109,7 @@ impl SimulatedWorld {
             && let Some(sim) = self.clusters.get(&workload.cluster)
         {
             let key = ObjectKey::new("v1", "Pod", &workload.namespace, pod);
-            _ = lock_cluster(sim).store.delete(&key, None);
+            _ = sim.lock().store.delete(&key, None);
         }
     }
 }

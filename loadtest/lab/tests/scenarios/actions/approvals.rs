@@ -114,8 +114,7 @@ async fn late_approval_runs_once_telemetry_catches_up() {
         assert_contains(&incident.decision.unwrap(), reason);
 
         if is_agent_restarted {
-            let agents = invoices.mesh.agents.as_mut().unwrap();
-            agents.start_over("second".to_owned(), 7);
+            invoices.mesh.restart_agents("second");
         }
         invoices.run_out_of_memory(60).await;
         assert_eq!(invoices.memory_limits(), ["64Mi", "384Mi"]);
@@ -164,7 +163,7 @@ async fn approver_learns_what_the_cluster_refuses_and_is_not_asked_again() {
 #[tokio::test]
 async fn approver_learns_that_the_agent_is_down() {
     let mut invoices = start_with_pending_approval().await;
-    invoices.mesh.agents = None;
+    invoices.mesh.roles.agents = None;
     invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(APPROVAL_WAIT_S + 10).await;
     assert_action_not_applied(&invoices, "agent did not confirm").await;
@@ -173,7 +172,7 @@ async fn approver_learns_that_the_agent_is_down() {
 #[tokio::test]
 async fn approver_learns_that_the_actuator_is_down() {
     let mut invoices = start_with_pending_approval().await;
-    invoices.mesh.actuator = None;
+    invoices.mesh.roles.actuators.clear();
     invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(40).await;
     assert_action_not_applied(&invoices, "actuator did not").await;

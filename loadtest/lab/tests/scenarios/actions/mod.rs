@@ -4,7 +4,7 @@
 mod approvals;
 mod hardening;
 mod lost_node;
-pub mod mesh;
+mod mesh;
 mod models;
 mod reported_cases;
 mod workloads;

@@ -239,8 +239,7 @@ async fn a_takeover_repeats_no_incident_proposal_or_page() {
             let mesh = &mut invoices.mesh;
             let (incidents, entries) = (mesh.incidents().await.len(), mesh.ledger().await.len());
             seen.push((incidents, entries, mesh.pages()));
-            let agents = mesh.agents.as_mut().unwrap();
-            agents.start_over(name.to_owned(), 7);
+            mesh.restart_agents(name);
         }
         assert_eq!((seen[0].0, seen[0].1), (1, 1), "{phase}");
         assert_eq!(seen[0], seen[1], "{phase}");

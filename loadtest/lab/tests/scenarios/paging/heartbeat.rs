@@ -3,7 +3,6 @@
 
 use super::CATCH_UP_S;
 use super::night::{END_AT, ReceiverPlan};
-use super::ports::LosableCoordinator;
 use super::receivers::{Channels, Heard, Receiver};
 use picket::roles::agent::heartbeat::obstacle;
 use picket_chatops::routing::routes::Routes;
@@ -12,6 +11,7 @@ use picket_core::blind_spot::BlindSpot;
 use picket_core::parts::{HealthTracker, Part, PartReport, SILENT_AFTER_MS};
 use picket_core::ports::{HealthReporter, PortError, TopicValue};
 use picket_core::time::{Clock, Timestamp};
+use picket_lab::eval::mesh::MeshClient;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -143,7 +143,7 @@ pub struct Installations(Vec<Installation>);
 
 impl Installations {
     pub fn new(
-        coordinator: &LosableCoordinator,
+        coordinator: &MeshClient,
         clock: &Clock,
         second: &Arc<AtomicI64>,
         folder: &Path,

@@ -5,18 +5,12 @@ use super::clocks::Clocks;
 use super::cluster::{self, at};
 use super::heartbeat::Installations;
 use super::night::{CLUSTER, END_AT, Kind, Night, STEP_S, STORM_AT};
-use super::ports::{LosableCoordinator, Planted, PlantedBus};
+use super::planted::Planted;
 use super::receivers::{Channels, Receiver};
 use super::security;
-use crate::actions::mesh::{api_client, build_actuator, signing_key};
-use picket_adapters::in_memory::InMemoryBus;
-use picket_agent_runtime::{AgentPolicyCheck, AgentPorts};
-use picket_assembly::{AgentProcess, ClusterSource};
-use picket_built_in_agents::{agent_profile, built_in_documents};
-use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, IncidentId, Principal};
+use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::{Author, PageUrlSender, Quiet};
@@ -24,16 +18,12 @@ use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use picket_core::selector::Selector;
 use picket_core::steering::{IncidentRef, MuteRequest, MutedPages, Steering, SteeringStep};
-use picket_core::time::{Clock, Timestamp};
-use picket_core::topics;
-use picket_diagnosis::Retriever;
-use picket_kubernetes::{KubernetesReader, WatchingReader};
-use picket_lab::eval::change_feed::ChangeFeed;
+use picket_core::time::Timestamp;
+use picket_lab::eval::mesh::{AgentSetup, Mesh, SharedCluster};
 use picket_loadtest::SimCluster;
-use picket_state_machine::InMemoryCoordinator;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 /// Each look at the stopwatch takes this long, so that a storm leaves the agents no time for most
 /// diagnoses.
@@ -78,77 +68,34 @@ fn is_unexplained(record: &IncidentRecord, now: Timestamp) -> bool {
 pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
     let mut config = Config::default();
     config.timing.warmup = Span::from_s(0);
-    let (second, is_lost) = (
-        Arc::new(AtomicI64::new(0)),
-        Arc::new(AtomicBool::new(false)),
-    );
-    let shown = second.clone();
-    let clock: Clock = Arc::new(move || at(shown.load(Relaxed)));
-    let settings = picket::roles::coordinator::state_machine_settings(&config, true);
-    let coordinator = InMemoryCoordinator::new(settings, signing_key(), clock.clone());
-    let client = |principal| LosableCoordinator {
-        handle: coordinator.handle_for(principal),
-        is_lost: is_lost.clone(),
-    };
-    let operator = client(Principal::Human("kim".into()));
-    let promotion = Command::SetPhase {
-        agent: AgentKind::Sre,
-        phase: Phase::Autonomous,
-        stop_epoch: 0,
-        why: "test".into(),
-    };
-    operator
-        .submit("promotion".into(), promotion)
+    let mut mesh = Mesh::new(config, at(0));
+    if let Some(planted) = planted {
+        let bus = mesh.bus.inner.clone();
+        mesh.bus.filter = Some(Arc::new(move |topic, value| {
+            planted.filter(topic, value, &bus)
+        }));
+    }
+    mesh.grant(&[AgentKind::Sre], Phase::Autonomous)
         .await
         .unwrap();
-
-    let cluster = Arc::new(Mutex::new(SimCluster::new(
-        CLUSTER,
-        1,
-        at(-3600),
-        Default::default(),
-    )));
-    cluster::prepare(&mut cluster.lock().unwrap().store, night);
-    let (bus, folder) = (
-        PlantedBus(InMemoryBus::default(), planted),
-        tempfile::tempdir().unwrap(),
-    );
-    let (reader, changes) = WatchingReader::without_watches(KubernetesReader::new(
-        CLUSTER.into(),
-        api_client(&cluster, "read"),
-    ));
-    let (mut changes, source) = (ChangeFeed::new(changes), ClusterSource::watched(reader));
-    let of_observer = client(Principal::Observer(CLUSTER.into()));
-    let mut observer = picket_assembly::observer(
-        &config,
-        CLUSTER.into(),
-        "observer",
-        bus.clone(),
-        of_observer,
-        source,
-    );
-    let mut actuator = build_actuator(&config, &coordinator, &cluster, &folder);
-    let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
-    let ports = |kind| AgentPorts {
-        bus: bus.clone(),
-        coordinator: client(Principal::Agent(kind)),
-        engine: picket_assembly::built_in_engine(&config, retriever.clone()),
-        policy: AgentPolicyCheck {
-            rules: config.limit_rules(),
-        },
-    };
+    let cluster = SharedCluster::new(SimCluster::new(CLUSTER, 1, at(-3600), Default::default()));
+    cluster::prepare(&mut cluster.lock().store, night);
+    mesh.add_cluster(&cluster).unwrap();
     let looks = AtomicI64::new(0);
-    let process = AgentProcess {
-        name: "night".into(),
-        nonce: 1,
-        clusters: vec![CLUSTER.into()],
-        replay: false,
-        has_model: false,
+    let agents = AgentSetup {
+        kinds: security::agents(night).collect(),
         stopwatch: Arc::new(move || looks.fetch_add(LOOK_MS, Relaxed) as f64),
-        check_acceptance: Arc::new(|_, _| None),
+        ..AgentSetup::default()
     };
-    let members = security::agents(night).map(|kind| (agent_profile(kind), ports(kind)));
-    let mut agents = picket_assembly::agents(&config, process, members);
+    let mut senders = [
+        mesh.start_agents(agents).unwrap(),
+        PageUrlSender::new(CLUSTER.into(), Author::Observer),
+    ];
+
+    let operator = mesh.operator();
+    let bus = mesh.bus.clone();
+    let folder = tempfile::tempdir().unwrap();
+    let second = Arc::new(AtomicI64::new(0));
     let receivers = night
         .receivers
         .clone()
@@ -158,12 +105,8 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
     let clock = clocks.of_notifier();
     let mut channels = Channels::new(of_channels, operator.clone(), &clock, folder.path());
     let mut installations = Installations::new(&operator, &clock, &second, folder.path());
-    let mut senders = [
-        agents.page_sender(),
-        PageUrlSender::new(CLUSTER.into(), Author::Observer),
-    ];
 
-    let (mut incidents, mut revision, mut steering) = (BTreeMap::new(), 0, Steering::default());
+    let (mut incidents, mut steering) = (BTreeMap::new(), Steering::default());
     let (mut repairs, mut unexplained, mut blamed) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
     let mut held_until = None;
     for now in (0..END_AT).step_by(STEP_S as usize) {
@@ -172,13 +115,12 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
             .as_ref()
             .is_some_and(|lost| lost.contains(&now));
         second.store(now, Relaxed);
-        is_lost.store(!has_coordinator, Relaxed);
-        cluster::advance(&mut cluster.lock().unwrap().store, night, now, &mut repairs);
-        changes.send_new_changes(&cluster.lock().unwrap().store);
-        let batches = security::events(night, now).chain(cluster::telemetry(night, now));
-        for (index, batch) in batches.enumerate() {
-            let key = Digest::of(format!("{now} {index}").as_bytes());
-            bus.0.publish_owned(batch, &key).unwrap();
+        mesh.set_time(at(now));
+        mesh.set_coordinator_lost(!has_coordinator);
+        cluster::advance(&mut cluster.lock().store, night, now, &mut repairs);
+        mesh.send_changes();
+        for batch in security::events(night, now).chain(cluster::telemetry(night, now)) {
+            mesh.publish(batch).unwrap();
         }
         if now == MUTE_AT {
             for (index, mute) in mutes(night, &incidents).into_iter().enumerate() {
@@ -189,20 +131,21 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
             }
         }
         if has_coordinator {
-            coordinator.tick();
-            actuator.step(&move || at(now), 0).await.unwrap();
+            mesh.coordinator.tick();
+            mesh.step_actuators().await.unwrap();
             steering = operator.status().await.unwrap().steering;
         }
         let [agent_time, observer_time] = clocks.advance(now);
         if agent_time.has_jumped {
+            let agents = mesh.agents.as_mut().unwrap();
             agents.start_over(format!("night{now}"), now.unsigned_abs());
         }
         if observer_time.has_jumped {
-            observer = observer.start_over(format!("observer{now}"));
+            mesh.restart_observers(&format!("observer{now}"));
         }
         let mutes = Some((&steering, at(now)));
         if has_coordinator || planted != Some(Planted::StepsNeedCoordinator) {
-            observer.step(observer_time.now).await.unwrap();
+            mesh.step_observers(observer_time.now).await.unwrap();
             if planted == Some(Planted::PagerHoldsUpAgents)
                 && now >= STORM_AT
                 && senders[0].is_due(mutes)
@@ -211,7 +154,7 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
                 held_until.get_or_insert(now + backlog_s);
             }
             if held_until.is_none_or(|until| until <= now) {
-                agents.step(agent_time.now).await.unwrap();
+                mesh.step_agents(agent_time.now).await.unwrap();
             }
         }
         channels.step(&bus, mutes, now).await;
@@ -224,12 +167,9 @@ pub async fn play(night: &Night, planted: Option<Planted>) -> Outcome {
                 }
             }
         }
-        let changed = topics::INCIDENT
-            .all()
-            .read_new(&bus, &mut revision)
-            .await
-            .unwrap();
-        incidents.extend(changed.map(|record| (record.incident.id.clone(), record)));
+        for record in mesh.changed_incidents().await.unwrap() {
+            incidents.insert(record.incident.id.clone(), record);
+        }
         incidents.retain(|_, record| {
             record.incident.status == IncidentStatus::Open && !record.incident.is_episode()
         });

@@ -6,7 +6,7 @@ mod cluster;
 mod heartbeat;
 mod mesh;
 mod night;
-mod ports;
+mod planted;
 mod receivers;
 mod security;
 
@@ -15,7 +15,7 @@ use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::Quiet;
 use picket_core::severity::Severity;
-use ports::Planted;
+use planted::Planted;
 use receivers::Receiver;
 use std::collections::BTreeSet;
 

@@ -1,7 +1,6 @@
 //! Receivers that are slow or fail, and the notifier's parts that send to them.
 
 use super::night::{Fault, ReceiverPlan, STEP_S};
-use super::ports::{LosableCoordinator, unavailable};
 use futures::FutureExt as _;
 use picket::roles::notifier::pages::read_pages;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
@@ -18,9 +17,10 @@ use picket_chatops::routing::surroundings::Surroundings;
 use picket_chatops::slack::client::PostedMessageRef;
 use picket_core::ids::ServiceId;
 use picket_core::pages::{Mutes, Need, PublishedPages};
-use picket_core::ports::{Bus, HealthReporter, Notifier, PortResult};
+use picket_core::ports::{Bus, HealthReporter, Notifier, PortError, PortResult};
 use picket_core::severity::Severity;
 use picket_core::time::Clock;
+use picket_lab::eval::mesh::MeshClient;
 use serde_json::json;
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -75,13 +75,12 @@ impl Receiver {
 
     fn take(&self, about: Option<(ServiceId, Severity)>, is_page: bool) -> PortResult<()> {
         let at = self.now.load(Ordering::Relaxed);
-        if self
-            .plan
-            .down
-            .as_ref()
-            .is_some_and(|down| down.contains(&at))
-        {
-            return Err(unavailable(self.plan.name));
+        let outage = self.plan.down.as_ref();
+        if outage.is_some_and(|down| down.contains(&at)) {
+            return Err(PortError::Unavailable {
+                what: self.plan.name.to_owned(),
+                why: "connection refused".to_owned(),
+            });
         }
         let heard = about.map(|(workload, severity)| Heard {
             at,
@@ -151,7 +150,7 @@ pub struct Channels {
     revision: u64,
     surroundings: watch::Sender<Surroundings>,
     routes: Routes,
-    ledger: LedgerFollower<LosableCoordinator>,
+    ledger: LedgerFollower<MeshClient>,
     /// Each with the second until which it backs off.
     workers: Vec<(ChannelWorker<Receiver>, i64)>,
 }
@@ -159,7 +158,7 @@ pub struct Channels {
 impl Channels {
     pub fn new(
         receivers: &[Receiver],
-        coordinator: LosableCoordinator,
+        coordinator: MeshClient,
         clock: &Clock,
         folder: &Path,
     ) -> Self {
@@ -175,7 +174,7 @@ impl Channels {
     pub fn with_routes(
         routes: Routes,
         receivers: &[Receiver],
-        coordinator: LosableCoordinator,
+        coordinator: MeshClient,
         clock: &Clock,
         folder: &Path,
     ) -> Self {

@@ -5,6 +5,7 @@ use super::super::conduct::Conduct;
 use super::super::file::{CLUSTER, Recording};
 use super::Run;
 use super::model::{ROUND_MS, TimedModel, askable_incidents};
+use crate::eval::mesh::{Mesh, MeshAgents, MeshClient};
 use anyhow::{Context as _, bail, ensure};
 use futures::future::BoxFuture;
 use picket::roles::agent::history::HistorySync;
@@ -13,7 +14,6 @@ use picket::roles::store::StoreLine;
 use picket::setup::models::build_models;
 use picket::setup::search_models::build_compressor;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_agent_runtime::{AgentGroup, AgentPolicyCheck};
 use picket_core::config::{Config, Diagnostics, Span};
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};
@@ -21,12 +21,12 @@ use picket_core::investigation::InvestigationEnd;
 use picket_core::ports::{Coordinator as _, PortResult};
 use picket_core::requested::{ActionRequest, RequestCheck};
 use picket_core::suggested::SuggestionRequest;
-use picket_core::time::{Clock, Timestamp};
+use picket_core::time::Timestamp;
 use picket_core::topics;
-use picket_diagnosis::{EvidenceEngine, Retriever};
+use picket_diagnosis::Retriever;
 use picket_investigation::{Investigations, Ledger};
 use picket_models::HttpModel;
-use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
+use picket_state_machine::InMemoryCoordinator;
 use picket_store::{
     BatchJournal, LedgerAndBusReader, Retention, SqliteStore, StoreRequest, StoreResponse,
     StoreService,
@@ -118,7 +118,7 @@ pub struct Advisor {
     askable: watch::Sender<BTreeSet<String>>,
     bus: InMemoryBus,
     revision: u64,
-    ledger: InMemoryHandle,
+    ledger: MeshClient,
     history: HistorySync<InMemoryBus, LocalStore>,
     recorder: LedgerAndBusReader,
     store: LocalStore,
@@ -128,11 +128,11 @@ pub struct Advisor {
 impl Advisor {
     pub fn new(
         source: &ModelSource,
-        bus: &InMemoryBus,
-        coordinator: &InMemoryCoordinator,
-        clock: Clock,
+        mesh: &Mesh,
         retriever: Arc<Retriever>,
     ) -> anyhow::Result<Self> {
+        let bus = &mesh.bus.inner;
+        let clock = mesh.clock();
         let (config, folder) = (&source.config, tempfile::tempdir()?);
         let store = LocalStore(Arc::new(StoreService::new(
             SqliteStore::new(folder.path().join("picket.db"), clock.clone()),
@@ -146,7 +146,7 @@ impl Advisor {
         let mut history = history.context("there is no agent")?;
         history.set_clusters(&[CLUSTER.into()]);
         let ledger = Arc::new(LocalLedger {
-            coordinator: coordinator.clone(),
+            coordinator: mesh.coordinator.clone(),
             commands: AtomicU64::default(),
         });
         let sources = BusSources::with_store(bus.clone(), store.clone(), clock).with_ledger(ledger);
@@ -170,7 +170,7 @@ impl Advisor {
             askable,
             bus: bus.clone(),
             revision: 0,
-            ledger: coordinator.handle_for(Principal::Human("operator".into())),
+            ledger: mesh.operator(),
             history,
             recorder: LedgerAndBusReader::default(),
             store,
@@ -186,7 +186,7 @@ impl Advisor {
     /// Call it after each step of the agents.
     pub async fn step(
         &mut self,
-        agents: &mut AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck>,
+        agents: &mut MeshAgents,
         recording: &Recording,
         conduct: &mut Conduct,
         now: Timestamp,

@@ -1,21 +1,12 @@
-//! A coordinator that can be lost, and a bus on which faults can be planted.
+//! The faults that a night can plant around the roles.
 
 use super::night::{Night, Storm};
+use futures::FutureExt as _;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::action::Digest;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
-use picket_core::ids::RequestId;
 use picket_core::incident::IncidentStatus;
 use picket_core::pages::ProblemPage;
-use picket_core::ports::{
-    Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue,
-};
 use picket_core::severity::Severity;
-use picket_core::signal::SignalBatch;
 use picket_core::topics;
-use picket_state_machine::InMemoryHandle;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The ways in which Picket once lost pages. They are planted around the roles, never in them.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -60,6 +51,17 @@ impl Planted {
         }
     }
 
+    /// Returns what the bus stores in place of this value, if anything.
+    pub fn filter(self, topic: &str, value: Vec<u8>, bus: &InMemoryBus) -> Option<Vec<u8>> {
+        let is_observers = topic.starts_with(topics::PAGE.prefix);
+        if !is_observers && !topic.starts_with(topics::INCIDENT_PAGE.prefix) {
+            return Some(value);
+        }
+        let spoilt = self.spoil(serde_json::from_slice(&value).unwrap(), is_observers, bus);
+        let page = spoilt.now_or_never().expect("this bus answers at once")?;
+        Some(serde_json::to_vec(&page).unwrap())
+    }
+
     /// Returns the page as it would have been published, if at all.
     async fn spoil(
         self,
@@ -94,89 +96,5 @@ impl Planted {
             _ => {}
         }
         (!is_lost).then_some(page)
-    }
-}
-
-#[derive(Clone)]
-pub struct PlantedBus(pub InMemoryBus, pub Option<Planted>);
-
-impl Bus for PlantedBus {
-    async fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> PortResult<()> {
-        self.0.publish(batch, dedupe).await
-    }
-
-    async fn pull(
-        &self,
-        from: &Subscription,
-        max: usize,
-        wait_ms: u64,
-    ) -> PortResult<Vec<Delivery>> {
-        self.0.pull(from, max, wait_ms).await
-    }
-
-    async fn acknowledge(&self, from: &Subscription, sequence: u64) -> PortResult<()> {
-        self.0.acknowledge(from, sequence).await
-    }
-
-    async fn put(&self, topic: &str, mut value: Vec<u8>) -> PortResult<()> {
-        let is_observers = topic.starts_with(topics::PAGE.prefix);
-        if let Some(planted) = self.1
-            && (is_observers || topic.starts_with(topics::INCIDENT_PAGE.prefix))
-        {
-            let page = serde_json::from_slice(&value).unwrap();
-            let Some(page) = planted.spoil(page, is_observers, &self.0).await else {
-                return Ok(());
-            };
-            value = serde_json::to_vec(&page).unwrap();
-        }
-        self.0.put(topic, value).await
-    }
-
-    async fn put_if_unchanged(&self, topic: &str, value: Vec<u8>, revision: u64) -> PortResult<()> {
-        self.0.put_if_unchanged(topic, value, revision).await
-    }
-
-    async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        self.0.latest(prefix, since).await
-    }
-}
-
-#[derive(Clone)]
-pub struct LosableCoordinator {
-    pub handle: InMemoryHandle,
-    pub is_lost: Arc<AtomicBool>,
-}
-
-pub fn unavailable(what: &str) -> PortError {
-    PortError::Unavailable {
-        what: what.to_owned(),
-        why: "connection refused".to_owned(),
-    }
-}
-
-impl LosableCoordinator {
-    fn reach(&self) -> PortResult<&InMemoryHandle> {
-        if self.is_lost.load(Ordering::Relaxed) {
-            return Err(unavailable("the coordinator"));
-        }
-        Ok(&self.handle)
-    }
-}
-
-impl Coordinator for LosableCoordinator {
-    async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        self.reach()?.submit(request_id, command).await
-    }
-
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        self.reach()?.status().await
-    }
-
-    async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
-        self.reach()?.entries(settled_max).await
-    }
-
-    async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
-        self.reach()?.watch(revision, 0).await
     }
 }

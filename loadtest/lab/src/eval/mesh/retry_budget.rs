@@ -9,6 +9,7 @@ const CONSECUTIVE_FAILED_STEPS_MAX: u32 = 60;
 /// role retries in the next step.
 #[derive(Default)]
 pub struct RetryBudget {
+    pub is_enabled: bool,
     last_error: Option<PortError>,
     steps: u32,
 }
@@ -20,7 +21,7 @@ impl RetryBudget {
                 error @ (PortError::Unavailable { .. }
                 | PortError::Full { .. }
                 | PortError::Timeout { .. }),
-            ) => {
+            ) if self.is_enabled => {
                 self.last_error = Some(error);
                 Ok(())
             }
