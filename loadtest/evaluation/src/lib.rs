@@ -11,6 +11,8 @@ pub mod nezha;
 pub mod petshop;
 pub mod retrieval;
 mod root_cause;
+#[cfg(test)]
+mod sample_set;
 
 pub use dataset::{Dataset, DatasetError};
 pub use root_cause::{CaseResult, RootCauseReport};

@@ -2,8 +2,8 @@
 
 use super::read::read_scenarios;
 use super::{ItBenchError, ItBenchReport, ScenarioOutcome, ScenarioResult, evaluate};
-use crate::{Dataset, DatasetError};
-use std::path::Path;
+use crate::DatasetError;
+use crate::sample_set::SampleSet;
 
 /// Ground truth nested under `spec`. The root cause is a pod that is not ready and has an alias.
 /// Other services show symptoms too.
@@ -50,58 +50,37 @@ groups:
   - {id: cart, kind: Service, namespace: other-shop, filter: ['cart\b'], root_cause: true}
 ";
 
-fn write_dataset(home: &Path) {
-    for folder in ["groundtruth", "scenarios", "faults"] {
-        std::fs::create_dir_all(home.join(folder)).unwrap();
-    }
-    for (name, text) in [
-        ("a", UNREADY_POD_GROUND_TRUTH),
-        ("b", FEATURE_FLAG_GROUND_TRUTH),
-        ("c", OTHER_APPLICATION_GROUND_TRUTH),
-    ] {
-        std::fs::write(home.join(format!("groundtruth/{name}.yaml")), text).unwrap();
-    }
-    std::fs::write(
-        home.join("scenarios/a.json"),
-        r#"{"category": "sre", "alerts": []}"#,
-    )
-    .unwrap();
-    std::fs::write(home.join("scenarios/d.json"), r#"{"category": "finops"}"#).unwrap();
-    std::fs::write(home.join("faults/1.json"), "read by nobody").unwrap();
+const FIRST_TRUTH: &str = "groundtruth/a.yaml";
+
+fn sample() -> SampleSet {
+    SampleSet::of([
+        (FIRST_TRUTH, UNREADY_POD_GROUND_TRUTH),
+        ("groundtruth/b.yaml", FEATURE_FLAG_GROUND_TRUTH),
+        ("groundtruth/c.yaml", OTHER_APPLICATION_GROUND_TRUTH),
+        ("scenarios/a.json", r#"{"category": "sre", "alerts": []}"#),
+        ("scenarios/d.json", r#"{"category": "finops"}"#),
+        ("faults/1.json", "read by nobody"),
+    ])
 }
 
-fn evaluate_folder(home: &Path) -> Result<ItBenchReport, ItBenchError> {
-    evaluate(&Dataset::open(home).unwrap(), |_, _| ())
+fn error_of(set: &SampleSet) -> ItBenchError {
+    evaluate(&set.open(), |_, _| ()).unwrap_err()
 }
 
 #[test]
 fn scores_rankable_scenarios_and_counts_the_rest() {
-    let home = tempfile::tempdir().unwrap();
-    write_dataset(home.path());
     let mut progress = Vec::new();
-    let report = evaluate(&Dataset::open(home.path()).unwrap(), |done, total| {
-        progress.push((done, total))
-    })
-    .unwrap();
+    let report = evaluate(&sample().open(), |done, total| progress.push((done, total))).unwrap();
     assert_eq!(progress, [(1, 4), (2, 4), (3, 4), (4, 4)]);
-    let parts = (
-        report.scenarios,
-        report.cases,
-        report.not_rankable,
-        report.no_alerts,
-        report.no_truth,
-    );
-    assert_eq!(parts, (4, 1, 1, 1, 1), "{report:?}");
-    assert_eq!(
-        (report.alerts, report.alerts_unknown, report.alerts_unplaced),
-        (10, 3, 2),
-        "{report:?}"
-    );
-    assert_eq!(
-        (report.top1, report.top3, report.named, report.abstained),
-        (1.0, 1.0, 0, 2),
-        "{report:?}"
-    );
+    let json = serde_json::to_value(&report).unwrap();
+    let expected = serde_json::json!({
+        "scenarios": 4, "cases": 1, "not_rankable": 1, "no_alerts": 1, "no_truth": 1,
+        "alerts": 10, "alerts_unknown": 3, "alerts_unplaced": 2,
+        "top1": 1.0, "top3": 1.0, "named": 0, "abstained": 2, "acts_proposed": 0, "acts_wrong": 0,
+    });
+    for (key, expected) in expected.as_object().unwrap() {
+        assert_eq!(json[key], *expected, "{key}: {report:?}");
+    }
     assert!(
         (report.top1_by_chance - 1.0 / 3.0).abs() < 1e-9,
         "{report:?}"
@@ -109,15 +88,9 @@ fn scores_rankable_scenarios_and_counts_the_rest() {
     let [ad, flag, elsewhere, untold] = report.judged.as_slice() else {
         panic!("{report:?}")
     };
-    assert_eq!(
-        (
-            ad.first.as_deref(),
-            ad.position,
-            ad.ranked,
-            ad.category.as_deref()
-        ),
-        (Some("ad"), Some(1), 3, Some("sre"))
-    );
+    assert_eq!(ad.first.as_deref(), Some("ad"));
+    assert_eq!((ad.position, ad.ranked), (Some(1), 3));
+    assert_eq!(ad.category.as_deref(), Some("sre"));
     assert_eq!(
         (flag.outcome, &flag.right),
         (ScenarioOutcome::NotRankable, &vec!["payment".to_owned()])
@@ -127,25 +100,11 @@ fn scores_rankable_scenarios_and_counts_the_rest() {
         (ScenarioOutcome::NoAlerts, ScenarioOutcome::NoTruth)
     );
     assert_eq!(untold.category.as_deref(), Some("finops"));
-    let json = serde_json::to_value(&report).unwrap();
-    for key in [
-        "scenarios",
-        "cases",
-        "not_rankable",
-        "no_alerts",
-        "top1",
-        "top3",
-        "named",
-        "abstained",
-        "acts_proposed",
-        "acts_wrong",
-    ] {
-        assert!(json[key].is_number(), "{key}: {json}");
-    }
 }
 
 #[test]
 fn counts_wrong_causes_and_actions() {
+    use ScenarioOutcome::{Case, NoAlerts, NotRankable};
     let one = |outcome, position, named: Option<bool>, act: Option<bool>| ScenarioResult {
         outcome,
         position,
@@ -156,16 +115,11 @@ fn counts_wrong_causes_and_actions() {
         ..ScenarioResult::default()
     };
     let judged = vec![
-        one(ScenarioOutcome::Case, Some(1), Some(true), Some(true)),
-        one(ScenarioOutcome::Case, Some(3), Some(false), None),
-        one(ScenarioOutcome::Case, None, None, None),
-        one(
-            ScenarioOutcome::NotRankable,
-            Some(1),
-            Some(false),
-            Some(false),
-        ),
-        one(ScenarioOutcome::NoAlerts, None, None, None),
+        one(Case, Some(1), Some(true), Some(true)),
+        one(Case, Some(3), Some(false), None),
+        one(Case, None, None, None),
+        one(NotRankable, Some(1), Some(false), Some(false)),
+        one(NoAlerts, None, None, None),
     ];
     let mut report = ItBenchReport {
         judged,
@@ -182,15 +136,7 @@ fn counts_wrong_causes_and_actions() {
 
 #[test]
 fn errors_include_file_and_key() {
-    let corrupt = |file: &str, from: &str, to: &str| {
-        let home = tempfile::tempdir().unwrap();
-        write_dataset(home.path());
-        let path = home.path().join(file);
-        let text = std::fs::read_to_string(&path).unwrap();
-        assert!(text.contains(from));
-        std::fs::write(&path, text.replacen(from, to, 1)).unwrap();
-        evaluate_folder(home.path()).unwrap_err().to_string()
-    };
+    let corrupt = |file, from, to| error_of(&sample().replacing(file, from, to)).to_string();
     for (from, to, key) in [
         ("id: ad-deployment, ", "", "spec.groups[0].id"),
         (
@@ -223,13 +169,9 @@ fn errors_include_file_and_key() {
         ("  groups:", "  members:", "spec.groups"),
         ("  groups:", "  groups: {", "line"),
     ] {
-        let message = corrupt("groundtruth/a.yaml", from, to);
-        assert!(
-            message.contains("groundtruth/a.yaml")
-                && message.contains(key)
-                && !message.contains('\n'),
-            "{key}: {message}"
-        );
+        let message = corrupt(FIRST_TRUTH, from, to);
+        let is_precise = message.contains(FIRST_TRUTH) && message.contains(key);
+        assert!(is_precise && !message.contains('\n'), "{key}: {message}");
     }
     assert!(corrupt("scenarios/a.json", "\"sre\"", "5").contains("scenarios/a.json: category"));
     assert!(corrupt("scenarios/a.json", "}", "").contains("scenarios/a.json, line 1"));
@@ -237,12 +179,10 @@ fn errors_include_file_and_key() {
 
 #[test]
 fn rejects_malformed_and_oversized_input() {
-    let home = tempfile::tempdir().unwrap();
-    write_dataset(home.path());
-    let path = home.path().join("groundtruth/a.yaml");
+    let set = sample();
     let refused = |bytes: &[u8]| {
-        std::fs::write(&path, bytes).unwrap();
-        evaluate_folder(home.path()).unwrap_err().to_string()
+        set.write(FIRST_TRUTH, bytes);
+        error_of(&set).to_string()
     };
     assert!(refused(b"a\xff").contains("UTF-8"));
     assert!(refused(&vec![b' '; (1 << 20) + 1]).contains("longer than"));
@@ -256,28 +196,19 @@ fn rejects_malformed_and_oversized_input() {
         .collect();
     refused(format!("a0: &a0 [x]\n{doubled}").as_bytes());
     for end in (0..UNREADY_POD_GROUND_TRUTH.len()).step_by(7) {
-        std::fs::write(&path, &UNREADY_POD_GROUND_TRUTH[..end]).unwrap();
-        drop(read_scenarios(&Dataset::open(home.path()).unwrap()));
+        set.write(FIRST_TRUTH, &UNREADY_POD_GROUND_TRUTH[..end]);
+        drop(read_scenarios(&set.open()));
     }
 }
 
 #[test]
 fn rejects_missing_or_duplicate_ground_truth() {
-    let home = tempfile::tempdir().unwrap();
-    write_dataset(home.path());
-    std::fs::write(
-        home.path().join("groundtruth/a.yml"),
-        UNREADY_POD_GROUND_TRUTH,
-    )
-    .unwrap();
-    assert!(
-        evaluate_folder(home.path())
-            .unwrap_err()
-            .to_string()
-            .contains("duplicate ground truth")
-    );
-    std::fs::remove_dir_all(home.path().join("groundtruth")).unwrap();
-    let error = evaluate_folder(home.path()).unwrap_err();
+    let set = sample();
+    set.write("groundtruth/a.yml", UNREADY_POD_GROUND_TRUTH);
+    let message = error_of(&set).to_string();
+    assert!(message.contains("duplicate ground truth"), "{message}");
+    std::fs::remove_dir_all(set.path("groundtruth")).unwrap();
+    let error = error_of(&set);
     assert!(
         matches!(error, ItBenchError::Dataset(DatasetError::Missing { .. })),
         "{error}"

@@ -172,75 +172,50 @@ fn window_between(
 mod tests {
     use super::*;
 
+    const SERIES: &str = "timestamp,value\n2014-01-01 00:00:00,1\n2014-01-01 00:05:00,2.5\n2014-01-01 00:10:00,-3e1\n";
+
     fn read_test_corpus(labels: &str, data: &str) -> Result<LabelledCorpus, DatasetError> {
-        let home = tempfile::tempdir().unwrap();
-        std::fs::create_dir_all(home.path().join("data/a")).unwrap();
-        std::fs::create_dir_all(home.path().join("labels")).unwrap();
-        std::fs::write(home.path().join("data/a/x.csv"), data).unwrap();
-        std::fs::write(home.path().join("labels").join(WINDOWS_FILE), labels).unwrap();
-        LabelledCorpus::read(&Dataset::open(home.path()).unwrap())
+        let set = crate::sample_set::SampleSet::of([("data/a/x.csv", data)]);
+        set.write(&format!("labels/{WINDOWS_FILE}"), labels);
+        LabelledCorpus::read(&set.open())
     }
 
-    const SAMPLE_SERIES_CSV: &str = "timestamp,value\n2014-01-01 00:00:00,1\n2014-01-01 00:05:00,2.5\n2014-01-01 00:10:00,-3e1\n";
+    /// Returns the labels of one window on that day.
+    fn window(day: &str, from: &str, to: &str) -> String {
+        format!(r#"{{"a/x.csv": [["{day} {from}", "{day} {to}"]]}}"#)
+    }
 
     #[test]
     fn series_and_windows_are_read() {
-        let corpus = read_test_corpus(
-            r#"{"a/x.csv": [["2014-01-01 00:05:00.000000", "2014-01-01 00:10:00.000000"]]}"#,
-            SAMPLE_SERIES_CSV,
-        )
-        .unwrap();
-        let series = &corpus.series[0];
-        assert_eq!(
-            (series.name.as_str(), series.rows.len(), series.rows[2].1),
-            ("a/x.csv", 3, -30.0)
-        );
-        assert_eq!(series.windows, [AnomalyWindow { first: 1, last: 2 }]);
-        let between = read_test_corpus(
-            r#"{"a/x.csv": [["2014-01-01 00:01:00", "2014-01-01 00:07:00"]]}"#,
-            SAMPLE_SERIES_CSV,
-        )
-        .unwrap();
-        assert_eq!(
-            between.series[0].windows,
-            [AnomalyWindow { first: 1, last: 1 }]
-        );
+        for (from, to, last) in [
+            ("00:05:00.000000", "00:10:00.000000", 2),
+            ("00:01:00", "00:07:00", 1),
+        ] {
+            let corpus = read_test_corpus(&window("2014-01-01", from, to), SERIES).unwrap();
+            let series = &corpus.series[0];
+            assert_eq!(series.name, "a/x.csv");
+            assert_eq!((series.rows.len(), series.rows[2].1), (3, -30.0));
+            assert_eq!(series.windows, [AnomalyWindow { first: 1, last }], "{from}");
+        }
     }
 
     #[test]
     fn reports_invalid_input() {
-        let window = r#"{"a/x.csv": [["2014-01-01 00:05:00", "2014-01-01 00:10:00"]]}"#;
-        let broken = read_test_corpus(
-            window,
-            "timestamp,value\n2014-01-01 00:00:00,1\nyesterday,2\n",
-        )
-        .unwrap_err()
-        .to_string();
-        assert!(
-            broken.contains("line 3") && broken.contains("yesterday"),
-            "{broken}"
-        );
-        for none in [
-            "timestamp,value\n2014-01-01 00:00:00,\n",
-            "timestamp,value\n",
+        let [good, late] = ["2014-01-01", "2015-01-01"].map(|d| window(d, "00:05:00", "00:10:00"));
+        let undated = "timestamp,value\n2014-01-01 00:00:00,1\nyesterday,2\n";
+        let blank = "timestamp,value\n2014-01-01 00:00:00,\n";
+        for (labels, data, expected) in [
+            (good.as_str(), undated, "line 3"),
+            (&good, undated, "yesterday"),
+            (&good, blank, "x.csv, line 1: no value"),
+            (&good, "timestamp,value\n", "x.csv, line 1: no value"),
+            (r#"{"a/y.csv": []}"#, SERIES, "data/a/y.csv"),
+            (&late, SERIES, "no rows"),
         ] {
-            let empty = read_test_corpus(window, none).unwrap_err().to_string();
-            assert!(empty.contains("x.csv, line 1: no value"), "{empty}");
+            let error = read_test_corpus(labels, data).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
-        let absent = read_test_corpus(r#"{"a/y.csv": []}"#, SAMPLE_SERIES_CSV)
-            .unwrap_err()
-            .to_string();
-        assert!(absent.contains("data/a/y.csv"), "{absent}");
-        let late = read_test_corpus(
-            r#"{"a/x.csv": [["2015-01-01 00:05:00", "2015-01-01 00:10:00"]]}"#,
-            SAMPLE_SERIES_CSV,
-        )
-        .unwrap_err()
-        .to_string();
-        assert!(late.contains("no rows"), "{late}");
-        assert!(
-            read_test_corpus(r#"{"a/x.csv": []}"#, SAMPLE_SERIES_CSV).is_err(),
-            "a data set without anomaly windows should be rejected"
-        );
+        let without_windows = read_test_corpus(r#"{"a/x.csv": []}"#, SERIES);
+        assert!(without_windows.is_err());
     }
 }

@@ -2,12 +2,12 @@
 
 use super::{evaluate, read_documents, read_queries, strip_alert_name};
 use crate::DatasetError;
+use crate::sample_set::SampleSet;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::embed_hash::HashEmbedder;
 use std::cell::Cell;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -22,17 +22,15 @@ const QUERIES: &str = r#"{"query": "Disk Nearly Full. The volume is running out 
 {"query": "consumers", "query_no_name": "x", "rel": ["c:Gone"]}
 "#;
 
-fn write_file(home: &Path, name: &str, text: &str) -> PathBuf {
-    let path = home.join(name);
-    std::fs::write(&path, text).unwrap();
-    path
+fn sample() -> SampleSet {
+    SampleSet::of([("d", DOCUMENTS), ("q", QUERIES)])
 }
 
 #[test]
 fn reports_ranks_and_latency() {
-    let home = tempfile::tempdir().unwrap();
-    let runbooks = read_documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
-    let asked = read_queries(&write_file(home.path(), "q", QUERIES), false).unwrap();
+    let set = sample();
+    let runbooks = read_documents(&set.path("d")).unwrap();
+    let asked = read_queries(&set.path("q"), false).unwrap();
     for embedder in [None, Some(Arc::new(HashEmbedder) as Arc<dyn Embedder>)] {
         let retriever = Retriever::new(runbooks.clone(), embedder).unwrap();
         let (now, steps) = (Cell::new(0.0), Cell::new(0));
@@ -46,38 +44,21 @@ fn reports_ranks_and_latency() {
             (report.recall_at_1, report.recall_at_5, report.mrr),
             (0.5, 0.75, 0.625)
         );
-        assert_eq!(
-            (
-                report.queries,
-                report.documents,
-                report.queries_without_document,
-                steps.get()
-            ),
-            (4, 3, 1, 16)
-        );
-        assert_eq!(
-            (report.ms_per_query_p50, report.ms_per_query_p95),
-            (2.5, 2.5)
-        );
-        let places: Vec<_> = report
-            .misses
-            .iter()
-            .map(|m| (m.position, m.first.clone()))
-            .collect();
-        assert_eq!(
-            places,
-            [
-                (Some(2), Some(DocumentId::from("a:QueueGrows"))),
-                (None, Some(DocumentId::from("a:QueueGrows")))
-            ]
-        );
+        assert_eq!((report.queries, report.documents), (4, 3));
+        assert_eq!((report.queries_without_document, steps.get()), (1, 16));
+        assert_eq!([report.ms_per_query_p50, report.ms_per_query_p95], [2.5; 2]);
+        let positions: Vec<_> = report.misses.iter().map(|miss| miss.position).collect();
+        assert_eq!(positions, [Some(2), None]);
+        for miss in report.misses {
+            assert_eq!(miss.first, Some(DocumentId::from("a:QueueGrows")));
+        }
     }
 }
 
 #[test]
 fn hard_variant_removes_alert_names() {
-    let home = tempfile::tempdir().unwrap();
-    let runbooks = read_documents(&write_file(home.path(), "d", DOCUMENTS)).unwrap();
+    let set = sample();
+    let runbooks = read_documents(&set.path("d")).unwrap();
     let disk = strip_alert_name(&runbooks[0]);
     assert_eq!(
         (disk.title.as_str(), &disk.id),
@@ -87,7 +68,7 @@ fn hard_variant_removes_alert_names() {
         disk.text,
         "# \n\n## Meaning\n\nA volume has little space left; `` fires."
     );
-    let asked = read_queries(&write_file(home.path(), "q", QUERIES), true).unwrap();
+    let asked = read_queries(&set.path("q"), true).unwrap();
     assert_eq!(asked[0].query, "The volume is running out of space");
     // The same alert with a title in words.
     let titled = picket_core::knowledge::Document {
@@ -100,10 +81,10 @@ fn hard_variant_removes_alert_names() {
 #[test]
 #[ignore = "needs xz"]
 fn detects_compression_by_magic_bytes() {
-    let home = tempfile::tempdir().unwrap();
-    let plain = write_file(home.path(), "plain.xz", DOCUMENTS);
+    let set = sample();
+    let plain = set.write("plain.xz", DOCUMENTS);
     for tool in ["xz", "gzip"] {
-        let packed = home.path().join(format!("set-{tool}"));
+        let packed = set.path(&format!("set-{tool}"));
         let made = Command::new(tool)
             .args(["-c"])
             .stdin(std::fs::File::open(&plain).unwrap())
@@ -125,28 +106,26 @@ fn detects_compression_by_magic_bytes() {
 
 #[test]
 fn errors_include_line_number() {
-    let home = tempfile::tempdir().unwrap();
-    let error = |text: &str| {
-        read_queries(&write_file(home.path(), "q", text), true)
-            .unwrap_err()
-            .to_string()
-    };
-    assert!(error("{\"query\": 1}").contains("line 1: invalid query"));
-    assert!(
-        error("\n{\"query\": \"a\", \"rel\": [\"x\"]}").contains("line 2: missing `query_no_name`")
-    );
-    assert!(
-        error("{\"query\": \"a\", \"query_no_name\": \"b\", \"rel\": []}")
-            .contains("`rel` names no document")
-    );
-    assert!(error(" \n").contains("contains no query"));
+    let set = sample();
+    let unrelated = r#"{"query": "a", "query_no_name": "b", "rel": []}"#;
+    for (text, expected) in [
+        (r#"{"query": 1}"#, "line 1: invalid query"),
+        (
+            "\n{\"query\": \"a\", \"rel\": [\"x\"]}",
+            "line 2: missing `query_no_name`",
+        ),
+        (unrelated, "`rel` names no document"),
+        (" \n", "contains no query"),
+    ] {
+        let error = read_queries(&set.write("q", text), true).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
     assert!(matches!(
-        read_documents(&home.path().join("absent")),
+        read_documents(&set.path("absent")),
         Err(DatasetError::Io { .. })
     ));
-    std::fs::write(home.path().join("q"), b"a\xff").unwrap();
     assert!(matches!(
-        read_documents(&home.path().join("q")),
+        read_documents(&set.write("q", b"a\xff")),
         Err(DatasetError::Malformed { line: 0, .. })
     ));
 }
@@ -171,13 +150,13 @@ fn compares_pipelines_by_the_folders_of_the_runbooks() {
             Ok(vec![0.0; passages.len()])
         }
     }
-    let home = tempfile::tempdir().unwrap();
+    let set = sample();
     let text = DOCUMENTS.replace(r#""title""#, r#""path": "alerts/node/x.md", "title""#);
-    let file = write_file(home.path(), "d", &text);
+    let file = set.write("d", &text);
     let report = super::choose_pipeline(
         &read_documents(&file).unwrap(),
         &super::read_families(&file).unwrap(),
-        &read_queries(&write_file(home.path(), "q", QUERIES), false).unwrap(),
+        &read_queries(&set.path("q"), false).unwrap(),
         &(Arc::new(HashEmbedder) as Arc<dyn Embedder>),
         Arc::new(Indifferent),
     )
