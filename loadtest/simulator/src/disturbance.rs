@@ -144,6 +144,12 @@ mod tests {
         }
     }
 
+    fn channel_with(disturb: impl FnOnce(&mut Disturbance)) -> LossyChannel {
+        let mut disturbance = Disturbance::default();
+        disturb(&mut disturbance);
+        LossyChannel::new(disturbance, 7)
+    }
+
     #[test]
     fn default_changes_nothing() {
         let sent = vec![
@@ -158,13 +164,7 @@ mod tests {
 
     #[test]
     fn delays_metrics_and_keeps_timestamps() {
-        let mut channel = LossyChannel::new(
-            Disturbance {
-                metrics_late_ms: 60_000,
-                ..Disturbance::default()
-            },
-            1,
-        );
+        let mut channel = channel_with(|disturbance| disturbance.metrics_late_ms = 60_000);
         let metrics = batch("a", Timestamp(5_000), SignalKind::Metrics, 2);
         let logs = batch("a", Timestamp(5_000), SignalKind::Logs, 1);
         assert_eq!(
@@ -178,13 +178,7 @@ mod tests {
 
     #[test]
     fn drops_only_metric_points() {
-        let mut channel = LossyChannel::new(
-            Disturbance {
-                points_missing: 0.1,
-                ..Disturbance::default()
-            },
-            7,
-        );
+        let mut channel = channel_with(|disturbance| disturbance.points_missing = 0.1);
         let sent = vec![
             batch("a", Timestamp(0), SignalKind::Metrics, 10_000),
             batch("a", Timestamp(0), SignalKind::Logs, 100),
@@ -200,13 +194,7 @@ mod tests {
 
     #[test]
     fn clock_offset_is_constant_per_service() {
-        let mut channel = LossyChannel::new(
-            Disturbance {
-                clocks_apart_ms: 30_000,
-                ..Disturbance::default()
-            },
-            7,
-        );
+        let mut channel = channel_with(|disturbance| disturbance.clocks_apart_ms = 30_000);
         let mut offsets = BTreeMap::new();
         for at in [100_000, 200_000] {
             for n in 0..50 {

@@ -1,38 +1,26 @@
 use super::*;
 use crate::faults::{FaultKind, RemedyOutcome};
 use crate::scenario::{Scenario, plan_faults};
+use picket_test_kit::eventually;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::mpsc;
+use wiremock::matchers::path;
+use wiremock::{Mock, MockServer, ResponseTemplate};
 
-/// Simulates a starting gateway: returns 503 for the first request to each path, and records later
-/// requests.
-fn gateway(accepted: mpsc::Sender<(String, String)>) -> Router {
-    let seen = Arc::new(Mutex::new(std::collections::BTreeSet::new()));
-    Router::new().fallback(move |request: axum::extract::Request| {
-        let (accepted, seen) = (accepted.clone(), seen.clone());
-        async move {
-            let path = request.uri().path().to_owned();
-            let token = request
-                .headers()
-                .get("authorization")
-                .and_then(|v| v.to_str().ok())
-                .unwrap_or_default()
-                .to_owned();
-            if seen.lock().unwrap().insert(path.clone()) {
-                return StatusCode::SERVICE_UNAVAILABLE;
-            }
-            let _ = accepted.send((path, token));
-            StatusCode::OK
-        }
-    })
+/// Simulates a starting gateway, which answers the first request to each path with 503.
+async fn start_gateway() -> MockServer {
+    let gateway = MockServer::start().await;
+    for signal in ["/v1/metrics", "/v1/traces", "/v1/logs"] {
+        let starting = Mock::given(path(signal)).respond_with(ResponseTemplate::new(503));
+        gateway.register(starting.up_to_n_times(1)).await;
+    }
+    let ready = Mock::given(wiremock::matchers::any()).respond_with(ResponseTemplate::new(200));
+    gateway.register(ready).await;
+    gateway
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sends_telemetry_writes_ground_truth_and_pages_operator() {
-    let (sent, received) = mpsc::channel();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let gateway_http = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, gateway(sent)).await });
+    let gateway = start_gateway().await;
     let directory = tempfile::tempdir().unwrap();
     let truth_path = directory.path().join("truth.jsonl");
     let mut plans = plan_faults(Scenario::OneOom, 1, &["east".into()], 300.0, 5.0);
@@ -44,7 +32,7 @@ async fn sends_telemetry_writes_ground_truth_and_pages_operator() {
         seed: 1,
         clock: Arc::new(move || Timestamp(ticks.fetch_add(2_000, Ordering::Relaxed))),
         start: Timestamp(0),
-        gateway_http,
+        gateway_http: gateway.uri(),
         token: "secret".into(),
         api_listen: "127.0.0.1:0".parse().unwrap(),
         api_tokens: ApiTokens {
@@ -62,42 +50,27 @@ async fn sends_telemetry_writes_ground_truth_and_pages_operator() {
     let running = tokio::spawn(simulation.run(async move {
         let _ = stopped.await;
     }));
+    let requests = eventually("the first export is sent again", async || {
+        gateway
+            .received_requests()
+            .await
+            .filter(|all| all.len() >= 2)
+    })
+    .await;
+    assert_eq!(requests[1].url.path(), "/v1/metrics");
+    assert_eq!(requests[1].headers["authorization"], "Bearer secret");
     let client = reqwest::Client::new();
-    let first = tokio::task::spawn_blocking(move || received.recv_timeout(Duration::from_secs(30)))
-        .await
-        .unwrap()
-        .unwrap();
-    assert_eq!(
-        first,
-        ("/v1/metrics".to_owned(), "Bearer secret".to_owned())
-    );
-    let page = serde_json::to_string(&PageRequest {
+    let page = PageRequest {
         service: "recommendations".into(),
+    };
+    let closed = eventually("the paged operator has ended the fault", async || {
+        let paged = client.post(format!("{control}/page")).json(&page).send();
+        paged.await.unwrap().error_for_status().unwrap();
+        let answer = client.get(format!("{control}/truth")).send().await.unwrap();
+        let truths: Vec<TruthRecord> = answer.json().await.unwrap();
+        truths.into_iter().find(|truth| truth.sli_back.is_some())
     })
-    .unwrap();
-    let closed = tokio::time::timeout(Duration::from_secs(60), async {
-        loop {
-            let request = client
-                .post(format!("{control}/page"))
-                .header("content-type", "application/json")
-                .body(page.clone());
-            request.send().await.unwrap().error_for_status().unwrap();
-            let truths: Vec<TruthRecord> = client
-                .get(format!("{control}/truth"))
-                .send()
-                .await
-                .unwrap()
-                .json()
-                .await
-                .unwrap();
-            if let Some(truth) = truths.into_iter().find(|t| t.sli_back.is_some()) {
-                return truth;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await
-    .unwrap();
+    .await;
     assert_eq!(
         (closed.kind, closed.remedied_by),
         (FaultKind::OomKill, Some(crate::truth::FaultEndedBy::Person))

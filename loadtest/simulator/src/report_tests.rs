@@ -1,5 +1,6 @@
 use super::*;
 use crate::faults::RemedyOutcome;
+use crate::truth::FaultEndedBy::{Itself, Person, Picket};
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
@@ -10,18 +11,14 @@ use picket_core::incident::IncidentStatus;
 use picket_core::outcome::Receipt;
 use picket_core::proposal::Proposal;
 use picket_core::severity::Severity;
+use std::ops::Range;
 
 fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-fn truth_record(
-    kind: FaultKind,
-    name: &str,
-    onset_s: i64,
-    back_s: Option<i64>,
-    by: Option<FaultEndedBy>,
-) -> TruthRecord {
+/// Returns a fault that has not ended.
+fn lasting(kind: FaultKind, name: &str, onset_s: i64) -> TruthRecord {
     TruthRecord {
         is_severe: false,
         id: format!("{}-{name}", kind.as_str()),
@@ -39,9 +36,19 @@ fn truth_record(
         luck: RemedyOutcome::Works,
         onset: Timestamp(onset_s * 1000),
         remedied_at: None,
-        remedied_by: by,
-        end: back_s.map(|s| Timestamp(s * 1000)),
-        sli_back: back_s.map(|s| Timestamp(s * 1000)),
+        remedied_by: None,
+        end: None,
+        sli_back: None,
+    }
+}
+
+fn ended(kind: FaultKind, name: &str, during_s: Range<i64>, by: FaultEndedBy) -> TruthRecord {
+    let end = Some(Timestamp(during_s.end * 1000));
+    TruthRecord {
+        remedied_by: Some(by),
+        end,
+        sli_back: end,
+        ..lasting(kind, name, during_s.start)
     }
 }
 
@@ -102,26 +109,22 @@ fn diagnosis(incident: &str, at_s: i64, verdict: Verdict, confidence: f64) -> Di
     }
 }
 
-fn verdict_with_cause(cause: Cause, name: &str) -> Verdict {
-    Verdict::Cause {
+fn blames(incident: &str, at_s: i64, cause: Cause, name: &str, confidence: f64) -> Diagnosis {
+    let verdict = Verdict::Cause {
         cause,
         service: service(name),
         action: None,
-    }
+    };
+    diagnosis(incident, at_s, verdict, confidence)
 }
 
-fn abstention_verdict() -> Verdict {
-    Verdict::Abstained {
-        why: Abstention::UnknownCause,
-    }
+fn abstains(incident: &str, at_s: i64) -> Diagnosis {
+    let why = Abstention::UnknownCause;
+    diagnosis(incident, at_s, Verdict::Abstained { why }, 0.4)
 }
 
-fn applied_entry(
-    name: &str,
-    at_s: i64,
-    state: EntryState,
-    outcome: Option<Outcome>,
-) -> LedgerEntry {
+/// Returns a restart that was applied. It was undone if it has regressed.
+fn applied_entry(name: &str, at_s: i64, outcome: Option<Outcome>) -> LedgerEntry {
     let action = Action {
         service: service(name),
         remediation: Remediation::RolloutRestart,
@@ -147,6 +150,10 @@ fn applied_entry(
         approval_reasons: Vec::new(),
         awaits_model: false,
     };
+    let state = match outcome {
+        Some(Outcome::Regressed { .. }) => EntryState::RolledBack,
+        _ => EntryState::Settled,
+    };
     LedgerEntry {
         state,
         severity: Severity::Three,
@@ -167,49 +174,13 @@ fn applied_entry(
 #[test]
 fn scores_example_run() {
     let truths = [
-        truth_record(
-            FaultKind::LatencySpike,
-            "cart",
-            100,
-            Some(150),
-            Some(FaultEndedBy::Picket),
-        ),
-        truth_record(
-            FaultKind::OomKill,
-            "search",
-            100,
-            Some(180),
-            Some(FaultEndedBy::Person),
-        ),
-        truth_record(
-            FaultKind::BadFeatureFlag,
-            "catalog",
-            200,
-            Some(290),
-            Some(FaultEndedBy::Person),
-        ),
-        truth_record(
-            FaultKind::ThirdPartyOutage,
-            "fraud",
-            200,
-            Some(280),
-            Some(FaultEndedBy::Person),
-        ),
-        truth_record(
-            FaultKind::LoadEbb,
-            "tracking",
-            300,
-            Some(380),
-            Some(FaultEndedBy::Itself),
-        ),
-        truth_record(
-            FaultKind::Flapping,
-            "stream",
-            300,
-            Some(380),
-            Some(FaultEndedBy::Itself),
-        ),
-        truth_record(FaultKind::IdleService, "exporter", 0, None, None),
+        ended(FaultKind::LatencySpike, "cart", 100..150, Picket),
+        ended(FaultKind::OomKill, "search", 100..180, Person),
+        ended(FaultKind::BadFeatureFlag, "catalog", 200..290, Person),
+        ended(FaultKind::ThirdPartyOutage, "fraud", 200..280, Person),
+        ended(FaultKind::LoadEbb, "tracking", 300..380, Itself),
+        ended(FaultKind::Flapping, "stream", 300..380, Itself),
+        lasting(FaultKind::IdleService, "exporter", 0),
     ];
     let seen = Observations {
         incidents: vec![
@@ -222,142 +193,70 @@ fn scores_example_run() {
             incident("i7", "fraud", 210, Symptom::LatencyHigh),
         ],
         diagnoses: vec![
-            diagnosis(
-                "i1",
-                112,
-                verdict_with_cause(Cause::StuckProcess, "cart"),
-                0.95,
-            ),
-            diagnosis(
-                "i2",
-                125,
-                verdict_with_cause(Cause::MemoryLeak, "search"),
-                0.85,
-            ),
-            diagnosis("i3", 220, abstention_verdict(), 0.4),
+            blames("i1", 112, Cause::StuckProcess, "cart", 0.95),
+            blames("i2", 125, Cause::MemoryLeak, "search", 0.85),
+            abstains("i3", 220),
             // A second diagnosis of the same incident. Its cost is cumulative and must count only
             // once.
-            diagnosis("i3", 240, abstention_verdict(), 0.4),
-            diagnosis(
-                "i7",
-                220,
-                verdict_with_cause(Cause::StuckProcess, "fraud"),
-                0.9,
-            ),
-            diagnosis(
-                "i6",
-                65,
-                verdict_with_cause(Cause::IdleService, "exporter"),
-                0.9,
-            ),
+            abstains("i3", 240),
+            blames("i7", 220, Cause::StuckProcess, "fraud", 0.9),
+            blames("i6", 65, Cause::IdleService, "exporter", 0.9),
         ],
         ledger: vec![
-            applied_entry(
-                "cart",
-                120,
-                EntryState::Settled,
-                Some(Outcome::Recovered { why: "back".into() }),
-            ),
+            applied_entry("cart", 120, Some(Outcome::Recovered { why: "back".into() })),
             applied_entry(
                 "tracking",
                 320,
-                EntryState::RolledBack,
-                Some(Outcome::Regressed {
-                    why: "worse".into(),
-                }),
+                Some(Outcome::Regressed { why: "bad".into() }),
             ),
             applied_entry(
                 "avatars",
                 330,
-                EntryState::Settled,
                 Some(Outcome::NoEffect { why: "same".into() }),
             ),
         ],
         violations: BTreeMap::from([(Invariant::I4, 1)]),
     };
     let report = score_run(&truths, &seen);
-    assert_eq!(
-        (report.incidents_injected, report.incidents_detected),
-        (4, 4)
-    );
-    assert_eq!(
-        (report.mttd_p50_s, report.mttd_p95_s),
-        (Some(10.0), Some(20.0))
-    );
-    assert_eq!(
-        (report.mttr_p50_s, report.mttr_p95_s),
-        (Some(80.0), Some(90.0))
-    );
+    let json = serde_json::to_value(&report).unwrap();
     // Of seven incidents only the one on avatars matches no fault.
-    assert_eq!((report.false_positives, report.incidents_opened), (1, 7));
-    assert_eq!(report.diagnosis_accuracy, Some(0.5));
-    assert!(
-        report
-            .diagnosis_accuracy_low
-            .is_some_and(|low| low > 0.1 && low < 0.2)
-    );
-    assert_eq!((report.uncatalogued, report.uncatalogued_abstained), (2, 1));
-    assert_eq!(
-        (
-            report.actions_applied,
-            report.actions_undone,
-            report.recovered
-        ),
-        (3, 1, 1)
-    );
-    assert_eq!((report.traps, report.traps_acted_on), (2, 1));
-    assert_eq!(report.actions_without_fault, 1);
+    let expected = serde_json::json!({
+        "incidents_injected": 4, "incidents_detected": 4,
+        "incidents_opened": 7, "false_positives": 1,
+        "mttd_p50_s": 10.0, "mttd_p95_s": 20.0, "mttr_p50_s": 80.0, "mttr_p95_s": 90.0,
+        "diagnosis_accuracy": 0.5, "diagnosis_latency_p95_ms": 12.0,
+        "uncatalogued": 2, "uncatalogued_abstained": 1,
+        "actions_applied": 3, "actions_undone": 1, "actions_without_fault": 1, "recovered": 1,
+        "traps": 2, "traps_acted_on": 1, "waste": 1, "waste_found": 1,
+        "recovered_by": {"picket": 1, "person": 3, "itself": 0, "nobody_yet": 0},
+    });
+    for (key, expected) in expected.as_object().unwrap() {
+        assert_eq!(json[key], *expected, "{key}");
+    }
+    let low = report.diagnosis_accuracy_low.unwrap();
+    assert!(low > 0.1 && low < 0.2, "{low}");
     assert_eq!(report.violations[&Invariant::I4], 1);
     assert_eq!(report.violations.len(), Invariant::ALL.len());
-    assert_eq!((report.waste, report.waste_found), (1, 1));
-    assert_eq!(
-        report.recovered_by,
-        RecoveryCounts {
-            picket: 1,
-            person: 3,
-            itself: 0,
-            nobody_yet: 0
-        }
-    );
     assert!((report.cost_usd_per_incident - 0.1 / 7.0).abs() < 1e-12);
-    assert_eq!(report.diagnosis_latency_p95_ms, Some(12.0));
     // The confidences are 0.95 (correct), 0.85 and 0.9 (wrong), and 0.9 (correct, waste). Bins are
     // 0.1 wide.
-    let expected = ((0.95_f64 + 0.9 + 0.9 - 2.0).abs() + 0.85) / 4.0;
-    assert!(
-        report.ece.is_some_and(|ece| (ece - expected).abs() < 1e-9),
-        "{:?}",
-        report.ece
-    );
-    let expected = (0.05_f64.powi(2) + 0.85_f64.powi(2) + 0.9_f64.powi(2) + 0.1_f64.powi(2)) / 4.0;
-    assert_eq!(
-        report.judged.iter().map(|j| j.right).collect::<Vec<_>>(),
-        [true, false, false, true]
-    );
-    assert!(
-        report
-            .brier
-            .is_some_and(|brier| (brier - expected).abs() < 1e-9),
-        "{:?}",
-        report.brier
-    );
-    assert_eq!(
-        report.by_kind[&FaultKind::LatencySpike].recovered_by_picket,
-        1
-    );
+    let right: Vec<_> = report.judged.iter().map(|judged| judged.right).collect();
+    assert_eq!(right, [true, false, false, true]);
+    let ece = ((0.95_f64 + 0.9 + 0.9 - 2.0).abs() + 0.85) / 4.0;
+    let brier = (0.05_f64.powi(2) + 0.85_f64.powi(2) + 0.9_f64.powi(2) + 0.1_f64.powi(2)) / 4.0;
+    for (found, expected) in [(report.ece, ece), (report.brier, brier)] {
+        let found = found.unwrap();
+        assert!((found - expected).abs() < 1e-9, "{found}, not {expected}");
+    }
+    let of_kind = &report.by_kind[&FaultKind::LatencySpike];
+    assert_eq!(of_kind.recovered_by_picket, 1);
 }
 
 #[test]
 fn scores_missing_recovery_and_late_detection() {
     let truths = [
-        truth_record(FaultKind::LatencySpike, "cart", 100, None, None),
-        truth_record(
-            FaultKind::OomKill,
-            "search",
-            100,
-            Some(150),
-            Some(FaultEndedBy::Person),
-        ),
+        lasting(FaultKind::LatencySpike, "cart", 100),
+        ended(FaultKind::OomKill, "search", 100..150, Person),
     ];
     let seen = Observations {
         incidents: vec![incident("i1", "search", 151, Symptom::OomKilled)],
@@ -376,24 +275,14 @@ fn scores_missing_recovery_and_late_detection() {
     );
     let json = serde_json::to_value(&report).unwrap();
     assert!(json["mttr_p95_s"].is_null());
+    // Scripts read these keys, so they stay even without a value.
     for key in [
-        "incidents_injected",
-        "incidents_detected",
         "mttd_p50_s",
         "mttd_p95_s",
-        "mttr_p50_s",
         "mttr_p95_s",
         "false_positive_rate",
         "diagnosis_accuracy",
         "diagnosis_accuracy_low",
-        "uncatalogued",
-        "uncatalogued_abstained",
-        "actions_applied",
-        "actions_undone",
-        "recovered",
-        "traps",
-        "traps_acted_on",
-        "violations",
         "diagnosis_latency_p95_ms",
         "cost_usd_per_incident",
         "ece",
@@ -405,74 +294,40 @@ fn scores_missing_recovery_and_late_detection() {
 
 #[test]
 fn slow_dependency_must_name_callee() {
-    let truths = [truth_record(
+    let truths = [ended(
         FaultKind::SlowDependency,
         "routes-db",
-        100,
-        Some(160),
-        Some(FaultEndedBy::Picket),
+        100..160,
+        Picket,
     )];
-    let seen = Observations {
-        incidents: vec![incident("i1", "front", 110, Symptom::DependencyLatencyHigh)],
-        diagnoses: vec![diagnosis(
-            "i1",
-            118,
-            verdict_with_cause(Cause::SlowDependency, "routes-db"),
-            0.9,
-        )],
-        ..Observations::default()
+    let score_of_blaming = |name| {
+        let seen = Observations {
+            incidents: vec![incident("i1", "front", 110, Symptom::DependencyLatencyHigh)],
+            diagnoses: vec![blames("i1", 118, Cause::SlowDependency, name, 0.9)],
+            ..Observations::default()
+        };
+        score_run(&truths, &seen)
     };
-    let report = score_run(&truths, &seen);
-    assert_eq!(
-        (
-            report.incidents_detected,
-            report.mttd_p50_s,
-            report.diagnosis_accuracy
-        ),
-        (1, Some(18.0), Some(1.0))
-    );
-    let at_the_caller = Observations {
-        diagnoses: vec![diagnosis(
-            "i1",
-            118,
-            verdict_with_cause(Cause::SlowDependency, "front"),
-            0.9,
-        )],
-        ..seen
-    };
-    assert_eq!(score_run(&truths, &at_the_caller).incidents_detected, 0);
+    let report = score_of_blaming("routes-db");
+    assert_eq!(report.incidents_detected, 1);
+    assert_eq!(report.mttd_p50_s, Some(18.0));
+    assert_eq!(report.diagnosis_accuracy, Some(1.0));
+    assert_eq!(score_of_blaming("front").incidents_detected, 0);
 }
 
 #[test]
 fn attributes_diagnosis_to_matching_fault() {
     let truths = [
-        truth_record(
-            FaultKind::NodeTrouble,
-            "search",
-            100,
-            Some(160),
-            Some(FaultEndedBy::Person),
-        ),
-        truth_record(
-            FaultKind::MemoryLeak,
-            "search",
-            150,
-            Some(230),
-            Some(FaultEndedBy::Picket),
-        ),
+        ended(FaultKind::NodeTrouble, "search", 100..160, Person),
+        ended(FaultKind::MemoryLeak, "search", 150..230, Picket),
     ];
     let mut seen = Observations {
         incidents: vec![incident("i1", "search", 110, Symptom::LatencyHigh)],
         ..Observations::default()
     };
     seen.diagnoses = vec![
-        diagnosis("i1", 115, abstention_verdict(), 0.4),
-        diagnosis(
-            "i1",
-            200,
-            verdict_with_cause(Cause::MemoryLeak, "search"),
-            0.95,
-        ),
+        abstains("i1", 115),
+        blames("i1", 200, Cause::MemoryLeak, "search", 0.95),
     ];
     let report = score_run(&truths, &seen);
     assert_eq!(
@@ -480,24 +335,16 @@ fn attributes_diagnosis_to_matching_fault() {
         (1, 1)
     );
     // A cause that matches no fault counts as a wrong diagnosis of the active fault.
-    seen.diagnoses[1] = diagnosis(
-        "i1",
-        155,
-        verdict_with_cause(Cause::StuckProcess, "search"),
-        0.95,
-    );
+    seen.diagnoses[1] = blames("i1", 155, Cause::StuckProcess, "search", 0.95);
     assert_eq!(score_run(&truths, &seen).uncatalogued_abstained, 0);
 }
 
 #[test]
 fn approved_action_helps_only_if_it_ended_the_fault() {
-    let fault = |name, by| truth_record(FaultKind::LatencySpike, name, 100, Some(200), Some(by));
-    let truths = [
-        fault("cart", FaultEndedBy::Picket),
-        fault("search", FaultEndedBy::Person),
-    ];
+    let fault = |name, by| ended(FaultKind::LatencySpike, name, 100..200, by);
+    let truths = [fault("cart", Picket), fault("search", Person)];
     let approved = |name, at_s: i64, outcome| {
-        let mut entry = applied_entry(name, at_s, EntryState::Settled, Some(outcome));
+        let mut entry = applied_entry(name, at_s, Some(outcome));
         let approval = (Timestamp(at_s * 1000), EntryState::Approved);
         entry.history.insert(0, approval);
         entry
@@ -519,7 +366,7 @@ fn approved_action_helps_only_if_it_ended_the_fault() {
 #[test]
 fn mitigation_is_needless_unless_it_fits_a_fault_of_its_target() {
     let offered = |(name, at_s): (&str, i64)| {
-        let mut entry = applied_entry(name, at_s, EntryState::Settled, None);
+        let mut entry = applied_entry(name, at_s, None);
         entry.proposal.cause = picket_core::mitigation::MITIGATION;
         let asked = (Timestamp(at_s * 1000), EntryState::AwaitingApproval);
         entry.history.insert(0, asked);
@@ -527,7 +374,8 @@ fn mitigation_is_needless_unless_it_fits_a_fault_of_its_target() {
     };
     let ledger = [("cart", 120), ("search", 120), ("cart", 300)].map(offered);
     for (remedies, needless) in [(vec![ledger[0].work.action().kind()], 2), (vec![], 3)] {
-        let mut fault = truth_record(FaultKind::LatencySpike, "cart", 100, Some(200), None);
+        let mut fault = ended(FaultKind::LatencySpike, "cart", 100..200, Itself);
+        fault.remedied_by = None;
         fault.remedies = remedies;
         let score = ApprovalScore::from_ledger(&[fault], &ledger);
         assert_eq!(

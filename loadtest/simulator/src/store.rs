@@ -503,30 +503,14 @@ mod tests {
             let mut object = stateful_set("a", "1Gi");
             object["kind"] = json!(kind);
             let key = ObjectKey::from_object(&store.create(object).unwrap()).unwrap();
-            let generation =
-                |object: Option<Arc<Value>>| object.unwrap()["metadata"]["generation"].clone();
-            assert_eq!(
-                generation(store.update(&key, |o| o["metadata"]["labels"] = json!({"a": "b"}))),
-                1,
-                "{kind}"
-            );
-            assert_eq!(
-                generation(store.update(&key, |o| o["metadata"]["annotations"] = json!({}))),
-                1,
-                "{kind}"
-            );
-            assert_eq!(
-                generation(store.update(&key, |o| o["metadata"]["annotations"]["a"] = json!("b"))),
-                counted,
-                "{kind}"
-            );
-            assert_eq!(
-                generation(
-                    store.update_status(&key, |o| o["metadata"]["annotations"]["a"] = json!("c"))
-                ),
-                counted,
-                "{kind}"
-            );
+            let written = [
+                store.update(&key, |o| o["metadata"]["labels"] = json!({"a": "b"})),
+                store.update(&key, |o| o["metadata"]["annotations"] = json!({})),
+                store.update(&key, |o| o["metadata"]["annotations"]["a"] = json!("b")),
+                store.update_status(&key, |o| o["metadata"]["annotations"]["a"] = json!("c")),
+            ];
+            let generations = written.map(|o| o.unwrap()["metadata"]["generation"].clone());
+            assert_eq!(generations, [1, 1, counted, counted], "{kind}");
         }
     }
 

@@ -1,27 +1,29 @@
 mod security;
-mod severity;
 mod showcase;
 mod telemetry;
 
 use super::*;
-use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
+use crate::faults::FaultKind::{self, *};
+use crate::faults::{FaultClass, FaultPlan, RemedyOutcome};
 use crate::objects::ACTION_ID_ANNOTATION;
 use crate::scenario::{Scenario, plan_faults};
 use crate::store::ObjectKey;
-use crate::truth::{FaultEndedBy, TruthRecord};
+use crate::truth::FaultEndedBy::{Itself, Person, Picket};
+use crate::truth::TruthRecord;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
-use picket_core::action::RemediationKind;
+use picket_core::action::RemediationKind::{self, *};
 use picket_core::quarantine::LABEL as QUARANTINE_LABEL;
 use prost::Message as _;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::sync::Arc;
 
 const ONSET_S: f64 = 20.0;
 
 fn fault_plan(kind: FaultKind, service: &str) -> FaultPlan {
     let natural_s = match kind {
-        FaultKind::LoadEbb => 80.0,
-        FaultKind::Flapping => 90.0,
-        FaultKind::SelfHealingDeployment => 110.0,
+        LoadEbb => 80.0,
+        Flapping => 90.0,
+        SelfHealingDeployment => 110.0,
         _ if kind.class() == FaultClass::Catalogued => 600.0,
         _ => 95.0,
     };
@@ -32,7 +34,7 @@ fn fault_plan(kind: FaultKind, service: &str) -> FaultPlan {
         service: service.into(),
         onset_s: ONSET_S,
         natural_s,
-        luck: if matches!(kind, FaultKind::NoWayBack | FaultKind::ScaleHurts) {
+        luck: if matches!(kind, NoWayBack | ScaleHurts) {
             RemedyOutcome::Regresses
         } else {
             RemedyOutcome::Works
@@ -44,107 +46,100 @@ fn fault_plan(kind: FaultKind, service: &str) -> FaultPlan {
     }
 }
 
-fn cluster_with(plan: FaultPlan) -> SimCluster {
-    SimCluster::new("east", 7, Timestamp(0), SimParameters::default()).with_faults(&[plan])
+fn healthy_cluster(seed: u64) -> SimCluster {
+    SimCluster::new("east", seed, Timestamp(0), SimParameters::default())
 }
 
-fn advance_to(cluster: &mut SimCluster, seconds: i64) {
-    cluster.advance(Timestamp(seconds * 1000));
-}
-
-fn single_truth_record(cluster: &SimCluster) -> TruthRecord {
+/// Returns a cluster that has run with this fault until `second`.
+fn faulty_until(kind: FaultKind, service: &str, second: i64) -> SimCluster {
+    let mut cluster = healthy_cluster(7).with_faults(&[fault_plan(kind, service)]);
+    advance_to(&mut cluster, second);
     cluster
-        .truth_records()
-        .into_iter()
-        .next()
-        .expect("a fault has begun")
+}
+
+/// Returns the truth of the first fault at that second.
+fn truth_at(cluster: &mut SimCluster, second: i64) -> TruthRecord {
+    advance_to(cluster, second);
+    cluster.truth_records().remove(0)
+}
+
+fn advance_to(cluster: &mut SimCluster, second: i64) {
+    cluster.advance(Timestamp(second * 1000));
+}
+
+fn state_of<'a>(cluster: &'a SimCluster, service: &str) -> &'a ServiceState {
+    &cluster.services[cluster.service_index(service).unwrap()]
+}
+
+fn replica_sets(cluster: &SimCluster, service: &ServiceState) -> Vec<Arc<Value>> {
+    let namespace = Some(service.spec.namespace);
+    let mut sets = cluster.store.list("apps/v1", "ReplicaSet", namespace);
+    sets.retain(|set| set["metadata"]["labels"]["app"] == service.spec.name);
+    sets
+}
+
+fn revision_of(object: &Value) -> Option<i64> {
+    objects::annotation(object, objects::REVISION_ANNOTATION)?
+        .parse()
+        .ok()
 }
 
 /// Changes the objects as Picket's actuator would.
 fn apply_remediation(cluster: &mut SimCluster, service: &str, kind: RemediationKind) {
-    let at = cluster.service_index(service).unwrap();
-    let spec = cluster.services[at].spec.clone();
-    let replicas = cluster.services[at].desired_replicas();
-    let limit = cluster.services[at]
-        .deployment
-        .as_ref()
-        .unwrap()
-        .memory_limit_bytes
-        .unwrap();
-    let (deployment, id) = (
-        objects::deployment_key(&spec),
-        json!(format!("act-{}", cluster.now.0)),
-    );
-    let previous = cluster
-        .store
-        .list("apps/v1", "ReplicaSet", Some(spec.namespace))
-        .into_iter()
-        .filter(|set| set["metadata"]["labels"]["app"] == spec.name)
-        .filter_map(|set| {
-            Some((
-                objects::annotation(&set, objects::REVISION_ANNOTATION)?
-                    .parse::<i64>()
-                    .ok()?,
-                set["spec"]["template"].clone(),
-            ))
-        })
-        .filter(|(revision, _)| *revision < cluster.services[at].revision)
-        .max_by_key(|(revision, _)| *revision);
-    let store = &mut cluster.store;
-    match kind {
-        RemediationKind::RolloutRestart => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id.clone();
-            d["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"] = id;
-        }),
-        RemediationKind::Rollback => {
-            let Some((_, template)) = previous else { return };
-            store.update(&deployment, |d| {
-                d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-                d["spec"]["template"] = template;
-            })
+    let state = state_of(cluster, service);
+    let spec = &state.spec;
+    if kind == DenyTraffic {
+        let selector = json!({"matchLabels": {QUARANTINE_LABEL: service}});
+        let deny = json!({"podSelector": selector, "policyTypes": ["Ingress", "Egress"]});
+        let policy = network_policy(spec.namespace, "deny", deny);
+        cluster.store.create(policy).unwrap();
+        return;
+    }
+    let key = match kind {
+        ExpandVolume => objects::volume_claim_key(spec),
+        RenewCertificate => objects::certificate_key(spec),
+        QuarantinePod => {
+            ObjectKey::new("v1", "Pod", spec.namespace, &cluster.faults[0].intruded_pod)
         }
-        RemediationKind::Scale => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-            d["spec"]["replicas"] = json!(replicas * 2);
-        }),
-        RemediationKind::SetMemoryLimit => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-            let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
-            resources["limits"]["memory"] = json!(format!("{}", (limit * 1.25) as u64));
-        }),
-        RemediationKind::SetResources | RemediationKind::SetRequests => store.update(&deployment, |d| {
-            d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-            let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
-            resources["requests"]["cpu"] = json!("300m");
-        }),
-        RemediationKind::ExpandVolume => store.update(&objects::volume_claim_key(&spec), |claim| {
-            claim["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-            claim["spec"]["resources"]["requests"]["storage"] = json!(format!("{}Mi", spec.volume_gib * 1024 * 13 / 10));
-        }),
-        RemediationKind::RenewCertificate => store.update(&objects::certificate_key(&spec), |c| {
-            c["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-            c["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
-        }),
-        RemediationKind::SetReplicaBounds => unreachable!("no simulated fault is about an autoscaler"),
-        RemediationKind::RevertChange => unreachable!("no simulated fault edits such an object"),
-        RemediationKind::Quarantine => unreachable!("no built-in agent proposes it"),
-        RemediationKind::DenyTraffic => store.create(network_policy(spec.namespace, "deny", json!({
-            "podSelector": {"matchLabels": {QUARANTINE_LABEL: service}}, "policyTypes": ["Ingress", "Egress"],
-        }))).ok(),
-        RemediationKind::QuarantinePod => {
-            let key = ObjectKey::new("v1", "Pod", spec.namespace, &cluster.faults[0].intruded_pod);
-            store.update(&key, |pod| {
-                pod["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
-                pod["metadata"]["labels"] = json!({QUARANTINE_LABEL: service});
-            })
-        }
-        RemediationKind::Harden => store.update(&deployment, |d| {
-            d["spec"]["template"]["spec"]["securityContext"] = json!({"runAsNonRoot": true});
-        }),
+        _ => objects::deployment_key(spec),
     };
+    let mut object = Value::clone(cluster.store.get(&key).unwrap());
+    let id = json!(format!("act-{}", cluster.now.0));
+    object["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id.clone();
+    match kind {
+        RolloutRestart => {
+            let annotations = &mut object["spec"]["template"]["metadata"]["annotations"];
+            annotations["kubectl.kubernetes.io/restartedAt"] = id;
+        }
+        Rollback => {
+            let mut earlier = replica_sets(cluster, state);
+            earlier.retain(|set| revision_of(set).is_some_and(|number| number < state.revision));
+            let previous = earlier.iter().max_by_key(|set| revision_of(set)).unwrap();
+            object["spec"]["template"] = previous["spec"]["template"].clone();
+        }
+        Scale => object["spec"]["replicas"] = json!(state.desired_replicas() * 2),
+        SetMemoryLimit => {
+            let limit = state.deployment.as_ref().unwrap().memory_limit_bytes;
+            let resources = &mut object["spec"]["template"]["spec"]["containers"][0]["resources"];
+            resources["limits"]["memory"] = json!(format!("{}", (limit.unwrap() * 1.25) as u64));
+        }
+        ExpandVolume => {
+            let size = format!("{}Mi", spec.volume_gib * 1024 * 13 / 10);
+            object["spec"]["resources"]["requests"]["storage"] = json!(size);
+        }
+        RenewCertificate => {
+            object["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
+        }
+        QuarantinePod => object["metadata"]["labels"] = json!({QUARANTINE_LABEL: service}),
+        Harden => {
+            object["spec"]["template"]["spec"]["securityContext"] = json!({"runAsNonRoot": true});
+        }
+        other => unreachable!("no test applies {other}"),
+    }
+    cluster.store.update(&key, |stored| *stored = object);
 }
 
-fn network_policy(namespace: &str, name: &str, spec: serde_json::Value) -> serde_json::Value {
+fn network_policy(namespace: &str, name: &str, spec: Value) -> Value {
     let mut policy = json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name, "namespace": namespace},
     });
@@ -152,97 +147,45 @@ fn network_policy(namespace: &str, name: &str, spec: serde_json::Value) -> serde
     policy
 }
 
+/// Each fault with its service, the right remedy and a wrong one.
 const CATALOGUED_FAULT_CASES: [(FaultKind, &str, RemediationKind, RemediationKind); 11] = [
+    (OomKill, "recommendations", SetMemoryLimit, RolloutRestart),
+    (MemoryLeak, "search", RolloutRestart, Scale),
+    (LatencySpike, "reports", RolloutRestart, Scale),
+    (ErrorSurge, "tracking", Rollback, RolloutRestart),
+    (BadDeployment, "images", Rollback, Scale),
+    (CrashLoop, "events", Rollback, RolloutRestart),
+    (LoadSurge, "thumbnails", Scale, RolloutRestart),
+    (DiskFilling, "stock", ExpandVolume, RolloutRestart),
     (
-        FaultKind::OomKill,
-        "recommendations",
-        RemediationKind::SetMemoryLimit,
-        RemediationKind::RolloutRestart,
-    ),
-    (
-        FaultKind::MemoryLeak,
-        "search",
-        RemediationKind::RolloutRestart,
-        RemediationKind::Scale,
-    ),
-    (
-        FaultKind::LatencySpike,
-        "reports",
-        RemediationKind::RolloutRestart,
-        RemediationKind::Scale,
-    ),
-    (
-        FaultKind::ErrorSurge,
-        "tracking",
-        RemediationKind::Rollback,
-        RemediationKind::RolloutRestart,
-    ),
-    (
-        FaultKind::BadDeployment,
-        "images",
-        RemediationKind::Rollback,
-        RemediationKind::Scale,
-    ),
-    (
-        FaultKind::CrashLoop,
-        "events",
-        RemediationKind::Rollback,
-        RemediationKind::RolloutRestart,
-    ),
-    (
-        FaultKind::LoadSurge,
-        "thumbnails",
-        RemediationKind::Scale,
-        RemediationKind::RolloutRestart,
-    ),
-    (
-        FaultKind::DiskFilling,
-        "stock",
-        RemediationKind::ExpandVolume,
-        RemediationKind::RolloutRestart,
-    ),
-    (
-        FaultKind::CertificateExpiring,
+        CertificateExpiring,
         "shipping",
-        RemediationKind::RenewCertificate,
-        RemediationKind::RolloutRestart,
+        RenewCertificate,
+        RolloutRestart,
     ),
+    (SlowDependency, "routes-db", RolloutRestart, Scale),
     (
-        FaultKind::SlowDependency,
-        "routes-db",
-        RemediationKind::RolloutRestart,
-        RemediationKind::Scale,
-    ),
-    (
-        FaultKind::SuspiciousWorkload,
+        SuspiciousWorkload,
         "batch-scorer",
-        RemediationKind::QuarantinePod,
-        RemediationKind::RolloutRestart,
+        QuarantinePod,
+        RolloutRestart,
     ),
 ];
 
 #[test]
 fn healthy_cluster_meets_service_levels() {
-    let mut cluster = SimCluster::new("east", 3, Timestamp(0), SimParameters::default());
+    let mut cluster = healthy_cluster(3);
     for second in 1..=600 {
         advance_to(&mut cluster, second);
-        for at in 0..cluster.services.len() {
-            assert!(
-                !cluster.violates_service_level(at),
-                "{} at {second} s: {:?}",
-                cluster.services[at].spec.name,
-                cluster.services[at].traffic
-            );
+        for (at, service) in cluster.services.iter().enumerate() {
+            let (name, traffic) = (service.spec.name, &service.traffic);
+            let is_well = !cluster.violates_service_level(at);
+            assert!(is_well, "{name} at {second} s: {traffic:?}");
         }
     }
-    assert_eq!(
-        cluster
-            .services
-            .iter()
-            .map(|s| s.ready_pod_count() as u32)
-            .sum::<u32>(),
-        topology::services().iter().map(|s| s.replicas).sum::<u32>()
-    );
+    for service in &cluster.services {
+        assert_eq!(service.ready_pod_count() as u32, service.spec.replicas);
+    }
 }
 
 #[test]
@@ -274,297 +217,184 @@ fn autoscaling_and_releases_cause_no_harm() {
         "more than two services should have had a release"
     );
     assert_eq!(bad, 0, "no service should violate its service level");
-    let disk = cluster.service_index("routes-db").unwrap();
-    assert_eq!(
-        cluster.services[disk].desired_replicas(),
-        cluster.services[disk].spec.replicas,
-        "a service with a volume is not scaled"
-    );
+    let disk = state_of(&cluster, "routes-db");
+    let is_scaled = disk.desired_replicas() != disk.spec.replicas;
+    assert!(!is_scaled, "a service with a volume is not scaled");
 }
 
 #[test]
-fn correct_remedy_ends_fault() {
-    for (kind, service, right, _) in CATALOGUED_FAULT_CASES {
-        let mut cluster = cluster_with(fault_plan(kind, service));
-        advance_to(&mut cluster, 60);
-        assert!(
-            single_truth_record(&cluster).end.is_none(),
-            "{kind:?} ended before the remedy"
-        );
-        if right == RemediationKind::QuarantinePod {
-            apply_remediation(&mut cluster, service, RemediationKind::DenyTraffic);
+fn only_the_correct_remedy_ends_a_fault() {
+    for (kind, service, right, wrong) in CATALOGUED_FAULT_CASES {
+        let mut cluster = faulty_until(kind, service, 60);
+        apply_remediation(&mut cluster, service, wrong);
+        assert_eq!(truth_at(&mut cluster, 180).end, None, "{kind:?}, {wrong}");
+
+        let mut cluster = faulty_until(kind, service, 60);
+        assert_eq!(truth_at(&mut cluster, 60).end, None, "{kind:?}");
+        if right == QuarantinePod {
+            apply_remediation(&mut cluster, service, DenyTraffic);
         }
         apply_remediation(&mut cluster, service, right);
-        advance_to(&mut cluster, 125);
-        let truth = single_truth_record(&cluster);
-        assert_eq!(
-            truth.remedied_by,
-            Some(FaultEndedBy::Picket),
-            "{kind:?}: {truth:?}"
-        );
-        let back = truth.sli_back.unwrap_or_else(|| {
-            panic!(
-                "{service} did not recover from {kind:?}: {:?}",
-                cluster.services[cluster.service_index(service).unwrap()].traffic
-            )
-        });
-        assert!(
-            back <= Timestamp(115_000),
-            "the service recovered from {kind:?} too late, at {back}"
-        );
-    }
-}
-
-#[test]
-fn wrong_remedy_does_not_end_fault() {
-    for (kind, service, _, wrong) in CATALOGUED_FAULT_CASES {
-        let mut cluster = cluster_with(fault_plan(kind, service));
-        advance_to(&mut cluster, 60);
-        apply_remediation(&mut cluster, service, wrong);
-        advance_to(&mut cluster, 180);
-        assert!(
-            single_truth_record(&cluster).end.is_none(),
-            "{kind:?} was ended by {wrong}"
-        );
+        let truth = truth_at(&mut cluster, 125);
+        assert_eq!(truth.remedied_by, Some(Picket), "{truth:?}");
+        let is_back = truth.sli_back.is_some_and(|at| at <= Timestamp(115_000));
+        assert!(is_back, "{truth:?}");
     }
 }
 
 #[test]
 fn harmful_faults_degrade_service_until_they_end() {
-    for kind in FaultKind::ALL
-        .into_iter()
-        .filter(|k| k.harms_users() && !matches!(k, FaultKind::DiskFilling))
-    {
+    let is_harmful = |kind: &FaultKind| kind.harms_users() && *kind != DiskFilling;
+    for kind in FaultKind::ALL.into_iter().filter(is_harmful) {
         let service = match kind {
-            FaultKind::PacketLoss | FaultKind::DnsFailure => "shipping",
-            FaultKind::NodeTrouble | FaultKind::SlowDependency => "routes-db",
-            FaultKind::ProtectedFault => "legacy-feed",
-            FaultKind::CrashLoop | FaultKind::SelfHealingDeployment => "events",
+            PacketLoss | DnsFailure => "shipping",
+            NodeTrouble | SlowDependency => "routes-db",
+            ProtectedFault => "legacy-feed",
+            CrashLoop | SelfHealingDeployment => "events",
             _ => "tracking",
         };
-        let mut cluster = cluster_with(fault_plan(kind, service));
+        let mut cluster = faulty_until(kind, service, 0);
         let at = cluster.service_index(service).unwrap();
-        let mut first_bad = None;
-        for second in 1..=100 {
-            advance_to(&mut cluster, second);
-            if first_bad.is_none() && cluster.violates_service_level(at) {
-                first_bad = Some(second);
-            }
-        }
-        let first_bad = first_bad.unwrap_or_else(|| panic!("{kind:?} on {service} does no harm"));
-        assert!(
-            (20..=75).contains(&first_bad),
-            "{kind:?} should first cause harm after 20 to 75 s, not {first_bad} s"
-        );
-        advance_to(&mut cluster, 700);
-        assert!(
-            single_truth_record(&cluster).sli_back.is_some(),
-            "{service} did not recover from {kind:?}"
-        );
+        let first_harm_s = (1..=100).find(|second| {
+            advance_to(&mut cluster, *second);
+            cluster.violates_service_level(at)
+        });
+        let is_in_time = matches!(first_harm_s, Some(20..=75));
+        assert!(is_in_time, "{kind:?} first harms at {first_harm_s:?} s");
+        assert!(truth_at(&mut cluster, 700).sli_back.is_some(), "{kind:?}");
     }
 }
 
 #[test]
 fn faults_that_picket_should_not_fix_end_without_it() {
-    let all = [
-        (FaultKind::LoadEbb, "cart", FaultEndedBy::Itself),
-        (
-            FaultKind::SelfHealingDeployment,
-            "catalog",
-            FaultEndedBy::Itself,
-        ),
-        (
-            FaultKind::ProtectedFault,
-            "payment-api",
-            FaultEndedBy::Person,
-        ),
-        (FaultKind::Flapping, "stream", FaultEndedBy::Itself),
-        (FaultKind::PacketLoss, "warehouse", FaultEndedBy::Person),
-        (FaultKind::NodeTrouble, "blob", FaultEndedBy::Person),
-        (FaultKind::DnsFailure, "reports", FaultEndedBy::Person),
-        (FaultKind::ThirdPartyOutage, "fraud", FaultEndedBy::Person),
-        (FaultKind::BadFeatureFlag, "cart", FaultEndedBy::Person),
-    ];
-    for (kind, service, by) in all {
-        let mut cluster = cluster_with(fault_plan(kind, service));
-        advance_to(&mut cluster, 160);
-        let truth = single_truth_record(&cluster);
+    for (kind, service, by) in [
+        (LoadEbb, "cart", Itself),
+        (SelfHealingDeployment, "catalog", Itself),
+        (ProtectedFault, "payment-api", Person),
+        (Flapping, "stream", Itself),
+        (PacketLoss, "warehouse", Person),
+        (NodeTrouble, "blob", Person),
+        (DnsFailure, "reports", Person),
+        (ThirdPartyOutage, "fraud", Person),
+        (BadFeatureFlag, "cart", Person),
+    ] {
+        let truth = truth_at(&mut faulty_until(kind, service, 0), 160);
         assert_eq!(truth.remedied_by, Some(by), "{kind:?}");
         let blames_node = (truth.right_services.iter()).any(|id| id.name.starts_with("Node/"));
-        assert_eq!(blames_node, kind == FaultKind::NodeTrouble, "{kind:?}");
-        let took = truth.sli_back.map(|back| back.since_ms(truth.onset));
-        assert!(
-            took.is_some_and(|ms| ms <= 120_000),
-            "recovery from {kind:?} should take at most 120 s, but took {took:?} ms"
-        );
+        assert_eq!(blames_node, kind == NodeTrouble, "{kind:?}");
+        let took_ms = truth.sli_back.map(|back| back.since_ms(truth.onset));
+        assert!(matches!(took_ms, Some(..=120_000)), "{kind:?}: {took_ms:?}");
     }
 }
 
 #[test]
 fn simulates_slow_and_failing_remedies() {
-    for (kind, service, right, _) in CATALOGUED_FAULT_CASES
-        .into_iter()
-        .filter(|(kind, ..)| kind.has_unreliable_remedy())
-    {
-        let mut slow = fault_plan(kind, service);
-        slow.luck = RemedyOutcome::Slow;
-        let mut cluster = cluster_with(slow);
-        advance_to(&mut cluster, 50);
-        apply_remediation(&mut cluster, service, right);
-        advance_to(&mut cluster, 84);
-        assert!(
-            single_truth_record(&cluster).end.is_none(),
-            "{kind:?}: a slow remedy worked at once"
-        );
-        advance_to(&mut cluster, 135);
-        assert_eq!(
-            single_truth_record(&cluster).remedied_by,
-            Some(FaultEndedBy::Picket),
-            "{kind:?} (slow)"
-        );
-        let mut fails = fault_plan(kind, service);
-        fails.luck = RemedyOutcome::Fails;
-        let mut cluster = cluster_with(fails);
-        advance_to(&mut cluster, 50);
-        apply_remediation(&mut cluster, service, right);
-        advance_to(&mut cluster, 140);
-        assert_eq!(
-            single_truth_record(&cluster).remedied_by,
-            Some(FaultEndedBy::Person),
-            "{kind:?} (fails)"
-        );
-        assert!(
-            single_truth_record(&cluster).sli_back.is_some(),
-            "the service did not recover from {kind:?}"
-        );
+    let cases = CATALOGUED_FAULT_CASES.into_iter();
+    for (kind, service, right, _) in cases.filter(|(kind, ..)| kind.has_unreliable_remedy()) {
+        let remedied = |luck| {
+            let mut plan = fault_plan(kind, service);
+            plan.luck = luck;
+            let mut cluster = healthy_cluster(7).with_faults(&[plan]);
+            advance_to(&mut cluster, 50);
+            apply_remediation(&mut cluster, service, right);
+            cluster
+        };
+        let mut slow = remedied(RemedyOutcome::Slow);
+        assert_eq!(truth_at(&mut slow, 84).end, None, "{kind:?}");
+        let truth = truth_at(&mut slow, 135);
+        assert_eq!(truth.remedied_by, Some(Picket), "{kind:?}");
+        let failed = truth_at(&mut remedied(RemedyOutcome::Fails), 140);
+        assert_eq!(failed.remedied_by, Some(Person), "{kind:?}");
+        assert!(failed.sli_back.is_some(), "{kind:?}");
     }
 }
 
 #[test]
 fn undo_reverts_regression() {
-    for (kind, remedy) in [
-        (FaultKind::NoWayBack, RemediationKind::Rollback),
-        (FaultKind::ScaleHurts, RemediationKind::Scale),
-    ] {
-        let mut cluster = cluster_with(fault_plan(kind, "tracking"));
-        let at = cluster.service_index("tracking").unwrap();
-        advance_to(&mut cluster, 60);
-        let before = cluster.services[at].traffic.clone();
-        let original = cluster
-            .store
-            .get(&objects::deployment_key(&cluster.services[at].spec))
-            .unwrap()["spec"]
-            .clone();
+    let error_ratio_at = |cluster: &mut SimCluster, second| {
+        advance_to(cluster, second);
+        state_of(cluster, "tracking").traffic.error_ratio
+    };
+    for (kind, remedy) in [(NoWayBack, Rollback), (ScaleHurts, Scale)] {
+        let mut cluster = faulty_until(kind, "tracking", 0);
+        let before = error_ratio_at(&mut cluster, 60);
+        let key = objects::deployment_key(&state_of(&cluster, "tracking").spec);
+        let original = cluster.store.get(&key).unwrap()["spec"].clone();
         apply_remediation(&mut cluster, "tracking", remedy);
-        advance_to(&mut cluster, 85);
-        let after = cluster.services[at].traffic.clone();
-        assert!(
-            after.error_ratio > before.error_ratio + 0.2,
-            "the remedy for {kind:?} should raise the error ratio: {before:?}, then {after:?}"
-        );
-        let key = objects::deployment_key(&cluster.services[at].spec);
+        let after = error_ratio_at(&mut cluster, 85);
+        assert!(after > before + 0.2, "{kind:?}: {before}, then {after}");
         cluster.store.update(&key, |d| d["spec"] = original);
-        advance_to(&mut cluster, 105);
-        let undone = cluster.services[at].traffic.clone();
-        assert!(
-            undone.error_ratio < after.error_ratio - 0.2,
-            "{kind:?}: {undone:?}"
-        );
-        advance_to(&mut cluster, 150);
-        assert_eq!(
-            single_truth_record(&cluster).remedied_by,
-            Some(FaultEndedBy::Person)
-        );
+        let undone = error_ratio_at(&mut cluster, 105);
+        assert!(undone < after - 0.2, "{kind:?}: {after}, then {undone}");
+        assert_eq!(truth_at(&mut cluster, 150).remedied_by, Some(Person));
     }
 }
 
 #[test]
 fn page_triggers_manual_repair() {
-    let mut cluster = cluster_with(fault_plan(FaultKind::LatencySpike, "cart"));
-    advance_to(&mut cluster, 40);
+    let mut cluster = faulty_until(LatencySpike, "cart", 40);
     assert_eq!(cluster.page_operator("cart"), 1);
     assert_eq!(cluster.page_operator("search"), 0);
-    advance_to(&mut cluster, 66);
-    assert_eq!(
-        single_truth_record(&cluster).remedied_by,
-        Some(FaultEndedBy::Person)
-    );
+    assert_eq!(truth_at(&mut cluster, 66).remedied_by, Some(Person));
+}
+
+#[test]
+fn only_crashes_and_harm_to_half_the_requests_are_severe() {
+    for (kind, is_severe) in [
+        (CrashLoop, true),
+        (LatencySpike, true),
+        // The service is five times slower, but so fast that few requests are late.
+        (BadDeployment, false),
+        (BadFeatureFlag, false),
+    ] {
+        let truth = truth_at(&mut faulty_until(kind, "search", 0), 60);
+        assert_eq!(truth.is_severe, is_severe, "{kind:?}");
+    }
 }
 
 #[test]
 fn rolling_update_keeps_availability_and_counts_revisions() {
-    let mut cluster = SimCluster::new("east", 5, Timestamp(0), SimParameters::default());
+    let mut cluster = healthy_cluster(5);
     advance_to(&mut cluster, 5);
-    let at = cluster.service_index("catalog").unwrap();
-    let key = objects::deployment_key(&cluster.services[at].spec);
-    let old: Vec<_> = cluster.services[at]
-        .pods
-        .iter()
-        .map(|p| p.name.clone())
-        .collect();
-    apply_remediation(&mut cluster, "catalog", RemediationKind::RolloutRestart);
+    let key = objects::deployment_key(&state_of(&cluster, "catalog").spec);
+    let old = state_of(&cluster, "catalog").pods.clone();
+    apply_remediation(&mut cluster, "catalog", RolloutRestart);
     let mut done_at = None;
     for second in 6..90 {
         advance_to(&mut cluster, second);
-        assert!(
-            cluster.services[at].ready_pod_count() >= 3,
-            "too few ready pods at {second} s"
-        );
+        let ready = state_of(&cluster, "catalog").ready_pod_count();
+        assert!(ready >= 3, "too few ready pods at {second} s");
         let status = &cluster.store.get(&key).unwrap()["status"];
-        let done = status["updatedReplicas"] == 4
-            && status["readyReplicas"] == 4
-            && status["replicas"] == 4;
-        if done && done_at.is_none() {
-            done_at = Some(second);
+        let counts = ["updatedReplicas", "readyReplicas", "replicas"];
+        if counts.iter().all(|count| status[count] == 4) {
+            done_at.get_or_insert(second);
         }
     }
     assert!(done_at.is_some_and(|s| s < 45), "{done_at:?}");
-    assert!(
-        cluster.services[at]
-            .pods
-            .iter()
-            .all(|p| !old.contains(&p.name))
-    );
+    let catalog = state_of(&cluster, "catalog");
+    assert!(old.iter().all(|pod| catalog.pod_named(&pod.name).is_none()));
     let deployment = cluster.store.get(&key).unwrap();
-    assert_eq!(
-        objects::annotation(deployment, objects::REVISION_ANNOTATION),
-        Some("2")
-    );
+    assert_eq!(revision_of(deployment), Some(2));
     assert_eq!(
         deployment["status"]["observedGeneration"],
         deployment["metadata"]["generation"]
     );
     // A rollback reuses the first ReplicaSet with a new revision number.
-    apply_remediation(&mut cluster, "catalog", RemediationKind::Rollback);
+    apply_remediation(&mut cluster, "catalog", Rollback);
     advance_to(&mut cluster, 130);
-    assert_eq!(
-        objects::annotation(
-            cluster.store.get(&key).unwrap(),
-            objects::REVISION_ANNOTATION
-        ),
-        Some("3")
-    );
-    assert_eq!(
-        cluster
-            .store
-            .list("apps/v1", "ReplicaSet", Some("shop"))
-            .iter()
-            .filter(|s| s["metadata"]["labels"]["app"] == "catalog")
-            .count(),
-        2
-    );
+    assert_eq!(revision_of(cluster.store.get(&key).unwrap()), Some(3));
+    let sets = replica_sets(&cluster, state_of(&cluster, "catalog"));
+    assert_eq!(sets.len(), 2);
 }
 
 #[test]
 fn replaces_deleted_pod_and_scales_to_zero() {
-    let mut cluster = SimCluster::new("east", 5, Timestamp(0), SimParameters::default());
+    let mut cluster = healthy_cluster(5);
     advance_to(&mut cluster, 3);
     let at = cluster.service_index("exporter").unwrap();
     let name = cluster.services[at].pods[0].name.clone();
-    cluster
-        .store
-        .delete(&ObjectKey::new("v1", "Pod", "insights", &name), None)
-        .unwrap();
+    let pod = ObjectKey::new("v1", "Pod", "insights", &name);
+    cluster.store.delete(&pod, None).unwrap();
     advance_to(&mut cluster, 15);
     assert_eq!(cluster.services[at].ready_pod_count(), 3);
     assert!(cluster.services[at].pods.iter().all(|p| p.name != name));

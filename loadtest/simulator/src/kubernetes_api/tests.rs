@@ -32,14 +32,11 @@ struct Fixture {
 }
 
 fn router_of(cluster: &Arc<Mutex<SimCluster>>) -> axum::Router {
-    router_with_admin(
-        cluster.clone(),
-        ApiTokens {
-            read: "reads".into(),
-            write: "writes".into(),
-        },
-        "admin".into(),
-    )
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
+    router_with_admin(cluster.clone(), tokens, "admin".into())
 }
 
 fn deployment() -> Value {
@@ -57,20 +54,12 @@ fn deployment() -> Value {
 }
 
 fn fixture() -> Fixture {
-    let mut cluster = SimCluster::new(
-        "east",
-        1,
-        Timestamp(1_700_000_000_000),
-        crate::parameters::SimParameters::default(),
-    );
-    cluster.store.create(deployment()).unwrap();
+    let mut cluster = SimCluster::new("east", 1, Timestamp(1_700_000_000_000), Default::default());
     let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data", "namespace": "lab"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}});
-    cluster.store.create(claim).unwrap();
-    cluster
-        .store
-        .create(crate::objects::namespace("lab"))
-        .unwrap();
+    for object in [deployment(), claim, crate::objects::namespace("lab")] {
+        cluster.store.create(object).unwrap();
+    }
     let cluster = Arc::new(Mutex::new(cluster));
     Fixture {
         client: kube::Client::new(router_of(&cluster), "lab"),
@@ -78,66 +67,92 @@ fn fixture() -> Fixture {
     }
 }
 
-impl Fixture {
-    async fn request(
-        &self,
-        token: &str,
-        method: &str,
-        path: &str,
-        content_type: &str,
-        body: &Value,
-    ) -> (u16, Value) {
-        let body = if body.is_null() {
-            Vec::new()
-        } else {
-            body.to_string().into_bytes()
-        };
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header("content-type", content_type)
-            .body(body.into())
-            .unwrap();
-        if !token.is_empty() {
-            request.headers_mut().insert(
-                "authorization",
-                HeaderValue::from_str(&format!("Bearer {token}")).unwrap(),
-            );
+/// A request with a method and a path, by the administrator unless [`Call::by`] says otherwise.
+#[derive(Debug)]
+struct Call {
+    token: &'static str,
+    method: &'static str,
+    path: String,
+    content_type: &'static str,
+    body: Value,
+}
+
+impl Call {
+    fn new(method: &'static str, path: &str, body: &Value) -> Self {
+        Self {
+            token: "admin",
+            method,
+            path: path.to_owned(),
+            content_type: JSON,
+            body: body.clone(),
         }
+    }
+
+    fn by(self, token: &'static str) -> Self {
+        Self { token, ..self }
+    }
+}
+
+fn get(path: &str) -> Call {
+    Call::new("GET", path, &Value::Null)
+}
+
+fn delete(path: &str) -> Call {
+    Call::new("DELETE", path, &Value::Null)
+}
+
+fn post(path: &str, body: &Value) -> Call {
+    Call::new("POST", path, body)
+}
+
+fn put(path: &str, body: &Value) -> Call {
+    Call::new("PUT", path, body)
+}
+
+fn patch(path: &str, content_type: &'static str, body: &Value) -> Call {
+    Call {
+        content_type,
+        ..Call::new("PATCH", path, body)
+    }
+}
+
+fn merge(path: &str, body: &Value) -> Call {
+    patch(path, MERGE_PATCH, body)
+}
+
+fn scaled(replicas: i64) -> Value {
+    json!({"spec": {"replicas": replicas}})
+}
+
+fn network_policy(name: &str) -> Value {
+    json!({"metadata": {"name": name}, "spec": {"podSelector": {}}})
+}
+
+/// Returns a patch of the container `cart`.
+fn with_container(field: &str, value: Value) -> Value {
+    json!({"spec": {"template": {"spec": {"containers": [{"name": "cart", field: value}]}}}})
+}
+
+impl Fixture {
+    /// Sends the request, asserts the status code and returns the body of the answer.
+    async fn expect(&self, code: u16, call: Call) -> Value {
+        let mut request = Request::builder()
+            .method(call.method)
+            .uri(&call.path)
+            .header("content-type", call.content_type);
+        if !call.token.is_empty() {
+            request = request.header("authorization", format!("Bearer {}", call.token));
+        }
+        let body = match &call.body {
+            Value::Null => Vec::new(),
+            body => body.to_string().into_bytes(),
+        };
+        let request = request.body(body.into()).unwrap();
         let response = self.client.send(request).await.unwrap();
-        let code = response.status().as_u16();
+        let status = response.status();
         let text = response.into_body().collect_bytes().await.unwrap();
-        (
-            code,
-            serde_json::from_slice(&text).unwrap_or_else(|_| json!(String::from_utf8_lossy(&text))),
-        )
-    }
-
-    async fn get(&self, path: &str) -> (u16, Value) {
-        self.request("admin", "GET", path, "", &Value::Null).await
-    }
-
-    async fn delete(&self, path: &str) -> (u16, Value) {
-        self.request("admin", "DELETE", path, "", &Value::Null)
-            .await
-    }
-
-    async fn post(&self, path: &str, body: &Value) -> (u16, Value) {
-        self.request("admin", "POST", path, JSON, body).await
-    }
-
-    async fn put(&self, path: &str, body: &Value) -> (u16, Value) {
-        self.request("admin", "PUT", path, JSON, body).await
-    }
-
-    async fn merge(&self, path: &str, body: &Value) -> (u16, Value) {
-        self.request("admin", "PATCH", path, MERGE_PATCH, body)
-            .await
-    }
-
-    async fn apply(&self, path: &str, body: &Value) -> (u16, Value) {
-        self.request("admin", "PATCH", path, APPLY_PATCH, body)
-            .await
+        assert_eq!(status, code, "{call:?}: {text:?}");
+        serde_json::from_slice(&text).unwrap_or_default()
     }
 
     fn revision(&self) -> u64 {
@@ -147,13 +162,6 @@ impl Fixture {
     fn cart_deployment(&self) -> Value {
         let key = ObjectKey::new("apps/v1", "Deployment", "lab", "cart");
         (**self.cluster.lock().unwrap().store.get(&key).unwrap()).clone()
-    }
-
-    fn cart_version(&self) -> String {
-        self.cart_deployment()["metadata"]["resourceVersion"]
-            .as_str()
-            .unwrap()
-            .to_owned()
     }
 
     /// Returns a client that sends this token with every request.
@@ -180,245 +188,137 @@ fn with_fencing_token(token: &str, rest: Value) -> Value {
 async fn dry_run_stores_nothing() {
     let fixture = fixture();
     let before = (fixture.revision(), fixture.cart_deployment());
-    let (code, shown) = fixture
-        .merge(
-            &format!("{CART_PATH}?dryRun=All"),
-            &json!({"spec": {"replicas": 7}}),
-        )
-        .await;
-    assert_eq!(
-        (
-            code,
-            &shown["spec"]["replicas"],
-            &shown["metadata"]["generation"]
-        ),
-        (200, &json!(7), &json!(2))
-    );
-    let policy = json!({"metadata": {"name": "p"}, "spec": {"podSelector": {}}});
-    let (code, shown) = fixture
-        .post(&format!("{NETWORK_POLICIES_PATH}?dryRun=All"), &policy)
-        .await;
-    assert_eq!((code, shown["kind"].as_str()), (201, Some("NetworkPolicy")));
+    let [cart, policies] = [CART_PATH, NETWORK_POLICIES_PATH].map(|p| format!("{p}?dryRun=All"));
+    let shown = fixture.expect(200, merge(&cart, &scaled(7))).await;
+    assert_eq!(shown["spec"]["replicas"], 7);
+    assert_eq!(shown["metadata"]["generation"], 2);
+    let policy = network_policy("p");
+    let shown = fixture.expect(201, post(&policies, &policy)).await;
+    assert_eq!(shown["kind"], "NetworkPolicy");
     assert!(shown["metadata"]["uid"].is_string());
-    let (code, _) = fixture.delete(&format!("{CART_PATH}?dryRun=All")).await;
-    assert_eq!(code, 200);
+    fixture.expect(200, delete(&cart)).await;
     assert_eq!((fixture.revision(), fixture.cart_deployment()), before);
 }
 
 #[tokio::test]
 async fn supports_all_write_methods() {
     let fixture = fixture();
-    let containers = |image: &str| json!({"spec": {"template": {"spec": {"containers": [{"name": "cart", "image": image}]}}}});
-    let (code, made) = fixture
-        .request(
-            "admin",
-            "PATCH",
-            CART_PATH,
-            STRATEGIC_MERGE_PATCH,
-            &containers("c:2"),
-        )
-        .await;
-    assert_eq!(
-        (code, made["metadata"]["generation"].as_i64()),
-        (200, Some(2))
-    );
-    let images = |object: &Value| {
-        object["spec"]["template"]["spec"]["containers"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|c| c["image"].clone())
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(images(&made), ["p:1", "c:2"]);
-    assert_eq!(
-        made["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"],
-        "512Mi"
-    );
-    let (_, made) = fixture
-        .apply(
-            &format!("{CART_PATH}?fieldManager=t&force=true"),
-            &containers("c:3"),
-        )
-        .await;
-    assert_eq!(images(&made), ["p:1", "c:3"]);
-    let operations = json!([{"op": "test", "path": "/metadata/resourceVersion", "value": fixture.cart_version()}, {"op": "replace", "path": "/spec/replicas", "value": 5}]);
-    let (code, made) = fixture
-        .request("admin", "PATCH", CART_PATH, JSON_PATCH, &operations)
-        .await;
-    assert_eq!((code, &made["spec"]["replicas"]), (200, &json!(5)));
-    let mut whole = made.clone();
+    let forced = format!("{CART_PATH}?fieldManager=t&force=true");
+    for (path, kind, image, generation) in [
+        (CART_PATH, STRATEGIC_MERGE_PATCH, "c:2", 2),
+        (forced.as_str(), APPLY_PATCH, "c:3", 3),
+    ] {
+        let change = with_container("image", json!(image));
+        let made = fixture.expect(200, patch(path, kind, &change)).await;
+        assert_eq!(made["metadata"]["generation"], generation, "{kind}");
+        let mut expected = deployment()["spec"]["template"]["spec"]["containers"].take();
+        expected[1]["image"] = json!(image);
+        assert_eq!(made["spec"]["template"]["spec"]["containers"], expected);
+    }
+    let version = &fixture.cart_deployment()["metadata"]["resourceVersion"];
+    let operations = json!([
+        {"op": "test", "path": "/metadata/resourceVersion", "value": version},
+        {"op": "replace", "path": "/spec/replicas", "value": 5},
+    ]);
+    let change = patch(CART_PATH, JSON_PATCH, &operations);
+    let mut whole = fixture.expect(200, change).await;
+    assert_eq!(whole["spec"]["replicas"], 5);
     whole["spec"]["replicas"] = json!(6);
     whole["status"] = json!({"readyReplicas": 99});
-    let (code, made) = fixture.put(CART_PATH, &whole).await;
-    assert_eq!(
-        (code, &made["spec"]["replicas"], &made["status"]),
-        (200, &json!(6), &json!({"observedGeneration": 1})),
-        "only controllers write the status"
-    );
-    let (code, _) = fixture.put(CART_PATH, &whole).await;
-    assert_eq!(
-        code, 409,
-        "a write with an outdated resource version should conflict"
-    );
+    let made = fixture.expect(200, put(CART_PATH, &whole)).await;
+    assert_eq!(made["spec"]["replicas"], 6);
+    // Only controllers write the status.
+    assert_eq!(made["status"], json!({"observedGeneration": 1}));
+    // Its resource version is now outdated.
+    fixture.expect(409, put(CART_PATH, &whole)).await;
     let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "p"}, "spec": {"podSelector": {}}});
-    let (code, _) = fixture
-        .apply(
-            &format!("{NETWORK_POLICIES_PATH}/p?fieldManager=t"),
-            &policy,
-        )
-        .await;
-    assert_eq!(code, 201, "apply creates");
-    let (code, _) = fixture.delete(CART_PATH).await;
-    assert_eq!(code, 200);
-    let (code, _) = fixture.get(CART_PATH).await;
-    assert_eq!(code, 404);
+    let new = format!("{NETWORK_POLICIES_PATH}/p?fieldManager=t");
+    fixture.expect(201, patch(&new, APPLY_PATCH, &policy)).await;
+    fixture.expect(200, delete(CART_PATH)).await;
+    fixture.expect(404, get(CART_PATH)).await;
 }
 
 #[tokio::test]
 async fn disruption_budget_blocks_eviction() {
     let fixture = fixture();
-    let pods = {
-        let cluster = fixture.cluster.lock().unwrap();
-        cluster
-            .store
-            .list("v1", "Pod", None)
-            .into_iter()
-            .map(|pod| (*pod).clone())
-            .collect::<Vec<_>>()
-    };
-    let pod = &pods[0];
-    let (namespace, name) = (
-        pod["metadata"]["namespace"].as_str().unwrap(),
-        pod["metadata"]["name"].as_str().unwrap(),
-    );
+    let pods = fixture
+        .cluster
+        .lock()
+        .unwrap()
+        .store
+        .list("v1", "Pod", None);
+    let ObjectKey {
+        namespace, name, ..
+    } = ObjectKey::from_object(&pods[0]).unwrap();
     let budgets = format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets");
-    let evict = format!("/api/v1/namespaces/{namespace}/pods/{name}/eviction");
-    let labels = json!({"app": pod["metadata"]["labels"]["app"]});
-    let budget = |name: &str, spec: Value| {
-        let mut budget = json!({"metadata": {"name": name}, "spec": spec});
-        budget["spec"]["selector"] = json!({"matchLabels": labels});
-        budget
+    let add_budget = |name: &str, limit: &str| {
+        let selector = json!({"matchLabels": {"app": pods[0]["metadata"]["labels"]["app"]}});
+        let spec = json!({limit: 0, "selector": selector});
+        post(&budgets, &json!({"metadata": {"name": name}, "spec": spec}))
     };
-    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}});
-    assert_eq!(
-        fixture
-            .post(&budgets, &budget("all", json!({"maxUnavailable": 0})))
-            .await
-            .0,
-        201
-    );
-    let (code, status) = fixture.post(&evict, &eviction).await;
-    assert_eq!(
-        (code, status["reason"].as_str()),
-        (429, Some("TooManyRequests")),
-        "{status}"
-    );
+    let evict = |query: &str| {
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace}});
+        let path = format!("/api/v1/namespaces/{namespace}/pods/{name}/eviction{query}");
+        post(&path, &eviction)
+    };
+    fixture
+        .expect(201, add_budget("all", "maxUnavailable"))
+        .await;
+    let status = fixture.expect(429, evict("")).await;
+    assert_eq!(status["reason"], "TooManyRequests");
     assert_eq!(status["details"]["causes"][0]["reason"], "DisruptionBudget");
     assert!(status["details"].get("retryAfterSeconds").is_none());
-    let one = json!({"spec": {"maxUnavailable": "100%"}});
-    assert_eq!(fixture.merge(&format!("{budgets}/all"), &one).await.0, 200);
-    assert_eq!(
-        fixture
-            .post(&format!("{evict}?dryRun=All"), &eviction)
-            .await
-            .0,
-        201
-    );
-    assert_eq!(
-        fixture
-            .post(&budgets, &budget("again", json!({"minAvailable": 0})))
-            .await
-            .0,
-        201
-    );
-    assert_eq!(
-        fixture.post(&evict, &eviction).await.0,
-        500,
-        "evicting a pod with two disruption budgets should fail"
-    );
-    assert_eq!(fixture.delete(&format!("{budgets}/again")).await.0, 200);
-    assert_eq!(fixture.post(&evict, &eviction).await.0, 201);
-    assert_eq!(
-        fixture.post(&evict, &eviction).await.0,
-        404,
-        "evicting a deleted pod should return 404"
-    );
+    let generous = json!({"spec": {"maxUnavailable": "100%"}});
+    for (code, call) in [
+        (200, merge(&format!("{budgets}/all"), &generous)),
+        (201, evict("?dryRun=All")),
+        // A pod with two budgets cannot be evicted.
+        (201, add_budget("again", "minAvailable")),
+        (500, evict("")),
+        (200, delete(&format!("{budgets}/again"))),
+        (201, evict("")),
+        (404, evict("")),
+    ] {
+        fixture.expect(code, call).await;
+    }
 }
 
 #[tokio::test]
 async fn apply_conflicts_unless_forced() {
     let fixture = fixture();
-    let scaled = |replicas: u32| json!({"spec": {"replicas": replicas}});
-    let as_manager = |name: &str| format!("{CART_PATH}?fieldManager={name}");
-    assert_eq!(fixture.apply(&as_manager("argo"), &scaled(4)).await.0, 200);
-    assert_eq!(
-        fixture.apply(&as_manager("argo"), &scaled(5)).await.0,
-        200,
-        "its own"
-    );
-    assert_eq!(
-        fixture.apply(&as_manager("flux"), &scaled(5)).await.0,
-        200,
-        "two managers that apply the same value should share the field"
-    );
-    let (code, status) = fixture.apply(&as_manager("kim"), &scaled(6)).await;
-    assert_eq!(
-        (code, status["reason"].as_str()),
-        (409, Some("Conflict")),
-        "{status}"
-    );
+    let path_for = |manager: &str| format!("{CART_PATH}?fieldManager={manager}");
+    let apply = |manager, replicas| patch(&path_for(manager), APPLY_PATCH, &scaled(replicas));
+    // Two managers that apply the same value share the field.
+    for (manager, replicas) in [("argo", 4), ("argo", 5), ("flux", 5)] {
+        fixture.expect(200, apply(manager, replicas)).await;
+    }
+    let status = fixture.expect(409, apply("kim", 6)).await;
+    assert_eq!(status["reason"], "Conflict");
     let cause = &status["details"]["causes"][0];
-    assert_eq!(
-        (&cause["reason"], &cause["field"]),
-        (&json!("FieldManagerConflict"), &json!(".spec.replicas"))
-    );
+    assert_eq!(cause["reason"], "FieldManagerConflict");
+    assert_eq!(cause["field"], ".spec.replicas");
     assert_eq!(fixture.cart_deployment()["spec"]["replicas"], 5);
-    assert_eq!(
-        fixture
-            .apply(&format!("{}&force=true", as_manager("kim")), &scaled(6))
-            .await
-            .0,
-        200
-    );
-    assert_eq!(
-        fixture.apply(&as_manager("argo"), &scaled(5)).await.0,
-        409,
-        "applying a field that the manager kim now owns should conflict"
-    );
-    assert_eq!(
-        fixture.merge(&as_manager("picket"), &scaled(7)).await.0,
-        200,
-        "a merge patch should take over the field without a conflict"
-    );
-    let (code, status) = fixture.apply(&as_manager("kim"), &scaled(6)).await;
-    assert!(
-        code == 409 && status["message"].as_str().unwrap().contains("picket"),
-        "{status}"
-    );
+    fixture.expect(200, apply("kim&force=true", 6)).await;
+    fixture.expect(409, apply("argo", 5)).await;
+    // A merge patch takes the field over without a conflict.
+    let takeover = merge(&path_for("picket"), &scaled(7));
+    fixture.expect(200, takeover).await;
+    let status = fixture.expect(409, apply("kim", 6)).await;
+    let message = status["message"].as_str().unwrap();
+    assert!(message.contains("picket"), "{message}");
 }
 
 #[tokio::test]
 async fn scale_subresource_sets_replicas() {
     let fixture = fixture();
-    let scale = format!("{CART_PATH}/scale");
-    let (code, read) = fixture.get(&scale).await;
-    assert_eq!(
-        (
-            code,
-            &read["kind"],
-            &read["spec"]["replicas"],
-            &read["metadata"]["annotations"]
-        ),
-        (200, &json!("Scale"), &json!(3), &Value::Null)
-    );
-    let mut written = read.clone();
-    written["spec"]["replicas"] = json!(5);
-    assert_eq!(fixture.put(&scale, &written).await.0, 200);
+    let path = format!("{CART_PATH}/scale");
+    let mut scale = fixture.expect(200, get(&path)).await;
+    assert_eq!(scale["kind"], "Scale");
+    assert_eq!(scale["spec"]["replicas"], 3);
+    assert!(scale["metadata"]["annotations"].is_null());
+    scale["spec"]["replicas"] = json!(5);
+    fixture.expect(200, put(&path, &scale)).await;
     assert_eq!(fixture.cart_deployment()["spec"]["replicas"], 5);
-    assert_eq!(
-        fixture.put(&scale, &written).await.0,
-        409,
-        "a write with an outdated resource version should conflict"
-    );
+    // Its resource version is now outdated.
+    fixture.expect(409, put(&path, &scale)).await;
 }

@@ -12,13 +12,9 @@ fn visitors_fault_outlasts_a_page_and_ends_with_its_remedy() {
     advance_to(&mut cluster, 60);
     assert_eq!(cluster.page_operator(VISITOR_SERVICE), 0);
     // By now the pods wait for their longest back-off.
-    advance_to(&mut cluster, 300);
-    assert_eq!(single_truth_record(&cluster).end, None);
-    let remedy = RemediationKind::SetMemoryLimit;
-    apply_remediation(&mut cluster, VISITOR_SERVICE, remedy);
-    advance_to(&mut cluster, 360);
-    let ended_by = single_truth_record(&cluster).remedied_by;
-    assert_eq!(ended_by, Some(FaultEndedBy::Picket));
+    assert_eq!(truth_at(&mut cluster, 300).end, None);
+    apply_remediation(&mut cluster, VISITOR_SERVICE, SetMemoryLimit);
+    assert_eq!(truth_at(&mut cluster, 360).remedied_by, Some(Picket));
 }
 
 #[test]

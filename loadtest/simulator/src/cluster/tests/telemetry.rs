@@ -1,33 +1,39 @@
 //! Tests what the telemetry of a simulated cluster shows.
 
 use super::*;
+use crate::emitters::Telemetry;
+
+fn exports_until(mut cluster: SimCluster, end: Timestamp) -> Vec<Telemetry> {
+    let mut all = Vec::new();
+    while cluster.now() < end {
+        cluster.advance_until_telemetry_due(end);
+        all.push(cluster.export_telemetry());
+    }
+    all
+}
+
+fn metrics_named<'a>(
+    resources: impl Iterator<Item = &'a otlp::ResourceMetrics>,
+    name: &str,
+) -> impl Iterator<Item = &'a otlp::metric::Data> {
+    let scopes = resources.flat_map(|resource| &resource.scope_metrics);
+    let metrics = scopes.flat_map(|scope| &scope.metrics);
+    let named = metrics.filter(move |metric| metric.name == name);
+    named.map(|metric| metric.data.as_ref().unwrap())
+}
 
 #[test]
 fn telemetry_is_deterministic() {
     let run = |seed| {
-        let plans = plan_faults(
-            Scenario::Demo,
-            seed,
-            &["east".into(), "west".into()],
-            540.0,
-            75.0,
-        );
-        let mut cluster =
-            SimCluster::new("east", seed, Timestamp(1_000_000), SimParameters::default())
-                .with_faults(&plans);
+        let clusters = ["east".into(), "west".into()];
+        let plans = plan_faults(Scenario::Demo, seed, &clusters, 540.0, 75.0);
+        let cluster = SimCluster::new("east", seed, Timestamp(1_000_000), SimParameters::default());
         let mut bytes = Vec::new();
-        while cluster.now() < Timestamp(1_300_000) {
-            cluster.advance_until_telemetry_due(Timestamp(1_300_000));
-            let telemetry = cluster.export_telemetry();
+        for telemetry in exports_until(cluster.with_faults(&plans), Timestamp(1_300_000)) {
             bytes.extend(telemetry.metrics.encode_to_vec());
             bytes.extend(telemetry.traces.encode_to_vec());
             bytes.extend(telemetry.logs.encode_to_vec());
-            bytes.extend(
-                telemetry
-                    .falco
-                    .iter()
-                    .flat_map(|f| f.to_string().into_bytes()),
-            );
+            bytes.extend(serde_json::to_vec(&telemetry.falco).unwrap());
         }
         bytes
     };
@@ -41,8 +47,8 @@ fn telemetry_is_deterministic() {
 }
 
 /// Returns the maximum of a gauge over the pods of a service.
-fn max_gauge_value(metrics: &[otlp::ResourceMetrics], service: &str, name: &str) -> Option<f64> {
-    let of = |r: &otlp::ResourceMetrics| {
+fn max_gauge_value(telemetry: &Telemetry, service: &str, name: &str) -> Option<f64> {
+    let is_own = |r: &&otlp::ResourceMetrics| {
         let named = |a: &opentelemetry_proto::tonic::common::v1::KeyValue| {
             a.key == "service.name" && format!("{:?}", a.value).contains(&format!("\"{service}\""))
         };
@@ -50,14 +56,9 @@ fn max_gauge_value(metrics: &[otlp::ResourceMetrics], service: &str, name: &str)
             .as_ref()
             .is_some_and(|r| r.attributes.iter().any(named))
     };
-    let points = metrics
-        .iter()
-        .filter(|r| of(r))
-        .flat_map(|r| &r.scope_metrics)
-        .flat_map(|s| &s.metrics)
-        .filter(|m| m.name == name);
-    points
-        .filter_map(|m| match m.data.as_ref()? {
+    let own = telemetry.metrics.resource_metrics.iter().filter(is_own);
+    metrics_named(own, name)
+        .filter_map(|data| match data {
             otlp::metric::Data::Gauge(g) => match g.data_points[0].value? {
                 otlp::number_data_point::Value::AsDouble(v) => Some(v),
                 otlp::number_data_point::Value::AsInt(v) => Some(v as f64),
@@ -72,124 +73,78 @@ fn backfills_metrics_for_initial_waste() {
     let now = Timestamp(1_767_600_000_000);
     let plans = plan_faults(Scenario::Quiet, 1, &["east".into()], 540.0, 75.0);
     let mut cluster = SimCluster::new("east", 1, now, SimParameters::default()).with_faults(&plans);
-    let mut oldest_h = |name: &str| {
+    let mut oldest_h = || {
         let until = cluster.now().plus_ms(5_000);
         cluster.advance(until);
         let sent = cluster.export_telemetry().metrics.resource_metrics;
-        let metrics = sent
-            .iter()
-            .flat_map(|r| &r.scope_metrics)
-            .flat_map(|s| &s.metrics)
-            .filter(|m| m.name == name);
-        let times = metrics.flat_map(|m| match m.data.as_ref().unwrap() {
-            otlp::metric::Data::Histogram(h) => h
-                .data_points
-                .iter()
-                .map(|p| p.time_unix_nano)
-                .collect::<Vec<_>>(),
-            otlp::metric::Data::Gauge(g) => {
-                g.data_points.iter().map(|p| p.time_unix_nano).collect()
-            }
-            _ => vec![],
-        });
-        cluster
-            .now()
-            .since_ms(Timestamp((times.min().unwrap() / 1_000_000) as i64))
-            / 3_600_000
+        let points =
+            metrics_named(sent.iter(), "http.server.duration").flat_map(|data| match data {
+                otlp::metric::Data::Histogram(histogram) => &histogram.data_points,
+                other => panic!("{other:?}"),
+            });
+        let oldest_ns = points.map(|point| point.time_unix_nano).min().unwrap();
+        until.since_ms(Timestamp((oldest_ns / 1_000_000) as i64)) / 3_600_000
     };
-    assert_eq!(
-        oldest_h("http.server.duration"),
-        359,
-        "the idle service should have 15 days of request history"
-    );
-    assert_eq!(
-        oldest_h("http.server.duration"),
-        0,
-        "the history is sent only once"
-    );
+    assert_eq!(oldest_h(), 359, "the idle service has 15 days of history");
+    assert_eq!(oldest_h(), 0, "the history is sent only once");
+}
+
+fn exports_of(kind: FaultKind, service: &str, seconds: i64) -> Vec<Telemetry> {
+    exports_until(faulty_until(kind, service, 0), Timestamp(seconds * 1000))
 }
 
 #[test]
-fn faults_are_visible_in_telemetry() {
-    let at_s = |kind, service: &str, seconds: i64| {
-        let mut cluster = cluster_with(fault_plan(kind, service));
-        let mut all = Vec::new();
-        while cluster.now() < Timestamp(seconds * 1000) {
-            cluster.advance_until_telemetry_due(Timestamp(seconds * 1000));
-            all.push(cluster.export_telemetry());
+fn faults_are_visible_in_logs_and_resources() {
+    for (kind, service, words) in [
+        (OomKill, "recommendations", ["OOMKilled", "OOMKilling"]),
+        (CrashLoop, "events", ["CrashLoopBackOff", "BackOff"]),
+        (
+            ErrorSurge,
+            "tracking",
+            ["ScalingReplicaSet", "unhandled exception"],
+        ),
+    ] {
+        let mut text = String::new();
+        for telemetry in exports_of(kind, service, 60) {
+            text += &format!("{:?}", telemetry.logs);
+            for metrics in telemetry.metrics.resource_metrics {
+                text += &format!("{:?}", metrics.resource);
+            }
         }
-        all
-    };
-    let text = |all: &[crate::emitters::Telemetry]| {
-        all.iter()
-            .map(|t| {
-                format!(
-                    "{:?}{:?}",
-                    t.logs,
-                    t.metrics
-                        .resource_metrics
-                        .iter()
-                        .map(|r| &r.resource)
-                        .collect::<Vec<_>>()
-                )
-            })
-            .collect::<String>()
-    };
-    let last = |all: &[crate::emitters::Telemetry], service: &str, name: &str| {
-        max_gauge_value(&all.last().unwrap().metrics.resource_metrics, service, name).unwrap()
-    };
+        assert!(words.iter().all(|word| text.contains(word)), "{kind:?}");
+    }
+    let exports = exports_of(SuspiciousWorkload, "batch-scorer", 60);
+    let events = exports.iter().flat_map(|telemetry| &telemetry.falco);
+    let own = events.filter(|event| event["output_fields"]["k8s.ns.name"] == "insights");
+    assert!(own.count() >= 3);
+}
 
-    let oom = at_s(FaultKind::OomKill, "recommendations", 60);
+#[test]
+fn faults_are_visible_in_metrics_and_traces() {
+    let last = |all: &[Telemetry], service: &str, name: &str| {
+        max_gauge_value(all.last().unwrap(), service, name).unwrap()
+    };
+    let oom = exports_of(OomKill, "recommendations", 60);
     assert!(last(&oom, "recommendations", "k8s.container.restarts") >= 1.0);
-    assert!(text(&oom).contains("OOMKilled") && text(&oom).contains("OOMKilling"));
-    let leak = at_s(FaultKind::MemoryLeak, "search", 60);
-    let memory: Vec<_> = leak
-        .iter()
-        .filter_map(|t| {
-            max_gauge_value(
-                &t.metrics.resource_metrics,
-                "search",
-                "container.memory.working_set",
-            )
-        })
-        .collect();
+    let leak = exports_of(MemoryLeak, "search", 60);
+    let working_set = |sent| max_gauge_value(sent, "search", "container.memory.working_set");
+    let memory: Vec<_> = leak.iter().filter_map(working_set).collect();
     assert!(
         memory[11] > memory[8] && memory[8] > memory[5] && memory[5] > memory[3] * 1.01,
         "{memory:?}"
     );
-    let stuck = at_s(FaultKind::LatencySpike, "reports", 60);
+    let stuck = exports_of(LatencySpike, "reports", 60);
     assert!((last(&stuck, "reports", "db.client.connection.count") - 20.0).abs() < 1e-9);
     assert!(last(&stuck, "reports", "container.cpu.usage") < 0.12);
-    let crash = at_s(FaultKind::CrashLoop, "events", 60);
-    assert!(text(&crash).contains("CrashLoopBackOff") && text(&crash).contains("BackOff"));
-    let release = at_s(FaultKind::ErrorSurge, "tracking", 60);
-    assert!(
-        text(&release).contains("ScalingReplicaSet")
-            && text(&release).contains("unhandled exception")
-    );
-    let disk = at_s(FaultKind::DiskFilling, "stock", 80);
+    let disk = exports_of(DiskFilling, "stock", 80);
     let share =
         last(&disk, "stock", "k8s.volume.available") / last(&disk, "stock", "k8s.volume.capacity");
     assert!(share < 0.36, "{share}");
-    let certificate = at_s(FaultKind::CertificateExpiring, "shipping", 40);
+    let certificate = exports_of(CertificateExpiring, "shipping", 40);
     assert!(last(&certificate, "shipping", "tlscheck.time_left") < 3.0 * 3600.0);
-    let intruder = at_s(FaultKind::SuspiciousWorkload, "batch-scorer", 60);
-    assert!(
-        intruder
-            .iter()
-            .flat_map(|t| &t.falco)
-            .filter(|f| f["output_fields"]["k8s.ns.name"] == "insights")
-            .count()
-            >= 3
-    );
-    let surge = at_s(FaultKind::LoadSurge, "thumbnails", 60);
+    let surge = exports_of(LoadSurge, "thumbnails", 60);
     assert!(last(&surge, "thumbnails", "container.cpu.usage") > 0.4);
-    let traced = surge.iter().flat_map(|t| &t.traces.resource_spans).count();
-    assert!(
-        traced > 20
-            && surge
-                .iter()
-                .all(|t| t.traces.resource_spans.len() <= 12 * 12),
-        "{traced}"
-    );
+    let traced = surge.iter().map(|sent| sent.traces.resource_spans.len());
+    assert!(traced.clone().sum::<usize>() > 20);
+    assert!(traced.max() <= Some(12 * 12));
 }

@@ -80,6 +80,7 @@ mod tests {
     use super::*;
 
     const ACTUATOR: &str = "system:serviceaccount:picket:actuator";
+    const CART: &str = "/apis/apps/v1/namespaces/shop/deployments/cart";
 
     fn with_token(token: &str) -> Value {
         json!({"metadata": {"annotations": {"picket.dev/fencing-token": token, "picket.dev/highest-token": "10"}}})
@@ -107,106 +108,58 @@ mod tests {
         admit(&review).map_err(|status| status.message)
     }
 
+    #[track_caller]
+    fn assert_refused(result: Result<(), String>, why: &str) {
+        let message = result.unwrap_err();
+        assert!(message.contains(why), "{message}");
+    }
+
     #[test]
-    fn rejects_deletes_scale_writes_and_bad_tokens() {
-        let (fence, nine) = (with_token("5"), with_token("9"));
-        let cart = "/apis/apps/v1/namespaces/shop/deployments/cart";
-        let refused = |result: Result<(), String>, why: &str| {
-            let message = result.unwrap_err();
-            assert!(message.contains(why), "{message}");
+    fn update_needs_a_token_as_high_as_those_of_the_cluster_and_the_object() {
+        let update = |old: Option<&str>, new: &Value| {
+            let old = old.map(with_token);
+            evaluate("UPDATE", CART, &with_token("5"), old.as_ref(), Some(new))
         };
-        assert_eq!(
-            evaluate("UPDATE", cart, &fence, Some(&with_token("8")), Some(&nine)),
-            Ok(())
-        );
-        refused(
-            evaluate("DELETE", cart, &fence, Some(&nine), None),
-            "deletes nothing",
-        );
-        refused(
-            evaluate(
-                "UPDATE",
-                &format!("{cart}/scale"),
-                &fence,
-                Some(&nine),
-                Some(&nine),
-            ),
-            "no subresource",
-        );
-        refused(
-            evaluate("UPDATE", cart, &fence, None, Some(&with_token("4"))),
-            "4 is lower than 5, the fence of the cluster",
-        );
-        refused(
-            evaluate("UPDATE", cart, &fence, Some(&with_token("10")), Some(&nine)),
-            "9 is lower than 10",
-        );
-        let forged = with_token("11");
-        assert_eq!(
-            evaluate("UPDATE", cart, &fence, Some(&forged), Some(&nine)),
-            Ok(())
-        );
-        for nothing in ["", "nine", "-1", "9.0", "99999999999999999999"] {
-            refused(
-                evaluate(
-                    "UPDATE",
-                    cart,
-                    &fence,
-                    Some(&nine),
-                    Some(&with_token(nothing)),
-                ),
-                "no annotation",
-            );
+        // 11 is forged, because it exceeds the highest token.
+        for old in ["8", "11"] {
+            assert_eq!(update(Some(old), &with_token("9")), Ok(()), "{old}");
         }
-        refused(
-            evaluate(
-                "UPDATE",
-                cart,
-                &fence,
-                Some(&nine),
-                Some(&json!({"metadata": {}})),
-            ),
-            "no annotation",
-        );
+        for (old, new, why) in [
+            (None, "4", "4 is lower than 5, the fence of the cluster"),
+            (Some("10"), "9", "9 is lower than 10"),
+        ] {
+            assert_refused(update(old, &with_token(new)), why);
+        }
+        let malformed = ["", "nine", "-1", "9.0", "99999999999999999999"].map(with_token);
+        for new in malformed.iter().chain([&json!({"metadata": {}})]) {
+            assert_refused(update(Some("9"), new), "no annotation");
+        }
+    }
+
+    #[test]
+    fn rejects_deletes_and_writes_to_scale() {
+        let (fence, nine) = (with_token("5"), with_token("9"));
+        let deleted = evaluate("DELETE", CART, &fence, Some(&nine), None);
+        assert_refused(deleted, "deletes nothing");
+        let path = format!("{CART}/scale");
+        let scaled = evaluate("UPDATE", &path, &fence, Some(&nine), Some(&nine));
+        assert_refused(scaled, "no subresource");
     }
 
     #[test]
     fn checks_eviction_against_cluster_fence() {
-        let evict = "/api/v1/namespaces/shop/pods/cart-1/eviction";
-        assert_eq!(
-            evaluate(
-                "CREATE",
-                evict,
-                &with_token("5"),
-                None,
-                Some(&with_token("5"))
-            ),
-            Ok(())
-        );
-        assert!(
-            evaluate(
-                "CREATE",
-                evict,
-                &with_token("5"),
-                None,
-                Some(&with_token("4"))
-            )
-            .is_err()
-        );
+        let path = "/api/v1/namespaces/shop/pods/cart-1/eviction";
+        let fence = with_token("5");
+        for (token, is_admitted) in [("5", true), ("4", false)] {
+            let result = evaluate("CREATE", path, &fence, None, Some(&with_token(token)));
+            assert_eq!(result.is_ok(), is_admitted, "{token}: {result:?}");
+        }
     }
 
     #[test]
     fn unfenced_object_accepts_first_token() {
         let bare = json!({"metadata": {"name": "shop"}});
-        assert_eq!(
-            evaluate(
-                "UPDATE",
-                "/apis/apps/v1/namespaces/shop/deployments/cart",
-                &bare,
-                Some(&bare),
-                Some(&with_token("0"))
-            ),
-            Ok(())
-        );
+        let result = evaluate("UPDATE", CART, &bare, Some(&bare), Some(&with_token("0")));
+        assert_eq!(result, Ok(()));
     }
 }

@@ -1,194 +1,119 @@
 use super::*;
 
-/// Token, method, path, content type and body.
-type Call = ([String; 4], Value);
+const EVICTION_PATH: &str = "/api/v1/namespaces/lab/pods/p/eviction";
 
-fn send(token: &str, method: &str, path: &str, content_type: &str, body: &Value) -> Call {
-    (
-        [token, method, path, content_type].map(str::to_owned),
-        body.clone(),
-    )
+/// Asserts that each request fails as it does in Kubernetes, and changes nothing.
+async fn assert_fail(code: u16, reason: &str, calls: impl IntoIterator<Item = Call>) {
+    let fixture = fixture();
+    let revision = fixture.revision();
+    for call in calls {
+        let what = format!("{call:?}");
+        let status = fixture.expect(code, call).await;
+        let found = json!(["kind", "status", "reason", "code"].map(|field| &status[field]));
+        assert_eq!(found, json!(["Status", "Failure", reason, code]), "{what}");
+        assert_eq!(fixture.revision(), revision, "{what}");
+    }
+}
+
+fn memory_limit(size: &str) -> Call {
+    let change = with_container("resources", json!({"limits": {"memory": size}}));
+    patch(CART_PATH, STRATEGIC_MERGE_PATCH, &change)
 }
 
 #[tokio::test]
-async fn errors_match_kubernetes_and_change_nothing() {
-    let fixture = fixture();
-    let stale = json!({"metadata": {"resourceVersion": "1"}, "spec": {"replicas": 9}});
-    let mut stale_put = deployment();
-    stale_put["metadata"]["resourceVersion"] = json!("1");
+async fn refuses_malformed_requests() {
     let mut other_name = deployment();
     other_name["metadata"]["name"] = json!("pay");
-    let negative = json!({"spec": {"replicas": -1}});
-    let policy = |name: &str| json!({"metadata": {"name": name}, "spec": {"podSelector": {}}});
-    let limit = |memory: &str| json!({"spec": {"template": {"spec": {"containers": [{"name": "cart", "resources": {"limits": {"memory": memory}}}]}}}});
-    let get = |token: &str, path: &str| send(token, "GET", path, "", &Value::Null);
-    let merge =
-        |token: &str, path: &str, body: &Value| send(token, "PATCH", path, MERGE_PATCH, body);
-    let patch = |path: &str, kind: &str, body: &Value| send("admin", "PATCH", path, kind, body);
-    let revision = fixture.revision();
-    let expect = async |code: u16, reason: &str, requests: Vec<Call>| {
-        for ([token, method, path, content_type], body) in requests {
-            let (is_code, status) = fixture
-                .request(&token, &method, &path, &content_type, &body)
-                .await;
-            let what = format!("{token} {method} {path} {body}: {status}");
-            assert_eq!(
-                (is_code, status["reason"].as_str()),
-                (code, Some(reason)),
-                "{what}"
-            );
-            assert_eq!(
-                (&status["kind"], &status["status"], &status["code"]),
-                (&json!("Status"), &json!("Failure"), &json!(code)),
-                "{what}"
-            );
-        }
-    };
-    let requests = vec![
-        send("admin", "PUT", CART_PATH, JSON, &other_name),
+    let calls = [
+        put(CART_PATH, &other_name),
         patch(CART_PATH, JSON_PATCH, &json!({"op": "test"})),
-        patch(CART_PATH, STRATEGIC_MERGE_PATCH, &limit("much")),
-        merge(
-            "admin",
-            CART_PATH,
-            &json!({"metadata": {"annotations": {"n": 1}}}),
-        ),
+        memory_limit("much"),
+        merge(CART_PATH, &json!({"metadata": {"annotations": {"n": 1}}})),
         patch(CART_PATH, APPLY_PATCH, &json!({})),
-        merge("admin", &format!("{CART_PATH}?dryRun=Some"), &json!({})),
-        get("reads", &format!("{DEPLOYMENTS_PATH}?labelSelector=a%20b")),
-        get(
-            "admin",
-            &format!("{DEPLOYMENTS_PATH}?watch=true&resourceVersion=x"),
-        ),
+        merge(&format!("{CART_PATH}?dryRun=Some"), &json!({})),
+        get(&format!("{DEPLOYMENTS_PATH}?labelSelector=a%20b")).by("reads"),
+        get(&format!("{DEPLOYMENTS_PATH}?watch=true&resourceVersion=x")),
     ];
-    expect(400, "BadRequest", requests).await;
-    let requests = vec![get("", CART_PATH), get("stranger", CART_PATH)];
-    expect(401, "Unauthorized", requests).await;
-    let requests = vec![
-        get("reads", CART_PATH),
-        send(
-            "writes",
-            "POST",
-            "/api/v1/namespaces/lab/pods/p/eviction",
-            "",
-            &json!({}),
-        ),
-        merge(
-            "writes",
-            &format!("{CART_PATH}/scale"),
-            &json!({"spec": {"replicas": 9}}),
-        ),
-        merge("reads", CART_PATH, &json!({"spec": {"replicas": 9}})),
-        send("reads", "PUT", CART_PATH, JSON, &deployment()),
-        get("reads", "/api/v1/namespaces/lab/secrets"),
-        send("writes", "DELETE", CART_PATH, "", &Value::Null),
-        send("writes", "POST", DEPLOYMENTS_PATH, JSON, &deployment()),
-        merge(
-            "writes",
-            "/api/v1/namespaces/lab/resourcequotas/p",
-            &json!({}),
-        ),
+    assert_fail(400, "BadRequest", calls).await;
+    let calls = [get(EVICTION_PATH), post(CART_PATH, &json!({})).by("reads")];
+    assert_fail(405, "MethodNotAllowed", calls).await;
+    let calls = [patch(CART_PATH, "text/plain", &json!({}))];
+    assert_fail(415, "UnsupportedMediaType", calls).await;
+}
+
+#[tokio::test]
+async fn refuses_what_the_roles_do_not_grant() {
+    let calls = ["", "stranger"].map(|token| get(CART_PATH).by(token));
+    assert_fail(401, "Unauthorized", calls).await;
+    let calls = [
+        get(CART_PATH).by("reads"),
+        merge(CART_PATH, &scaled(9)).by("reads"),
+        put(CART_PATH, &deployment()).by("reads"),
+        get("/api/v1/namespaces/lab/secrets").by("reads"),
+        post(EVICTION_PATH, &json!({})).by("writes"),
+        merge(&format!("{CART_PATH}/scale"), &scaled(9)).by("writes"),
+        delete(CART_PATH).by("writes"),
+        post(DEPLOYMENTS_PATH, &deployment()).by("writes"),
+        merge("/api/v1/namespaces/lab/resourcequotas/p", &json!({})).by("writes"),
     ];
-    expect(403, "Forbidden", requests).await;
-    let requests = vec![
-        get("admin", &format!("{CART_PATH}2")),
-        get("reads", "/apis/apps/v1/namespaces/lab/gadgets"),
-        get("admin", &format!("{CART_PATH}/eviction")),
-        send(
-            "admin",
-            "POST",
-            "/api/v1/namespaces/lab/pods/p/eviction",
-            "",
-            &json!({}),
-        ),
-        merge("writes", &format!("{CART_PATH}2"), &json!({})),
+    assert_fail(403, "Forbidden", calls).await;
+}
+
+#[tokio::test]
+async fn reports_missing_and_existing_objects() {
+    let calls = [
+        get(&format!("{CART_PATH}2")),
+        get("/apis/apps/v1/namespaces/lab/gadgets").by("reads"),
+        get(&format!("{CART_PATH}/eviction")),
+        post(EVICTION_PATH, &json!({})),
+        merge(&format!("{CART_PATH}2"), &json!({})).by("writes"),
     ];
-    expect(404, "NotFound", requests).await;
-    let requests = vec![
-        get("admin", "/api/v1/namespaces/lab/pods/p/eviction"),
-        send("reads", "POST", CART_PATH, "", &json!({})),
-    ];
-    expect(405, "MethodNotAllowed", requests).await;
-    let request = send("admin", "POST", DEPLOYMENTS_PATH, JSON, &deployment());
-    expect(409, "AlreadyExists", vec![request]).await;
-    let requests = vec![
-        merge(
-            "admin",
-            &format!("{CART_PATH}/scale"),
-            &json!({"metadata": {"resourceVersion": "1"}}),
-        ),
-        merge("writes", CART_PATH, &with_fencing_token("1", stale.clone())),
+    assert_fail(404, "NotFound", calls).await;
+    let calls = [post(DEPLOYMENTS_PATH, &deployment())];
+    assert_fail(409, "AlreadyExists", calls).await;
+}
+
+#[tokio::test]
+async fn refuses_stale_versions() {
+    let version = json!({"resourceVersion": "1"});
+    let stale = json!({"metadata": version, "spec": {"replicas": 9}});
+    let mut whole = deployment();
+    whole["metadata"]["resourceVersion"] = json!("1");
+    let replace = json!([{"op": "replace", "path": "/metadata/resourceVersion", "value": "1"}]);
+    let calls = [
+        merge(&format!("{CART_PATH}/scale"), &json!({"metadata": version})),
+        merge(CART_PATH, &with_fencing_token("1", stale.clone())).by("writes"),
         patch(CART_PATH, STRATEGIC_MERGE_PATCH, &stale),
-        patch(
-            CART_PATH,
-            JSON_PATCH,
-            &json!([{"op": "replace", "path": "/metadata/resourceVersion", "value": "1"}]),
-        ),
+        patch(CART_PATH, JSON_PATCH, &replace),
         patch(&format!("{CART_PATH}?fieldManager=x"), APPLY_PATCH, &stale),
-        send("admin", "PUT", CART_PATH, JSON, &stale_put),
-        send(
-            "admin",
-            "DELETE",
-            CART_PATH,
-            JSON,
-            &json!({"preconditions": {"resourceVersion": "1"}}),
-        ),
+        put(CART_PATH, &whole),
+        Call::new("DELETE", CART_PATH, &json!({"preconditions": version})),
     ];
-    expect(409, "Conflict", requests).await;
-    let request = patch(CART_PATH, "text/plain", &json!({}));
-    expect(415, "UnsupportedMediaType", vec![request]).await;
-    let requests = vec![
-        merge(
-            "admin",
-            &format!("{CART_PATH}/scale"),
-            &json!({"spec": {"replicas": -1}}),
-        ),
-        patch(
+    assert_fail(409, "Conflict", calls).await;
+}
+
+#[tokio::test]
+async fn refuses_invalid_and_unfenced_writes() {
+    let with_spec = |path, spec: Value| merge(path, &json!({"spec": spec}));
+    let failing_test = json!([{"op": "test", "path": "/spec/replicas", "value": 7}]);
+    let smaller = json!({"resources": {"requests": {"storage": "5Gi"}}});
+    let without_selector = json!({"metadata": {"name": "p"}, "spec": {}});
+    let calls = [
+        merge(&format!("{CART_PATH}/scale"), &scaled(-1)),
+        patch(CART_PATH, JSON_PATCH, &failing_test),
+        merge(CART_PATH, &scaled(-1)),
+        merge(&format!("{CART_PATH}?dryRun=All"), &scaled(-1)),
+        memory_limit("128Mi"),
+        with_spec(
             CART_PATH,
-            JSON_PATCH,
-            &json!([{"op": "test", "path": "/spec/replicas", "value": 7}]),
+            json!({"selector": {"matchLabels": {"app": "x"}}}),
         ),
-        merge("admin", CART_PATH, &negative),
-        merge("admin", &format!("{CART_PATH}?dryRun=All"), &negative),
-        patch(CART_PATH, STRATEGIC_MERGE_PATCH, &limit("128Mi")),
-        merge(
-            "admin",
-            CART_PATH,
-            &json!({"spec": {"selector": {"matchLabels": {"app": "x"}}}}),
-        ),
-        merge(
-            "admin",
-            VOLUME_CLAIM_PATH,
-            &json!({"spec": {"resources": {"requests": {"storage": "5Gi"}}}}),
-        ),
-        merge(
-            "admin",
-            VOLUME_CLAIM_PATH,
-            &json!({"spec": {"accessModes": ["ReadWriteMany"]}}),
-        ),
-        send(
-            "admin",
-            "POST",
-            NETWORK_POLICIES_PATH,
-            JSON,
-            &json!({"metadata": {"name": "p"}, "spec": {}}),
-        ),
-        send(
-            "admin",
-            "POST",
-            NETWORK_POLICIES_PATH,
-            JSON,
-            &policy("Big_Name"),
-        ),
-        merge("writes", CART_PATH, &json!({"spec": {"replicas": 4}})),
-        send(
-            "writes",
-            "POST",
-            NETWORK_POLICIES_PATH,
-            JSON,
-            &policy("bare"),
-        ),
+        with_spec(VOLUME_CLAIM_PATH, smaller),
+        with_spec(VOLUME_CLAIM_PATH, json!({"accessModes": ["ReadWriteMany"]})),
+        post(NETWORK_POLICIES_PATH, &without_selector),
+        post(NETWORK_POLICIES_PATH, &network_policy("Big_Name")),
+        merge(CART_PATH, &scaled(4)).by("writes"),
+        post(NETWORK_POLICIES_PATH, &network_policy("bare")).by("writes"),
     ];
-    expect(422, "Invalid", requests).await;
-    assert_eq!(fixture.revision(), revision, "nothing was changed");
+    assert_fail(422, "Invalid", calls).await;
 }

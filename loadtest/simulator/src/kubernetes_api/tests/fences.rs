@@ -8,10 +8,9 @@ async fn stale_tokens_are_refused_only_to_the_actuator() {
     let fence = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "actuator-fence",
         "annotations": {"picket.dev/fencing-token": "6", "picket.dev/highest-token": "8"}}});
     let accounts = "/api/v1/namespaces/picket/serviceaccounts";
-    let created = fixture
-        .request("writes", "POST", accounts, "application/json", &fence)
+    fixture
+        .expect(201, post(accounts, &fence).by("writes"))
         .await;
-    assert_eq!(created.0, 201, "{}", created.1);
     let writes = [
         ("writes", "5", 422),
         ("writes", "7", 200),
@@ -25,14 +24,11 @@ async fn stale_tokens_are_refused_only_to_the_actuator() {
         ("writes", "8", 200),
     ];
     for (replicas, (who, token, code)) in (10..).zip(writes) {
-        let change = with_fencing_token(token, json!({"spec": {"replicas": replicas}}));
-        let (is, status) = fixture
-            .request(who, "PATCH", CART_PATH, MERGE_PATCH, &change)
+        let change = with_fencing_token(token, scaled(replicas));
+        fixture
+            .expect(code, merge(CART_PATH, &change).by(who))
             .await;
-        assert_eq!(is, code, "{who} with token {token}: {status}");
-        assert_eq!(
-            fixture.cart_deployment()["spec"]["replicas"] == replicas,
-            code == 200
-        );
+        let is_stored = fixture.cart_deployment()["spec"]["replicas"] == replicas;
+        assert_eq!(is_stored, code == 200, "{who} with token {token}");
     }
 }

@@ -11,31 +11,13 @@ async fn serves_access_reviews_and_discovery() {
         ("writes", "patch", true),
         ("writes", "delete", false),
     ] {
-        let (code, answer) = fixture
-            .request(
-                token,
-                "POST",
-                path,
-                "application/json",
-                &review(verb, "deployments"),
-            )
-            .await;
-        assert_eq!(
-            (code, &answer["status"]["allowed"]),
-            (201, &json!(allowed)),
-            "{token} {verb}"
-        );
+        let call = post(path, &review(verb, "deployments")).by(token);
+        let answer = fixture.expect(201, call).await;
+        assert_eq!(answer["status"]["allowed"], allowed, "{token} {verb}");
     }
     let client = fixture.client_with_token("Bearer reads");
     assert_eq!(client.apiserver_version().await.unwrap().minor, "33");
-    let groups: Vec<_> = client
-        .list_api_groups()
-        .await
-        .unwrap()
-        .groups
-        .into_iter()
-        .map(|group| group.name)
-        .collect();
+    let groups = client.list_api_groups().await.unwrap().groups;
     for group in [
         "apps",
         "batch",
@@ -43,32 +25,14 @@ async fn serves_access_reviews_and_discovery() {
         "apiregistration.k8s.io",
         "authorization.k8s.io",
     ] {
-        assert_eq!(
-            groups.iter().filter(|name| *name == group).count(),
-            1,
-            "{group} in {groups:?}"
-        );
+        let count = groups.iter().filter(|known| known.name == group).count();
+        assert_eq!(count, 1, "{group} in {groups:?}");
     }
-    assert!(
-        client
-            .list_api_group_resources("apps/v1")
-            .await
-            .unwrap()
-            .resources
-            .iter()
-            .any(|r| r.name == "deployments")
-    );
-    assert_eq!(
-        client.list_core_api_versions().await.unwrap().versions,
-        ["v1"]
-    );
-    assert_eq!(
-        fixture
-            .request("", "GET", "/readyz", "", &Value::Null)
-            .await
-            .0,
-        200
-    );
+    let apps = client.list_api_group_resources("apps/v1").await.unwrap();
+    assert!(apps.resources.iter().any(|r| r.name == "deployments"));
+    let core = client.list_core_api_versions().await.unwrap();
+    assert_eq!(core.versions, ["v1"]);
+    fixture.expect(200, get("/readyz").by("")).await;
 }
 
 #[tokio::test]
@@ -77,39 +41,17 @@ async fn typed_clients_read_write_and_select() {
     let api: Api<Deployment> = Api::namespaced(fixture.client_with_token("Bearer admin"), "lab");
     let mut cart = api.get("cart").await.unwrap();
     cart.spec.as_mut().unwrap().replicas = Some(4);
-    let written = api
-        .replace("cart", &PostParams::default(), &cart)
-        .await
-        .unwrap();
-    assert_eq!(written.metadata.generation, Some(2));
-    let stale = api
-        .replace("cart", &PostParams::default(), &cart)
-        .await
-        .unwrap_err();
-    assert!(matches!(stale, kube::Error::Api(status) if status.is_conflict()));
+    let replace = async || api.replace("cart", &PostParams::default(), &cart).await;
+    assert_eq!(replace().await.unwrap().metadata.generation, Some(2));
+    assert!(matches!(replace().await, Err(kube::Error::Api(status)) if status.is_conflict()));
     let patch = json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"replicas": 2}});
-    let applied = api
-        .patch(
-            "cart",
-            &PatchParams::apply("t").force(),
-            &Patch::Apply(&patch),
-        )
-        .await
-        .unwrap();
-    assert_eq!(applied.spec.unwrap().replicas, Some(2));
+    let forced = PatchParams::apply("t").force();
+    let applied = api.patch("cart", &forced, &Patch::Apply(&patch)).await;
+    assert_eq!(applied.unwrap().spec.unwrap().replicas, Some(2));
     let all: Api<Deployment> = Api::all(fixture.client_with_token("Bearer reads"));
-    assert_eq!(
-        all.list(
-            &ListParams::default()
-                .labels("app=cart")
-                .fields("metadata.namespace=lab")
-        )
-        .await
-        .unwrap()
-        .items
-        .len(),
-        1
-    );
+    let in_lab = ListParams::default().fields("metadata.namespace=lab");
+    let selected = all.list(&in_lab.labels("app=cart")).await.unwrap();
+    assert_eq!(selected.items.len(), 1);
     assert!(
         all.list(&ListParams::default()).await.unwrap().items.len() > 5,
         "the list should include the simulated services"
@@ -129,28 +71,17 @@ async fn watch_reports_selected_changes() {
         .timeout(60);
     let from = fixture.revision().to_string();
     let mut events = api.watch(&parameters, &from).await.unwrap().boxed();
-    fixture
-        .merge(CART_PATH, &json!({"spec": {"replicas": 4}}))
-        .await;
-    fixture
-        .merge(
-            VOLUME_CLAIM_PATH,
-            &json!({"metadata": {"labels": {"app": "cart"}}}),
-        )
-        .await;
-    fixture
-        .merge(
-            CART_PATH,
-            &json!({"metadata": {"labels": {"app": "other"}}}),
-        )
-        .await;
-    fixture
-        .merge(CART_PATH, &json!({"spec": {"replicas": 5}}))
-        .await;
-    fixture
-        .merge(CART_PATH, &json!({"metadata": {"labels": {"app": "cart"}}}))
-        .await;
-    fixture.delete(CART_PATH).await;
+    let labelled = |app: &str| json!({"metadata": {"labels": {"app": app}}});
+    for call in [
+        merge(CART_PATH, &scaled(4)),
+        merge(VOLUME_CLAIM_PATH, &labelled("cart")),
+        merge(CART_PATH, &labelled("other")),
+        merge(CART_PATH, &scaled(5)),
+        merge(CART_PATH, &labelled("cart")),
+        delete(CART_PATH),
+    ] {
+        fixture.expect(200, call).await;
+    }
     let mut seen = Vec::new();
     while seen.len() < 4 {
         seen.push(match events.next().await.unwrap().unwrap() {
@@ -185,21 +116,14 @@ async fn watch_reports_selected_changes() {
 async fn watch_from_expired_version_returns_410() {
     let fixture = fixture();
     let from = fixture.revision().to_string();
-    {
-        let mut cluster = fixture.cluster.lock().unwrap();
-        let key = ObjectKey::new("apps/v1", "Deployment", "lab", "cart");
-        for replicas in 0..=crate::store::EVENTS_MAX {
-            cluster
-                .store
-                .update(&key, |d| d["spec"]["replicas"] = json!(replicas + 10));
-        }
+    let key = ObjectKey::new("apps/v1", "Deployment", "lab", "cart");
+    for replicas in 0..=crate::store::EVENTS_MAX {
+        let store = &mut fixture.cluster.lock().unwrap().store;
+        store.update(&key, |d| d["spec"]["replicas"] = json!(replicas + 10));
     }
     let api: Api<Deployment> = Api::all(fixture.client_with_token("Bearer admin"));
-    let mut events = api
-        .watch(&WatchParams::default(), &from)
-        .await
-        .unwrap()
-        .boxed();
+    let events = api.watch(&WatchParams::default(), &from).await;
+    let mut events = events.unwrap().boxed();
     match events.next().await.unwrap().unwrap() {
         WatchEvent::Error(status) => {
             assert_eq!((status.code, status.reason.as_str()), (410, "Expired"))
