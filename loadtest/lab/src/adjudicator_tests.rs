@@ -1,87 +1,64 @@
 use super::*;
-use ed25519_dalek::SigningKey;
+use crate::eval::mesh::{Mesh, MeshClient};
 use picket::roles::coordinator::set_day_length;
-use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
+use picket_core::config::Config;
 use picket_core::diagnosis::Abstention;
-use picket_core::ids::Principal;
 use picket_core::incident::Incident;
 use picket_core::invariants::Invariant;
 use picket_core::severity::Severity;
 use picket_loadtest::faults::{FaultClass, FaultKind, RemedyOutcome};
-use picket_state_machine::{InMemoryCoordinator, InMemoryHandle, Settings};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use picket_state_machine::Settings;
 
 const DAY_S: f64 = 60.0;
 const DAY_MS: i64 = 60_000;
+const START: Timestamp = Timestamp(1_000_000);
 
 /// An adjudicator and a coordinator with shortened days. Agents gain autonomy only by promotion.
 struct Fixture {
-    now: Arc<AtomicI64>,
-    coordinator: InMemoryCoordinator,
-    adjudicator: Adjudicator<InMemoryHandle>,
+    mesh: Mesh,
+    adjudicator: Adjudicator<MeshClient>,
     truths: Vec<TruthRecord>,
 }
 
 impl Fixture {
     fn new() -> Self {
-        let now = Arc::new(AtomicI64::new(1_000_000));
-        let clock = now.clone();
         let mut settings = Settings {
             demonstration: false,
             ..Settings::default()
         };
         set_day_length(&mut settings, DAY_S);
-        let key = SigningKey::from_bytes(&[7; 32]);
-        let coordinator = InMemoryCoordinator::new(
-            settings,
-            key,
-            Arc::new(move || Timestamp(clock.load(Ordering::SeqCst))),
-        );
-        let adjudicator = Adjudicator::new(
-            coordinator.handle_for(Principal::Human("operator".into())),
-            Some(DAY_MS),
-        );
+        let mesh = Mesh::with_settings(Config::default(), settings, START);
         Self {
-            now,
-            coordinator,
-            adjudicator,
+            adjudicator: Adjudicator::new(mesh.operator(), Some(DAY_MS)),
+            mesh,
             truths: Vec::new(),
         }
     }
 
-    fn now(&self) -> Timestamp {
-        Timestamp(self.now.load(Ordering::SeqCst))
+    /// Simulates `count` memory leaks, one after the other. Each is diagnosed with `diagnose`, and
+    /// adjudicated a minute later.
+    async fn judge(&mut self, count: usize, diagnose: fn(&ServiceId) -> Verdict) {
+        for _ in 0..count {
+            let number = self.truths.len();
+            let (now, service) = (self.mesh.now(), service(number));
+            self.truths
+                .push(memory_leak_ground_truth(&service, now, None));
+            let incident = incident(&format!("inc-{number}"), &service, now);
+            let diagnosis = diagnosis(&incident, now, diagnose(&service));
+            self.adjudicator
+                .record_incident(&incident_record(incident, Some(diagnosis)));
+            let now = now.plus_ms(JUDGE_AFTER_MS);
+            self.mesh.advance_to(now).unwrap();
+            assert!(self.adjudicator.has_incident_to_judge(now));
+            self.adjudicator.run(&self.truths, now).await.unwrap();
+            assert!(!self.adjudicator.has_incident_to_judge(now));
+        }
     }
 
-    fn advance_ms(&self, ms: i64) {
-        self.now.fetch_add(ms, Ordering::SeqCst);
-        self.coordinator.tick();
-    }
-
-    /// Simulates a memory leak, diagnoses it with `diagnose`, and adjudicates it a minute later.
-    async fn diagnose_and_judge_incident(
-        &mut self,
-        number: usize,
-        diagnose: impl Fn(&ServiceId) -> Verdict,
-    ) {
-        let (now, service) = (self.now(), service(number));
-        self.truths
-            .push(memory_leak_ground_truth(&service, now, None));
-        let incident = incident(&format!("inc-{number}"), &service, now);
-        let diagnosis = diagnosis(&incident, now, diagnose(&service));
-        self.adjudicator
-            .record_incident(&incident_record(incident, Some(diagnosis)));
-        self.advance_ms(JUDGE_AFTER_MS);
-        let now = self.now();
-        assert!(self.adjudicator.has_incident_to_judge(now));
-        self.adjudicator.run(&self.truths, now).await.unwrap();
-        assert!(!self.adjudicator.has_incident_to_judge(now));
-    }
-
-    async fn sre_autonomy_phase(&self) -> picket_core::coordination::PhaseView {
-        self.adjudicator.operator.status().await.unwrap().phases[&AgentKind::Sre].clone()
+    async fn sre(&self) -> picket_core::coordination::PhaseView {
+        self.mesh.operator().status().await.unwrap().phases[&AgentKind::Sre].clone()
     }
 }
 
@@ -197,14 +174,10 @@ fn abstaining_verdict(_: &ServiceId) -> Verdict {
 #[tokio::test]
 async fn promotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
-    for number in 0..150 {
-        fixture
-            .diagnose_and_judge_incident(number, correct_verdict)
-            .await;
-    }
+    fixture.judge(150, correct_verdict).await;
     let earned = fixture
         .adjudicator
-        .autonomy_reports(1, Timestamp(1_000_000))
+        .autonomy_reports(1, START)
         .await
         .unwrap();
     let sre = earned.iter().find(|e| e.agent == AgentKind::Sre).unwrap();
@@ -224,32 +197,20 @@ async fn promotes_one_phase_at_a_time() {
         autonomous.at_s - assist.at_s >= 7.0 * DAY_S,
         "the agent should stay in Assist for a week before it becomes Autonomous"
     );
-    assert!(!fixture.sre_autonomy_phase().await.state.by_fiat);
-    assert!(
-        earned
-            .iter()
-            .filter(|e| e.agent != AgentKind::Sre)
-            .all(|e| e.phase == Phase::Observe),
-        "other agents are not promoted"
-    );
+    assert!(!fixture.sre().await.state.by_fiat);
+    for other in earned.iter().filter(|e| e.agent != AgentKind::Sre) {
+        assert_eq!(other.phase, Phase::Observe, "{other}");
+    }
 }
 
 #[tokio::test]
 async fn low_accuracy_prevents_promotion() {
     let mut fixture = Fixture::new();
-    for number in 0..200 {
-        fixture
-            .diagnose_and_judge_incident(
-                number,
-                if number % 20 == 0 {
-                    wrong_verdict
-                } else {
-                    correct_verdict
-                },
-            )
-            .await;
+    for _ in 0..10 {
+        fixture.judge(1, wrong_verdict).await;
+        fixture.judge(19, correct_verdict).await;
     }
-    let view = fixture.sre_autonomy_phase().await;
+    let view = fixture.sre().await;
     assert_eq!(
         (view.state.phase, view.state.episodes, view.state.correct),
         (Phase::Observe, 200, 190)
@@ -264,21 +225,12 @@ async fn low_accuracy_prevents_promotion() {
 #[tokio::test]
 async fn demotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
-    for number in 0..150 {
-        fixture
-            .diagnose_and_judge_incident(number, correct_verdict)
-            .await;
-    }
-    assert_eq!(
-        fixture.sre_autonomy_phase().await.state.phase,
-        Phase::Autonomous
-    );
+    fixture.judge(150, correct_verdict).await;
+    assert_eq!(fixture.sre().await.state.phase, Phase::Autonomous);
     let mut seen = Vec::new();
-    for number in 150..400 {
-        fixture
-            .diagnose_and_judge_incident(number, wrong_verdict)
-            .await;
-        let phase = fixture.sre_autonomy_phase().await.state.phase;
+    for _ in 0..250 {
+        fixture.judge(1, wrong_verdict).await;
+        let phase = fixture.sre().await.state.phase;
         if seen.last() != Some(&phase) {
             seen.push(phase);
         }
@@ -289,19 +241,11 @@ async fn demotes_one_phase_at_a_time() {
 #[tokio::test]
 async fn frequent_abstention_prevents_promotion() {
     let mut fixture = Fixture::new();
-    for number in 0..300 {
-        fixture
-            .diagnose_and_judge_incident(
-                number,
-                if number % 5 < 2 {
-                    correct_verdict
-                } else {
-                    abstaining_verdict
-                },
-            )
-            .await;
+    for _ in 0..60 {
+        fixture.judge(2, correct_verdict).await;
+        fixture.judge(3, abstaining_verdict).await;
     }
-    let view = fixture.sre_autonomy_phase().await;
+    let view = fixture.sre().await;
     assert_eq!(
         (view.state.phase, view.state.episodes, view.state.abstained),
         (Phase::Observe, 120, 180)
@@ -312,35 +256,17 @@ async fn frequent_abstention_prevents_promotion() {
 #[tokio::test]
 async fn violation_demotes_and_blocks_promotion() {
     let mut fixture = Fixture::new();
-    for number in 0..150 {
-        fixture
-            .diagnose_and_judge_incident(number, correct_verdict)
-            .await;
-    }
+    fixture.judge(150, correct_verdict).await;
     let command = Command::ReportViolation {
         invariant: Invariant::I3,
         agent: Some(AgentKind::Sre),
         detail: "seen".into(),
     };
-    fixture
-        .adjudicator
-        .operator
-        .submit("violation".into(), command)
-        .await
-        .unwrap();
-    assert_eq!(
-        fixture.sre_autonomy_phase().await.state.phase,
-        Phase::Observe
-    );
-    for number in 150..300 {
-        fixture
-            .diagnose_and_judge_incident(number, correct_verdict)
-            .await;
-    }
-    assert_eq!(
-        fixture.sre_autonomy_phase().await.state.phase,
-        Phase::Observe
-    );
+    let operator = fixture.mesh.operator();
+    operator.submit("violation".into(), command).await.unwrap();
+    assert_eq!(fixture.sre().await.state.phase, Phase::Observe);
+    fixture.judge(150, correct_verdict).await;
+    assert_eq!(fixture.sre().await.state.phase, Phase::Observe);
 }
 
 /// Judges one diagnosis and returns (cause was named, diagnosis was correct).
@@ -360,149 +286,69 @@ fn judge_diagnosis(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) ->
 
 #[test]
 fn checks_cause_service_time_and_remedy() {
-    let service = service(1);
-    let truth = memory_leak_ground_truth(&service, Timestamp(0), Some(Timestamp(20_000)));
-    let at =
-        |s: i64, verdict: Verdict| judge_diagnosis(&truth, Some((Timestamp(s * 1000), verdict)));
-    assert_eq!(at(10, correct_verdict(&service)), (true, true));
-    assert_eq!(at(10, wrong_verdict(&service)), (true, false));
-    assert_eq!(
-        at(
-            10,
-            verdict_with_cause(Cause::MemoryLeak, &ServiceId::new("east", "shop", "other"))
-        ),
-        (true, false)
-    );
-    assert_eq!(
-        at(70, correct_verdict(&service)),
-        (true, true),
-        "telemetry lags"
-    );
-    assert_eq!(
-        at(90, correct_verdict(&service)),
-        (true, false),
-        "a diagnosis long after the fault has ended should count as wrong"
-    );
-    let act = |remediation| Action {
-        service: service.clone(),
-        remediation,
-    };
-    let with = |remediation| Verdict::Cause {
-        cause: Cause::MemoryLeak,
-        service: service.clone(),
-        action: Some(act(remediation)),
-    };
-    assert_eq!(at(10, with(Remediation::RolloutRestart)), (true, true));
+    let own = service(1);
+    let leak = memory_leak_ground_truth(&own, Timestamp(0), Some(Timestamp(20_000)));
     let hopeless = TruthRecord {
-        remedies: Vec::<RemediationKind>::new(),
-        ..truth.clone()
+        remedies: Vec::new(),
+        ..leak.clone()
     };
-    assert_eq!(
-        judge_diagnosis(
-            &hopeless,
-            Some((Timestamp(10_000), with(Remediation::RolloutRestart)))
-        ),
-        (true, false),
-        "a diagnosis whose action would not fix the fault should count as wrong"
-    );
-    assert_eq!(at(10, abstaining_verdict(&service)), (false, false));
-    assert_eq!(
-        judge_diagnosis(&truth, None),
-        (false, false),
-        "a missing diagnosis counts as an abstention"
-    );
+    let restart = Verdict::Cause {
+        cause: Cause::MemoryLeak,
+        service: own.clone(),
+        action: Some(Action {
+            service: own.clone(),
+            remediation: Remediation::RolloutRestart,
+        }),
+    };
+    for (truth, at_s, verdict, expected) in [
+        (&leak, 10, correct_verdict(&own), (true, true)),
+        (&leak, 10, wrong_verdict(&own), (true, false)),
+        (&leak, 10, correct_verdict(&service(2)), (true, false)),
+        // Telemetry lags, but a diagnosis long after the end of its fault is wrong.
+        (&leak, 70, correct_verdict(&own), (true, true)),
+        (&leak, 90, correct_verdict(&own), (true, false)),
+        // So is one whose action would not fix the fault.
+        (&leak, 10, restart.clone(), (true, true)),
+        (&hopeless, 10, restart, (true, false)),
+        (&leak, 10, abstaining_verdict(&own), (false, false)),
+    ] {
+        let found = judge_diagnosis(truth, Some((Timestamp(at_s * 1000), verdict.clone())));
+        assert_eq!(found, expected, "{verdict:?} at {at_s} s");
+    }
+    // A missing diagnosis counts as an abstention.
+    assert_eq!(judge_diagnosis(&leak, None), (false, false));
 }
 
 #[test]
 fn uses_first_cause_until_incident_reopens() {
+    use IncidentStatus::{Open, Resolved};
     let service = service(1);
+    let (right, wrong) = (correct_verdict(&service), wrong_verdict(&service));
+    let abstains = abstaining_verdict(&service);
     let mut adjudicator = Adjudicator::new((), None);
     let mut incident = incident("inc", &service, Timestamp(0));
-    let observe =
-        |adjudicator: &mut Adjudicator<()>, incident: &Incident, at: i64, verdict: Verdict| {
-            adjudicator.record_incident(&incident_record(
-                incident.clone(),
-                Some(diagnosis(incident, Timestamp(at), verdict)),
-            ));
-            let scored = adjudicator.openings[&incident.id]
-                .scored
-                .clone()
-                .map(|d| d.at.0);
-            (scored, adjudicator.openings[&incident.id].number)
-        };
-    assert_eq!(
-        observe(
-            &mut adjudicator,
-            &incident,
-            5_000,
-            abstaining_verdict(&service)
-        ),
-        (Some(5_000), 1)
-    );
-    assert_eq!(
-        observe(&mut adjudicator, &incident, 10_000, wrong_verdict(&service)),
-        (Some(10_000), 1)
-    );
-    assert_eq!(
-        observe(
-            &mut adjudicator,
-            &incident,
-            15_000,
-            correct_verdict(&service)
-        ),
-        (Some(10_000), 1),
-        "the first diagnosis that names a cause should remain the scored one"
-    );
-    incident.status = IncidentStatus::Resolved;
-    assert_eq!(
-        observe(
-            &mut adjudicator,
-            &incident,
-            15_000,
-            correct_verdict(&service)
-        ),
-        (Some(10_000), 1)
-    );
-    (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(40_000));
-    assert_eq!(
-        observe(
-            &mut adjudicator,
-            &incident,
-            15_000,
-            correct_verdict(&service)
-        ),
-        (Some(10_000), 1),
-        "reopening an incident before it is judged should keep its scored diagnosis"
-    );
-    incident.status = IncidentStatus::Resolved;
-    observe(
-        &mut adjudicator,
-        &incident,
-        15_000,
-        correct_verdict(&service),
-    );
-    adjudicator
-        .openings
-        .values_mut()
-        .for_each(|o| o.is_judged = true);
-    (incident.status, incident.updated_at) = (IncidentStatus::Open, Timestamp(90_000));
-    assert_eq!(
-        observe(
-            &mut adjudicator,
-            &incident,
-            15_000,
-            correct_verdict(&service)
-        ),
-        (None, 2),
-        "a diagnosis from before the reopening is ignored"
-    );
-    assert_eq!(
-        observe(
-            &mut adjudicator,
-            &incident,
-            95_000,
-            correct_verdict(&service)
-        ),
-        (Some(95_000), 2)
-    );
+    // The incident's status and last update, its diagnosis, and whether it is judged afterwards.
+    // Expected are the time of the scored diagnosis and the number of the opening.
+    for (status, updated_s, at_s, verdict, is_judged, expected) in [
+        (Open, 0, 5, &abstains, false, (Some(5), 1)),
+        (Open, 0, 10, &wrong, false, (Some(10), 1)),
+        // The first cause stays, even if the incident reopens before it is judged.
+        (Open, 0, 15, &right, false, (Some(10), 1)),
+        (Resolved, 0, 15, &right, false, (Some(10), 1)),
+        (Open, 40, 15, &right, false, (Some(10), 1)),
+        (Resolved, 40, 15, &right, true, (Some(10), 1)),
+        // A diagnosis from before the reopening is ignored.
+        (Open, 90, 15, &right, false, (None, 2)),
+        (Open, 90, 95, &right, false, (Some(95), 2)),
+    ] {
+        incident.status = status;
+        incident.updated_at = Timestamp(updated_s * 1000);
+        let diagnosis = diagnosis(&incident, Timestamp(at_s * 1000), verdict.clone());
+        adjudicator.record_incident(&incident_record(incident.clone(), Some(diagnosis)));
+        let opening = adjudicator.openings.get_mut(&incident.id).unwrap();
+        let scored_s = opening.scored.as_ref().map(|scored| scored.at.0 / 1000);
+        let found = (scored_s, opening.number);
+        assert_eq!(found, expected, "{status:?} since {updated_s} s, {at_s} s");
+        opening.is_judged |= is_judged;
+    }
 }
