@@ -50,8 +50,7 @@ impl WeekFeed {
         }
         self.read_at = Some(now);
         let weeks = PublishedWeek::TOPICS.of(&self.cluster);
-        // An older hub refuses these topics, which must not stop detection. The next read makes up
-        // for one that failed.
+        // A failed read must not stop detection, and the next one makes up for it.
         if let Ok(weeks) = weeks.read_new(bus, &mut self.revision).await {
             for week in weeks {
                 detector.restore_learned_state(week.service, week.learned);
