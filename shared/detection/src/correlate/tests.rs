@@ -58,6 +58,10 @@ fn anomaly(service: &str, symptom: Symptom, onset_s: i64) -> Anomaly {
     }
 }
 
+fn slow(service: &str, onset_s: i64) -> Anomaly {
+    anomaly(service, Symptom::LatencyHigh, onset_s)
+}
+
 fn slow_calls_anomaly(caller: &str, callee: &str, onset_s: i64) -> Anomaly {
     Anomaly {
         peer: Some(service_id(callee)),
@@ -69,6 +73,16 @@ fn object_anomaly(service: &str, symptom: Symptom, object: &str) -> Anomaly {
     Anomaly {
         object: Some(object.into()),
         ..anomaly(service, symptom, 0)
+    }
+}
+
+fn rollout(service: ServiceId, at_s: i64) -> ChangeEvent {
+    ChangeEvent {
+        service,
+        kind: ChangeKind::Deployment,
+        at: at_second(at_s),
+        what: "v2".into(),
+        release: None,
     }
 }
 
@@ -131,17 +145,24 @@ impl CorrelatorFixture {
     fn open_incidents(&self) -> Vec<&Incident> {
         self.correlator.open_incidents().collect()
     }
+
+    /// Like `ingest_as_seen_at`, but returns the roots of the open incidents.
+    fn roots_at(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<String> {
+        self.ingest_as_seen_at(s, anomalies);
+        let open = self.correlator.open_incidents();
+        open.map(|incident| incident.service.name.clone()).collect()
+    }
 }
 
 #[test]
 fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
     let mut bench = CorrelatorFixture::new();
     let all = [
-        anomaly("db", Symptom::LatencyHigh, 2),
+        slow("db", 2),
         slow_calls_anomaly("cart", "db", 2),
-        anomaly("cart", Symptom::LatencyHigh, 2),
+        slow("cart", 2),
         slow_calls_anomaly("web", "cart", 3),
-        anomaly("web", Symptom::LatencyHigh, 0),
+        slow("web", 0),
         anomaly("web", Symptom::ErrorRateHigh, 4),
         slow_calls_anomaly("pay", "db", 2),
     ];
@@ -149,22 +170,12 @@ fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
     let [IncidentEvent::Opened(incident)] = &events[..] else {
         panic!("{events:?}")
     };
-    assert_eq!(
-        (
-            incident.service.clone(),
-            incident.id.as_str(),
-            incident.agent
-        ),
-        (service_id("db"), "inc-east-1", AgentKind::Sre)
-    );
+    assert_eq!(incident.service, service_id("db"));
+    assert_eq!(incident.id.as_str(), "inc-east-1");
+    assert_eq!(incident.agent, AgentKind::Sre);
     assert_eq!(
         incident.services,
-        [
-            service_id("db"),
-            service_id("web"),
-            service_id("cart"),
-            service_id("pay")
-        ]
+        ["db", "web", "cart", "pay"].map(service_id)
     );
     assert_eq!(
         (incident.onset, incident.opened_at, incident.severity),
@@ -172,40 +183,23 @@ fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
         "an incident that degrades four services must have severity 2"
     );
     assert_eq!(incident.fingerprint, "east/shop/db|latency_high");
-    assert!(
-        incident
-            .subgraph
-            .contains(&(service_id("cart"), service_id("db")))
-    );
+    let call = (service_id("cart"), service_id("db"));
+    assert!(incident.subgraph.contains(&call));
     assert_eq!(incident.anomalies.len(), 7);
 }
 
 #[test]
 fn root_moves_to_callee_that_reports_later() {
     let mut bench = CorrelatorFixture::new();
-    bench.ingest_as_seen_at(
-        5,
-        &[
-            anomaly("web", Symptom::LatencyHigh, 0),
-            slow_calls_anomaly("web", "cart", 0),
-        ],
-    );
-    assert_eq!(bench.open_incidents()[0].service, service_id("web"));
-    let events = bench.ingest_as_seen_at(
-        10,
-        &[
-            anomaly("web", Symptom::LatencyHigh, 0),
-            slow_calls_anomaly("web", "cart", 0),
-            anomaly("cart", Symptom::LatencyHigh, 5),
-        ],
-    );
+    let mut all = vec![slow("web", 0), slow_calls_anomaly("web", "cart", 0)];
+    assert_eq!(bench.roots_at(5, &all), ["web"]);
+    all.push(slow("cart", 5));
+    let events = bench.ingest_as_seen_at(10, &all);
     let [IncidentEvent::Updated(incident)] = &events[..] else {
         panic!("{events:?}")
     };
-    assert_eq!(
-        (incident.service.clone(), incident.id.as_str()),
-        (service_id("cart"), "inc-east-1")
-    );
+    assert_eq!(incident.service, service_id("cart"));
+    assert_eq!(incident.id.as_str(), "inc-east-1");
     assert_eq!(incident.fingerprint, "east/shop/cart|latency_high");
 }
 
@@ -213,22 +207,9 @@ fn root_moves_to_callee_that_reports_later() {
 fn incidents_of_one_cause_are_merged() {
     let mut bench = CorrelatorFixture::new();
     // Two callers show anomalies before their common cause does.
-    bench.ingest_as_seen_at(
-        5,
-        &[
-            anomaly("cart", Symptom::LatencyHigh, 0),
-            anomaly("pay", Symptom::LatencyHigh, 0),
-        ],
-    );
-    assert_eq!(bench.open_incidents().len(), 2);
-    let events = bench.ingest_as_seen_at(
-        10,
-        &[
-            anomaly("cart", Symptom::LatencyHigh, 0),
-            anomaly("pay", Symptom::LatencyHigh, 0),
-            anomaly("db", Symptom::LatencyHigh, 4),
-        ],
-    );
+    let all = [slow("cart", 0), slow("pay", 0), slow("db", 4)];
+    assert_eq!(bench.roots_at(5, &all[..2]).len(), 2);
+    let events = bench.ingest_as_seen_at(10, &all);
     assert_eq!(bench.open_incidents().len(), 1);
     assert_eq!(bench.open_incidents()[0].service, service_id("db"));
     let merged: Vec<_> = events
@@ -243,38 +224,24 @@ fn incidents_of_one_cause_are_merged() {
 fn one_caller_implicates_unmonitored_callee() {
     let named = |monitored: &[&str], complaints: &[Anomaly]| {
         let mut bench = CorrelatorFixture::new();
-        bench
-            .correlator
-            .set_monitored_services(monitored.iter().map(|name| service_id(name)).collect());
-        bench.ingest_as_seen_at(0, complaints);
+        let monitored = monitored.iter().map(|name| service_id(name)).collect();
+        bench.correlator.set_monitored_services(monitored);
         assert!(
-            bench.open_incidents().is_empty(),
+            bench.roots_at(0, complaints).is_empty(),
             "no incident must open while the callee's own metrics may still arrive"
         );
-        bench.ingest_as_seen_at(5, complaints);
-        bench
-            .open_incidents()
-            .into_iter()
-            .map(|i| i.service.name.clone())
-            .collect::<Vec<_>>()
+        bench.roots_at(5, complaints)
     };
+    let calls_to_db = [slow_calls_anomaly("cart", "db", 0)];
+    assert_eq!(named(&["cart"], &calls_to_db), ["db"]);
     assert_eq!(
-        named(&["cart"], &[slow_calls_anomaly("cart", "db", 0)]),
-        ["db"]
-    );
-    assert_eq!(
-        named(&["cart", "db"], &[slow_calls_anomaly("cart", "db", 0)]),
+        named(&["cart", "db"], &calls_to_db),
         ["cart"],
         "a callee that reports normal latency must not be blamed for slow calls"
     );
+    let calls_to_two = ["cart", "search"].map(|callee| slow_calls_anomaly("web", callee, 0));
     assert_eq!(
-        named(
-            &["web"],
-            &[
-                slow_calls_anomaly("web", "cart", 0),
-                slow_calls_anomaly("web", "search", 0)
-            ]
-        ),
+        named(&["web"], &calls_to_two),
         ["web"],
         "the caller must be blamed if its calls to two callees are slow"
     );
@@ -287,28 +254,10 @@ fn one_caller_implicates_unmonitored_callee() {
 
 #[test]
 fn two_callers_implicate_any_callee() {
-    let mut both = CorrelatorFixture::new();
-    both.ingest_as_seen_at(
-        0,
-        &[
-            slow_calls_anomaly("cart", "db", 0),
-            slow_calls_anomaly("pay", "db", 0),
-        ],
-    );
-    both.ingest_as_seen_at(
-        5,
-        &[
-            slow_calls_anomaly("cart", "db", 0),
-            slow_calls_anomaly("pay", "db", 0),
-        ],
-    );
-    assert_eq!(
-        both.open_incidents()
-            .iter()
-            .map(|i| i.service.name.as_str())
-            .collect::<Vec<_>>(),
-        ["db"]
-    );
+    let mut bench = CorrelatorFixture::new();
+    let both = ["cart", "pay"].map(|caller| slow_calls_anomaly(caller, "db", 0));
+    bench.ingest_as_seen_at(0, &both);
+    assert_eq!(bench.roots_at(5, &both), ["db"]);
 }
 
 #[test]
@@ -322,10 +271,7 @@ fn context_anomalies_join_incidents_but_never_open_or_prolong_them() {
     ]
     .map(|s| anomaly("cart", s, 0));
     assert!(bench.ingest_as_seen_at(0, &context).is_empty());
-    let events = bench.ingest_as_seen_at(
-        5,
-        &[&context[..], &[anomaly("cart", Symptom::LatencyHigh, 5)]].concat(),
-    );
+    let events = bench.ingest_as_seen_at(5, &[&context[..], &[slow("cart", 5)]].concat());
     assert_eq!(events.len(), 1);
     assert_eq!(bench.open_incidents()[0].anomalies.len(), 5);
     bench.ingest_as_seen_at(20, &context);
@@ -338,11 +284,9 @@ fn context_anomalies_join_incidents_but_never_open_or_prolong_them() {
         detector: DetectorKind::Forecast,
         ..anomaly("search", Symptom::MemoryHigh, 0)
     };
+    let events = bench.ingest_as_seen_at(45, &[forecast]);
     assert!(
-        matches!(
-            &bench.ingest_as_seen_at(45, &[forecast])[..],
-            [IncidentEvent::Opened(_)]
-        ),
+        matches!(&events[..], [IncidentEvent::Opened(_)]),
         "forecast exhaustion opens an incident"
     );
 }
@@ -351,7 +295,7 @@ fn context_anomalies_join_incidents_but_never_open_or_prolong_them() {
 fn each_risk_gets_own_incident_with_responsible_agent() {
     let mut bench = CorrelatorFixture::new();
     let all = [
-        anomaly("db", Symptom::LatencyHigh, 0),
+        slow("db", 0),
         object_anomaly("db", Symptom::DiskFilling, "data-0"),
         object_anomaly("db", Symptom::DiskFilling, "data-1"),
         object_anomaly("db", Symptom::CertificateExpiring, "db-tls"),
@@ -393,17 +337,12 @@ fn handles_cycles_and_other_clusters() {
         slow_calls_anomaly("c", "a", 2),
         Anomaly {
             service: ServiceId::new("west", "n", "x"),
-            ..anomaly("a", Symptom::LatencyHigh, 0)
+            ..slow("a", 0)
         },
     ];
     bench.ingest_as_seen_at(5, &circle);
-    bench.ingest_as_seen_at(10, &circle);
     assert_eq!(
-        bench
-            .open_incidents()
-            .iter()
-            .map(|i| i.service.name.as_str())
-            .collect::<Vec<_>>(),
+        bench.roots_at(10, &circle),
         ["b"],
         "in a call cycle, the service with the earliest anomaly must be blamed"
     );
@@ -412,16 +351,15 @@ fn handles_cycles_and_other_clusters() {
 #[test]
 fn stale_dependency_anomaly_opens_no_incident() {
     let mut bench = CorrelatorFixture::new();
-    let complaint = slow_calls_anomaly("cart", "db", 0);
+    let complaint = [slow_calls_anomaly("cart", "db", 0)];
     for s in [5, 10, 15] {
         assert!(
-            bench.ingest(s, std::slice::from_ref(&complaint)).is_empty(),
+            bench.ingest(s, &complaint).is_empty(),
             "an anomaly last seen at 0 s must not open an incident at {s} s"
         );
     }
-    bench.ingest_as_seen_at(20, std::slice::from_ref(&complaint));
     assert_eq!(
-        bench.open_incidents().len(),
+        bench.roots_at(20, &complaint).len(),
         1,
         "an anomaly that is seen again must open an incident"
     );
@@ -439,9 +377,9 @@ fn alert_anomaly(service: &str, symptom: Symptom, name: &str, onset_s: i64) -> A
 fn alert_joins_incident_of_cause() {
     let mut bench = CorrelatorFixture::new();
     let measured = [
-        anomaly("db", Symptom::LatencyHigh, 0),
+        slow("db", 0),
         slow_calls_anomaly("cart", "db", 0),
-        anomaly("cart", Symptom::LatencyHigh, 0),
+        slow("cart", 0),
     ];
     bench.ingest_as_seen_at(10, &measured);
     // The alert rule fires after five minutes, so the alert's onset is that much later than the
@@ -463,22 +401,10 @@ fn alert_joins_incident_of_cause() {
 #[test]
 fn old_alert_stays_separate_from_new_cause() {
     let mut bench = CorrelatorFixture::new();
-    let old = [alert_anomaly(
-        "cart",
-        Symptom::AlertFiring,
-        "CartSlow",
-        -90_000,
-    )];
-    bench.ingest_as_seen_at(0, &old);
-    bench.ingest_as_seen_at(500, &old);
-    let all = [
-        &old[..],
-        &[
-            anomaly("db", Symptom::LatencyHigh, 600),
-            slow_calls_anomaly("cart", "db", 600),
-        ],
-    ]
-    .concat();
+    let old = alert_anomaly("cart", Symptom::AlertFiring, "CartSlow", -90_000);
+    let all = [old, slow("db", 600), slow_calls_anomaly("cart", "db", 600)];
+    bench.ingest_as_seen_at(0, &all[..1]);
+    bench.ingest_as_seen_at(500, &all[..1]);
     for s in [605, 610, 640, 670] {
         bench.ingest_as_seen_at(s, &all);
     }
@@ -494,13 +420,10 @@ fn old_alert_stays_separate_from_new_cause() {
 fn unknown_gauge_does_not_open_an_incident() {
     let mut bench = CorrelatorFixture::new();
     let unusual = object_anomaly("cart", Symptom::MetricUnusual, "cache.entries");
+    let all = [unusual, slow("cart", 600)];
     for s in [0, 30, 600] {
-        assert!(
-            bench
-                .ingest_as_seen_at(s, std::slice::from_ref(&unusual))
-                .is_empty()
-        );
+        assert!(bench.ingest_as_seen_at(s, &all[..1]).is_empty());
     }
-    bench.ingest_as_seen_at(605, &[unusual, anomaly("cart", Symptom::LatencyHigh, 600)]);
+    bench.ingest_as_seen_at(605, &all);
     assert_eq!(bench.open_incidents()[0].anomalies.len(), 2);
 }

@@ -1,6 +1,6 @@
 //! The detector remembers the services of resources, which must change no result.
 
-use super::emitter::{START_MS, gauge, resource, service_id_for};
+use super::emitter::{CPU_USAGE, START_MS, gauge, resource, service_id_for};
 use crate::{DetectionSettings, Detector, WorkloadDirectory};
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
@@ -11,7 +11,7 @@ const NAMES: [&str; 4] = ["", "cart", "pay", "shared"];
 const PODS: [Option<&str>; 4] = [None, Some("a-0"), Some("b-0"), Some("c-0")];
 
 fn signal(name: usize, pod: usize, at: Timestamp) -> Signal {
-    let mut signal = gauge("", "", "container.cpu.usage", at, 0.1);
+    let mut signal = gauge("", "", CPU_USAGE, at, 0.1);
     if let Signal::Metric(point) = &mut signal {
         point.resource = resource(NAMES[name], "");
         point.resource.pod = PODS[pod].map(str::to_owned);

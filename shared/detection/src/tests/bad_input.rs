@@ -1,9 +1,11 @@
 //! Tests that invalid, excessive and disordered input is harmless and uses bounded memory.
 
 use super::emitter::{
-    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, gauge, resource, service_id_for,
+    CPU_USAGE, DESIRED, DetectorFixture, INTERVAL_MS, MEMORY_USED, RESTARTS, START_MS, USUAL,
+    gauge, request_counter, resource, service_id_for, with_attribute,
 };
 use crate::{DetectionSettings, Detector};
+use picket_core::anomaly::Symptom;
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Temporality};
 use picket_core::time::Timestamp;
 use proptest::prelude::*;
@@ -11,29 +13,16 @@ use proptest::prelude::*;
 #[test]
 fn ignores_non_finite_values() {
     let (mut plain, mut fouled) = (DetectorFixture::new(1), DetectorFixture::new(1));
-    let names = [
-        "container.cpu.usage",
-        "container.memory.working_set",
-        "k8s.container.restarts",
-        "k8s.deployment.desired",
-        "no.such.metric",
-    ];
+    let names = [CPU_USAGE, MEMORY_USED, RESTARTS, DESIRED, "no.such.metric"];
     for step in 0..60 {
         for name in names {
             for value in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
-                fouled
-                    .detector
-                    .observe(&gauge("cart", "p0", name, fouled.now(), value));
+                let signal = gauge("cart", "p0", name, fouled.now(), value);
+                fouled.detector.observe(&signal);
             }
         }
-        let shape = if step > 50 {
-            ServiceBehaviour {
-                median_ms: 500.0,
-                ..ServiceBehaviour::default()
-            }
-        } else {
-            ServiceBehaviour::default()
-        };
+        let slow = USUAL.with_median_ms(500.0);
+        let shape = if step > 50 { slow } else { USUAL };
         assert_eq!(plain.run_interval(shape), fouled.run_interval(shape));
     }
 }
@@ -42,18 +31,9 @@ fn ignores_non_finite_values() {
 fn the_same_signals_give_the_same_anomalies() {
     let run = || {
         let mut bench = DetectorFixture::new(12);
+        let ill = USUAL.with_error_ratio(0.2).with_cpu(0.97);
         (0..200)
-            .flat_map(|step| {
-                bench.run_interval(if step % 50 > 40 {
-                    ServiceBehaviour {
-                        error_ratio: 0.2,
-                        cpu: 0.97,
-                        ..ServiceBehaviour::default()
-                    }
-                } else {
-                    ServiceBehaviour::default()
-                })
-            })
+            .flat_map(|step| bench.run_interval(if step % 50 > 40 { ill } else { USUAL }))
             .collect::<Vec<_>>()
     };
     assert_eq!(run(), run());
@@ -68,27 +48,9 @@ fn services_pods_and_series_are_bounded() {
     });
     let at = Timestamp(START_MS);
     for i in 0..100 {
-        detector.observe(&gauge(
-            &format!("s{i}"),
-            "p0",
-            "container.cpu.usage",
-            at,
-            0.1,
-        ));
-        let point = MetricPoint {
-            resource: resource("s0", "p0"),
-            name: "http.server.request.duration".into(),
-            unit: "s".into(),
-            attributes: [("http.route".to_owned(), format!("/{i}"))].into(),
-            at,
-            value: MetricValue::Sum {
-                value: 1.0,
-                monotonic: true,
-                temporality: Temporality::Cumulative,
-                start: at,
-            },
-        };
-        detector.observe(&Signal::Metric(point));
+        detector.observe(&gauge(&format!("s{i}"), "p0", CPU_USAGE, at, 0.1));
+        let counter = request_counter("s0", "p0", at, 1.0, Temporality::Cumulative, at);
+        detector.observe(&with_attribute(counter, "http.route", &format!("/{i}")));
     }
     assert_eq!(detector.services().count(), 10);
     detector.tick(at);
@@ -96,13 +58,7 @@ fn services_pods_and_series_are_bounded() {
     let kinds = detector.blind_spots().into_iter().map(|spot| spot.kind);
     assert_eq!(Vec::from_iter(kinds), ["services", "request_counters"]);
     // Silent services are evicted.
-    detector.observe(&gauge(
-        "late",
-        "p0",
-        "container.cpu.usage",
-        at.plus_ms(3_600_000),
-        0.1,
-    ));
+    detector.observe(&gauge("late", "p0", CPU_USAGE, at.plus_ms(3_600_000), 0.1));
     assert_eq!(
         detector.services().collect::<Vec<_>>(),
         [&service_id_for("late")]
@@ -115,18 +71,9 @@ fn a_clock_set_back_does_not_stop_detection() {
     bench.warm_up(20);
     bench.detector.tick(bench.now().plus_ms(3_600_000));
     bench.detector.tick(bench.now());
-    assert!(
-        bench
-            .intervals_until_symptom(
-                picket_core::anomaly::Symptom::CpuHigh,
-                6,
-                ServiceBehaviour {
-                    cpu: 0.99,
-                    ..ServiceBehaviour::default()
-                }
-            )
-            .is_some()
-    );
+    let busy = USUAL.with_cpu(0.99);
+    let intervals = bench.intervals_until_symptom(Symptom::CpuHigh, 6, busy);
+    assert!(intervals.is_some());
 }
 
 proptest! {

@@ -1,5 +1,6 @@
 //! What spans and exporters tell about single pods, silent callees and Secrets.
 
+use super::emitter::{self, CPU_USAGE, gauge_point, resource};
 use crate::intake::exporters::PrometheusSampleConverter;
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
@@ -20,21 +21,9 @@ fn api() -> ServiceId {
 fn span(kind: SpanKind, pod: &str, second: i64, attributes: &[(&str, &str)]) -> Signal {
     let end = Timestamp(second * 1000);
     Signal::Span(Span {
-        resource: Resource {
-            service: api(),
-            pod: Some(pod.into()),
-            ..Resource::default()
-        },
-        trace_id: String::new(),
-        span_id: String::new(),
-        parent_span_id: String::new(),
         name: "GET".into(),
-        kind,
-        start: end.plus_ms(-20),
-        end,
-        error: false,
-        peer_service: None,
         attributes: (attributes.iter().map(|&(k, v)| (k.into(), v.into()))).collect(),
+        ..emitter::span(resource("api", pod), kind, end.plus_ms(-20), end)
     })
 }
 
@@ -149,20 +138,10 @@ fn workload_is_stalled_only_if_it_was_always_busy_before() {
     let is_stalled = |cores: fn(i64) -> f64| {
         let mut detector = Detector::new(DetectionSettings::default());
         for second in (0..=600).step_by(30) {
-            detector.observe(&Signal::Metric(MetricPoint {
-                resource: Resource {
-                    service: api(),
-                    pod: Some("a".into()),
-                    ..Resource::default()
-                },
-                name: "container.cpu.usage".into(),
-                unit: "{cpu}".into(),
-                attributes: Default::default(),
-                at: Timestamp(second * 1000),
-                value: MetricValue::Gauge {
-                    value: cores(second),
-                },
-            }));
+            let at = Timestamp(second * 1000);
+            let mut usage = gauge_point("api", "a", CPU_USAGE, at, cores(second));
+            usage.unit = "{cpu}".into();
+            detector.observe(&Signal::Metric(usage));
         }
         !detector.stalled_workloads(Timestamp(600_000)).is_empty()
     };

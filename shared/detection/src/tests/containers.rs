@@ -1,9 +1,12 @@
 //! Tests that each container is evaluated separately, against its own limits.
 
-use super::emitter::{START_MS, gauge, service_id_for};
+use super::emitter::{
+    CPU_LIMIT, CPU_USAGE, MEMORY_LIMIT, MEMORY_USED, RESTARTS, START_MS, gauge_point,
+    service_id_for,
+};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
-use picket_core::signal::{MetricValue, Signal, Temporality};
+use picket_core::signal::{MetricPoint, MetricValue, Signal, Temporality};
 use picket_core::time::Timestamp;
 
 const REPORT_INTERVAL_MS: i64 = 20_000;
@@ -12,15 +15,19 @@ fn time_of_report(report: i64) -> Timestamp {
     Timestamp(START_MS + report * REPORT_INTERVAL_MS)
 }
 
-fn container_gauge(container: &str, name: &str, at: Timestamp, value: f64) -> Signal {
-    let Signal::Metric(mut point) = gauge("cart", "cart-1", name, at, value) else {
-        unreachable!()
-    };
+fn container_point(container: &str, name: &str, report: i64, value: f64) -> MetricPoint {
+    let mut point = gauge_point("cart", "cart-1", name, time_of_report(report), value);
+    let attributes = &mut point.resource.attributes;
+    attributes.insert("k8s.container.name".to_owned(), container.to_owned());
     point
-        .resource
-        .attributes
-        .insert("k8s.container.name".to_owned(), container.to_owned());
-    Signal::Metric(point)
+}
+
+/// Returns one report of a container, with these gauges.
+fn report_of(container: &str, report: i64, gauges: &[(&str, f64)]) -> Vec<Signal> {
+    let points = gauges.iter();
+    points
+        .map(|(name, value)| Signal::Metric(container_point(container, name, report, *value)))
+        .collect()
 }
 
 /// Returns the detected symptoms, each with the index of its report.
@@ -48,32 +55,13 @@ fn evaluates_container_separately_from_sidecar() {
         let cpu = if report < 30 { 0.2 } else { 0.99 };
         let containers = [("cart", 1e9, 4e8, cpu), ("istio-proxy", 5e7, 2e7, 0.01)];
         let signals = containers.map(|(container, limit, memory, cores)| {
-            [
-                container_gauge(
-                    container,
-                    "k8s.container.memory_limit",
-                    time_of_report(report),
-                    limit,
-                ),
-                container_gauge(
-                    container,
-                    "container.memory.working_set",
-                    time_of_report(report),
-                    memory + 1e5 * (report % 3) as f64,
-                ),
-                container_gauge(
-                    container,
-                    "k8s.container.cpu_limit",
-                    time_of_report(report),
-                    1.0,
-                ),
-                container_gauge(
-                    container,
-                    "container.cpu.usage",
-                    time_of_report(report),
-                    cores,
-                ),
-            ]
+            let gauges = [
+                (MEMORY_LIMIT, limit),
+                (MEMORY_USED, memory + 1e5 * (report % 3) as f64),
+                (CPU_LIMIT, 1.0),
+                (CPU_USAGE, cores),
+            ];
+            report_of(container, report, &gauges)
         });
         signals.concat()
     });
@@ -99,26 +87,12 @@ fn infers_oom_kill_from_full_memory() {
     ] {
         let (_, reported) = detect_symptoms(12, |report| {
             let memory = if report == 9 { share } else { 0.3 };
-            vec![
-                container_gauge(
-                    "cart",
-                    "k8s.container.memory_limit",
-                    time_of_report(report),
-                    1e9,
-                ),
-                container_gauge(
-                    "cart",
-                    "container.memory.working_set",
-                    time_of_report(report),
-                    memory * 1e9,
-                ),
-                container_gauge(
-                    "cart",
-                    "k8s.container.restarts",
-                    time_of_report(report),
-                    if report < 10 { 4.0 } else { 5.0 },
-                ),
-            ]
+            let gauges = [
+                (MEMORY_LIMIT, 1e9),
+                (MEMORY_USED, memory * 1e9),
+                (RESTARTS, if report < 10 { 4.0 } else { 5.0 }),
+            ];
+            report_of("cart", report, &gauges)
         });
         let first: Vec<_> = reported
             .iter()
@@ -139,30 +113,15 @@ fn the_container_that_was_killed_for_memory_is_named() {
                 ("cart", 0.0),
                 ("istio-proxy", if report < 10 { 0.0 } else { 1.0 }),
             ] {
-                let Signal::Metric(mut ended) = container_gauge(
-                    container,
-                    "k8s.container.restarts",
-                    time_of_report(report),
-                    restarts,
-                ) else {
-                    unreachable!()
-                };
+                let mut ended = container_point(container, RESTARTS, report, restarts);
                 let key = "k8s.container.status.last_terminated_reason".to_owned();
                 ended
                     .attributes
                     .extend(reason.map(|reason| (key, reason.to_owned())));
-                detector.observe(&container_gauge(
-                    container,
-                    "k8s.container.memory_limit",
-                    time_of_report(report),
-                    5e7,
-                ));
-                detector.observe(&container_gauge(
-                    container,
-                    "container.memory.working_set",
-                    time_of_report(report),
-                    4.9e7,
-                ));
+                let memory = [(MEMORY_LIMIT, 5e7), (MEMORY_USED, 4.9e7)];
+                for signal in report_of(container, report, &memory) {
+                    detector.observe(&signal);
+                }
                 detector.observe(&Signal::Metric(ended));
             }
             found = detector.tick(time_of_report(report));
@@ -188,11 +147,7 @@ fn the_container_that_was_killed_for_memory_is_named() {
 #[test]
 fn infers_restart_from_cpu_time_reset() {
     let (_, reported) = detect_symptoms(12, |report| {
-        let Signal::Metric(mut point) =
-            container_gauge("cart", "container.cpu.time", time_of_report(report), 0.0)
-        else {
-            unreachable!()
-        };
+        let mut point = container_point("cart", "container.cpu.time", report, 0.0);
         let start = if report < 10 {
             Timestamp(START_MS - 500_000)
         } else {
@@ -212,12 +167,7 @@ fn infers_restart_from_cpu_time_reset() {
 #[test]
 fn repeated_restarts_are_a_crash_loop() {
     let (_, reported) = detect_symptoms(12, |report| {
-        vec![container_gauge(
-            "cart",
-            "k8s.container.restarts",
-            time_of_report(report),
-            (report / 2) as f64,
-        )]
+        report_of("cart", report, &[(RESTARTS, (report / 2) as f64)])
     });
     let first = |symptom| {
         reported
@@ -237,17 +187,12 @@ fn blames_full_node_disk_on_pod_that_uses_much_of_it() {
     for (used, is_reported) in [(0.4, true), (0.01, false)] {
         let (_, reported) = detect_symptoms(10, |report| {
             let free = if report < 5 { 0.5 } else { 0.06 };
-            let sizes = [("capacity", 1.0), ("available", free), ("usage", used)];
-            sizes
-                .map(|(part, share)| {
-                    container_gauge(
-                        "cart",
-                        &format!("container.filesystem.{part}"),
-                        time_of_report(report),
-                        share * 1e11,
-                    )
-                })
-                .to_vec()
+            let sizes = [
+                ("container.filesystem.capacity", 1e11),
+                ("container.filesystem.available", free * 1e11),
+                ("container.filesystem.usage", used * 1e11),
+            ];
+            report_of("cart", report, &sizes)
         });
         assert_eq!(
             reported

@@ -3,7 +3,7 @@
 
 use super::emitter::{
     INTERVAL_MS, START_MS, SyntheticService, gauge, kubernetes_event, resource, service_id_for,
-    with_attribute,
+    span, with_attribute,
 };
 use crate::{
     Acceptance, CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent,
@@ -60,27 +60,15 @@ struct Api {
     opened: Vec<Incident>,
 }
 
-const fn pods(desired: u32, total: u32, ready: u32) -> WorkloadPods {
-    let none = PodGroup {
-        total: 0,
-        ready: 0,
-        restarts: 0,
-        crashed_at: None,
-        oom_killed_at: None,
-        ran_ms: None,
-        hangs_since: None,
-    };
+fn pods(desired: u32, total: u32, ready: u32) -> WorkloadPods {
     WorkloadPods {
         desired,
-        is_rolling_out: false,
         current: PodGroup {
             total,
             ready,
-            ..none
+            ..PodGroup::default()
         },
-        old: none,
-        startup_ms: None,
-        newest_at: None,
+        ..WorkloadPods::default()
     }
 }
 
@@ -110,18 +98,12 @@ impl Api {
         let error = self.random.random_fraction() < requests.failing;
         self.counts[usize::from(error)][BOUNDS_MS.partition_point(|bound| *bound < ms)] += 1;
         if error || self.random.random_fraction() < self.traced {
+            let kind = self.callee.map_or(SpanKind::Server, |_| SpanKind::Client);
+            let start = self.now.plus_ms(-(ms as i64));
             self.detector.observe(&Signal::Span(Span {
-                resource: resource("api", "p0"),
-                trace_id: String::new(),
-                span_id: String::new(),
-                parent_span_id: String::new(),
-                name: String::new(),
-                kind: self.callee.map_or(SpanKind::Server, |_| SpanKind::Client),
-                start: self.now.plus_ms(-(ms as i64)),
-                end: self.now,
                 error,
                 peer_service: self.callee.map(str::to_owned),
-                attributes: Default::default(),
+                ..span(resource("api", "p0"), kind, start, self.now)
             }));
         }
     }

@@ -1,30 +1,42 @@
 //! Tests faults that are detected directly from a signal, without a baseline.
 
 use super::emitter::{
-    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, gauge, kubernetes_event, resource,
+    AVAILABLE, CPU_USAGE, DESIRED, DetectorFixture, INTERVAL_MS, MEMORY_LIMIT, MEMORY_USED,
+    RESTARTS, USUAL, at_step, gauge, gauge_point, kubernetes_event, resource, security_event,
     service_id_for, with_attribute,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::incident::ChangeKind;
-use picket_core::signal::{SecurityEvent, Signal};
+use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
-pub(super) fn at_step(step: i64) -> Timestamp {
-    Timestamp(START_MS + step * INTERVAL_MS)
-}
+const POOL_USED: &str = "db.client.connection.count";
+const POOL_MAX: &str = "db.client.connection.max";
 
 fn symptoms(anomalies: &[Anomaly]) -> Vec<Symptom> {
     anomalies.iter().map(|a| a.symptom).collect()
 }
 
 fn restart_count_signal(count: f64, step: i64, reason: &str) -> Signal {
+    let restarts = gauge("cart", "p0", RESTARTS, at_step(step), count);
     with_attribute(
-        gauge("cart", "p0", "k8s.container.restarts", at_step(step), count),
+        restarts,
         "k8s.container.status.last_terminated_reason",
         reason,
     )
+}
+
+/// Passes the gauges of one pod of `cart` to the detector.
+fn report(detector: &mut Detector, pod: &str, step: i64, gauges: &[(&str, f64)]) {
+    for (name, value) in gauges {
+        detector.observe(&gauge("cart", pod, name, at_step(step), *value));
+    }
+}
+
+fn certificate(at: Timestamp, secret: &str, left_s: f64) -> Signal {
+    let time_left = gauge("web", "p0", "tlscheck.time_left", at, left_s);
+    with_attribute(time_left, "k8s.secret.name", secret)
 }
 
 #[test]
@@ -42,15 +54,9 @@ fn only_new_oom_kills_count() {
     detector.observe(&restart_count_signal(9.0, 5, "OOMKilled"));
     let raised = detector.tick(at_step(5));
     assert_eq!(symptoms(&raised), [Symptom::OomKilled, Symptom::Restarts]);
-    assert_eq!(
-        (
-            raised[0].value,
-            raised[0].score,
-            raised[0].detector,
-            raised[0].pod.as_deref()
-        ),
-        (2.0, 10.0, DetectorKind::Direct, Some("p0"))
-    );
+    assert_eq!((raised[0].value, raised[0].score), (2.0, 10.0));
+    assert_eq!(raised[0].detector, DetectorKind::Direct);
+    assert_eq!(raised[0].pod.as_deref(), Some("p0"));
     detector.observe(&restart_count_signal(10.0, 6, "Error"));
     assert!(
         detector
@@ -71,30 +77,13 @@ fn detects_crash_loops_and_missing_replicas() {
     let mut first_short = None;
     for step in 0..14 {
         let available = if step < 4 { 3.0 } else { 1.0 };
-        detector.observe(&gauge(
-            "cart",
-            "",
-            "k8s.deployment.desired",
-            at_step(step),
-            3.0,
-        ));
-        detector.observe(&gauge(
-            "cart",
-            "",
-            "k8s.deployment.available",
-            at_step(step),
-            available,
-        ));
-        let ready = gauge("cart", "p0", "k8s.container.ready", at_step(step), 0.0);
-        let ready = if step >= 6 {
-            with_attribute(
-                ready,
-                "k8s.container.status.waiting_reason",
-                "CrashLoopBackOff",
-            )
-        } else {
-            ready
-        };
+        let replicas = [(DESIRED, 3.0), (AVAILABLE, available)];
+        report(&mut detector, "", step, &replicas);
+        let mut ready = gauge("cart", "p0", "k8s.container.ready", at_step(step), 0.0);
+        if step >= 6 {
+            let key = "k8s.container.status.waiting_reason";
+            ready = with_attribute(ready, key, "CrashLoopBackOff");
+        }
         detector.observe(&ready);
         let raised = symptoms(&detector.tick(at_step(step)));
         assert_eq!(
@@ -111,28 +100,9 @@ fn detects_crash_loops_and_missing_replicas() {
         Some(8),
         "missing replicas must be reported 20 s after step 4"
     );
-    detector.observe(&gauge(
-        "cart",
-        "",
-        "k8s.deployment.desired",
-        at_step(14),
-        6.0,
-    ));
-    detector.observe(&gauge(
-        "cart",
-        "",
-        "k8s.deployment.available",
-        at_step(14),
-        3.0,
-    ));
+    report(&mut detector, "", 14, &[(DESIRED, 6.0), (AVAILABLE, 3.0)]);
     detector.tick(at_step(14));
-    detector.observe(&gauge(
-        "cart",
-        "",
-        "k8s.deployment.available",
-        at_step(15),
-        3.0,
-    ));
+    report(&mut detector, "", 15, &[(AVAILABLE, 3.0)]);
     assert!(
         !symptoms(&detector.tick(at_step(15))).contains(&Symptom::ReplicasUnavailable),
         "replicas that are missing during a scale-up must not be reported"
@@ -143,11 +113,7 @@ fn detects_crash_loops_and_missing_replicas() {
 fn certificates_name_their_secret() {
     let mut detector = Detector::new(DetectionSettings::default());
     for (secret, left_s) in [("web-tls", 86_400.0), ("api-tls", 80.0 * 86_400.0)] {
-        detector.observe(&with_attribute(
-            gauge("web", "p0", "tlscheck.time_left", at_step(0), left_s),
-            "k8s.secret.name",
-            secret,
-        ));
+        detector.observe(&certificate(at_step(0), secret, left_s));
     }
     detector.tick(at_step(0));
     let raised = detector.tick(at_step(1));
@@ -158,45 +124,32 @@ fn certificates_name_their_secret() {
             .collect::<Vec<_>>(),
         [(Symptom::CertificateExpiring, Some("web-tls"))]
     );
-    assert_eq!(
-        detector
-            .readings(&service_id_for("web"), at_step(1))
-            .certificates
-            .len(),
-        2
-    );
+    let readings = detector.readings(&service_id_for("web"), at_step(1));
+    assert_eq!(readings.certificates.len(), 2);
 }
 
 #[test]
 fn expired_certificate_recovers_only_by_a_better_reading() {
     let mut detector = Detector::new(DetectionSettings::default());
-    let reading = |step, left_s| {
-        let point = gauge("web", "p0", "tlscheck.time_left", at_step(step), left_s);
-        with_attribute(point, "k8s.secret.name", "web-tls")
-    };
-    detector.observe(&reading(0, -60.0));
+    detector.observe(&certificate(at_step(0), "web-tls", -60.0));
     detector.tick(at_step(0));
     let raised = detector.tick(at_step(1));
     assert_eq!(detector.tick(at_step(100)), []);
     assert!(!detector.has_recovered(&raised, at_step(100)));
-    detector.observe(&reading(101, 80.0 * 86_400.0));
+    detector.observe(&certificate(at_step(101), "web-tls", 80.0 * 86_400.0));
     assert!(detector.has_recovered(&raised, at_step(101)));
 }
 
 #[test]
 fn expired_certificate_ends_once_it_is_replaced_or_long_unread() {
     let mut detector = Detector::new(DetectionSettings::default());
-    let reading = |at, secret, left_s| {
-        let point = gauge("web", "p0", "tlscheck.time_left", at, left_s);
-        with_attribute(point, "k8s.secret.name", secret)
-    };
-    detector.observe(&reading(at_step(0), "old", -60.0));
+    detector.observe(&certificate(at_step(0), "old", -60.0));
     detector.tick(at_step(0));
     let raised = detector.tick(at_step(1));
     let later = at_step(1).plus_ms(600_000);
     assert!(!detector.has_recovered(&raised, later));
     assert!(detector.has_recovered(&raised, later.plus_ms(86_400_000)));
-    detector.observe(&reading(later, "new", 80.0 * 86_400.0));
+    detector.observe(&certificate(later, "new", 80.0 * 86_400.0));
     assert!(detector.has_recovered(&raised, later));
 }
 
@@ -250,10 +203,7 @@ fn forecasts_growing_memory_before_it_reaches_limit() {
     let mut found = None;
     for step in 0..40 {
         let memory = 0.5 + 0.012 * f64::from(step);
-        let raised = bench.run_interval(ServiceBehaviour {
-            memory,
-            ..ServiceBehaviour::default()
-        });
+        let raised = bench.run_interval(USUAL.with_memory(memory));
         let forecast = raised
             .iter()
             .find(|a| a.symptom == Symptom::MemoryHigh && a.detector == DetectorKind::Forecast);
@@ -277,40 +227,17 @@ fn forecasts_growing_memory_before_it_reaches_limit() {
 fn detects_full_pools_failed_scheduling_and_security_findings() {
     let mut detector = Detector::new(DetectionSettings::default());
     let security = |rule: &str, priority: &str| {
-        Signal::Event(SecurityEvent {
-            resource: resource("web", "p0"),
-            at: at_step(3),
-            rule: rule.to_owned(),
-            priority: priority.to_owned(),
-            output: String::new(),
-            fields: BTreeMap::new(),
-        })
+        Signal::Event(security_event(resource("web", "p0"), 3, priority, rule))
     };
     let mut raised = Vec::new();
     for step in 0..4 {
-        let used = gauge(
-            "cart",
-            "p0",
-            "db.client.connection.count",
-            at_step(step),
-            10.0,
-        );
+        let used = gauge("cart", "p0", POOL_USED, at_step(step), 10.0);
         detector.observe(&with_attribute(used, "db.client.connection.state", "used"));
-        detector.observe(&gauge(
-            "cart",
-            "p0",
-            "db.client.connection.max",
-            at_step(step),
-            10.0,
-        ));
+        report(&mut detector, "p0", step, &[(POOL_MAX, 10.0)]);
         if step == 3 {
-            detector.observe(&kubernetes_event(
-                "cart",
-                "FailedScheduling",
-                at_step(3),
-                &[],
-            ));
-            detector.observe(&kubernetes_event("cart", "OOMKilling", at_step(3), &[]));
+            for reason in ["FailedScheduling", "OOMKilling"] {
+                detector.observe(&kubernetes_event("cart", reason, at_step(3), &[]));
+            }
             detector.observe(&security("Terminal shell in container", "Warning"));
             detector.observe(&security("Outbound connection", "Critical"));
             detector.observe(&security("Chatty", "Notice"));
@@ -348,21 +275,12 @@ fn reports_changes_once() {
             } else {
                 format!("{pod}-{version}")
             };
-            let Signal::Metric(mut point) =
-                gauge("cart", &name, "container.cpu.usage", at_step(step), 0.1)
-            else {
-                unreachable!()
-            };
+            let mut point = gauge_point("cart", &name, CPU_USAGE, at_step(step), 0.1);
             point.resource.version = Some(version.to_owned());
             detector.observe(&Signal::Metric(point));
         }
-        detector.observe(&gauge(
-            "cart",
-            "",
-            "k8s.deployment.desired",
-            at_step(step),
-            if step < 3 { 3.0 } else { 5.0 },
-        ));
+        let desired = if step < 3 { 3.0 } else { 5.0 };
+        report(&mut detector, "", step, &[(DESIRED, desired)]);
         detector.observe(&kubernetes_event(
             "cart",
             "ScalingReplicaSet",
@@ -370,49 +288,25 @@ fn reports_changes_once() {
             &[("k8s.deployment.revision", if step < 2 { "4" } else { "5" })],
         ));
     }
-    let reported: Vec<_> = detector
-        .changes_since(at_step(0))
-        .into_iter()
-        .map(|c| (c.kind, c.what))
-        .collect();
+    let changes = detector.changes_since(at_step(0));
+    let reported: Vec<_> = changes.iter().map(|c| (c.kind, c.what.as_str())).collect();
     let expected = [
-        (ChangeKind::Deployment, "revision 4 rolled out".to_owned()),
-        (ChangeKind::Deployment, "version v1 became v2".to_owned()),
-        (ChangeKind::Deployment, "revision 5 rolled out".to_owned()),
-        (
-            ChangeKind::Scaling,
-            "desired replicas 3 became 5".to_owned(),
-        ),
+        (ChangeKind::Deployment, "revision 4 rolled out"),
+        (ChangeKind::Deployment, "version v1 became v2"),
+        (ChangeKind::Deployment, "revision 5 rolled out"),
+        (ChangeKind::Scaling, "desired replicas 3 became 5"),
     ];
     assert_eq!(reported, expected);
     assert_eq!(detector.changes_since(at_step(3)).len(), 1);
-    assert_eq!(
-        detector
-            .readings(&service_id_for("cart"), at_step(4))
-            .revision,
-        Some((5, 4))
-    );
+    let readings = detector.readings(&service_id_for("cart"), at_step(4));
+    assert_eq!(readings.revision, Some((5, 4)));
 }
 
 fn report_pool(detector: &mut Detector, pod: &str, step: i64, used: f64) {
-    let mut signal = gauge(
-        "cart",
-        pod,
-        "db.client.connection.count",
-        at_step(step),
-        used,
-    );
-    if let Signal::Metric(point) = &mut signal {
-        point.resource.node = Some(format!("node-{pod}"));
-    }
-    detector.observe(&signal);
-    detector.observe(&gauge(
-        "cart",
-        pod,
-        "db.client.connection.max",
-        at_step(step),
-        10.0,
-    ));
+    let mut point = gauge_point("cart", pod, POOL_USED, at_step(step), used);
+    point.resource.node = Some(format!("node-{pod}"));
+    detector.observe(&Signal::Metric(point));
+    report(detector, pod, step, &[(POOL_MAX, 10.0)]);
 }
 
 #[test]
@@ -438,12 +332,8 @@ fn pod_is_ignored_once_it_misses_a_report_that_other_pods_made() {
         }
         detector.tick(at_step(step));
     }
-    assert_eq!(
-        detector
-            .readings(&service_id_for("cart"), at_step(10))
-            .pools_full,
-        Some((0, 3, None))
-    );
+    let readings = detector.readings(&service_id_for("cart"), at_step(10));
+    assert_eq!(readings.pools_full, Some((0, 3, None)));
     assert!(!symptoms(&detector.tick(at_step(11))).contains(&Symptom::ConnectionsSaturated));
 }
 
@@ -458,20 +348,9 @@ fn new_memory_limit_resets_baseline() {
         } else {
             ("new", 100e6)
         };
-        detector.observe(&gauge(
-            "cart",
-            pod,
-            "container.memory.working_set",
-            at_step(step),
-            80e6 + (step % 3) as f64 * 1e5,
-        ));
-        detector.observe(&gauge(
-            "cart",
-            pod,
-            "k8s.container.memory_limit",
-            at_step(step),
-            limit,
-        ));
+        let used = 80e6 + (step % 3) as f64 * 1e5;
+        let memory = [(MEMORY_USED, used), (MEMORY_LIMIT, limit)];
+        report(&mut detector, pod, step, &memory);
         raised.extend(symptoms(&detector.tick(at_step(step))));
     }
     assert!(!raised.contains(&Symptom::MemoryHigh), "{raised:?}");
@@ -488,20 +367,8 @@ fn memory_rise_is_still_reported_after_oom_kill() {
             30..OOM_KILL_STEP => 400e6 + 16e6 * (step - 30) as f64,
             _ => 100e6,
         };
-        detector.observe(&gauge(
-            "cart",
-            "p0",
-            "container.memory.working_set",
-            at_step(step),
-            used,
-        ));
-        detector.observe(&gauge(
-            "cart",
-            "p0",
-            "k8s.container.memory_limit",
-            at_step(step),
-            800e6,
-        ));
+        let memory = [(MEMORY_USED, used), (MEMORY_LIMIT, 800e6)];
+        report(&mut detector, "p0", step, &memory);
         let raised = detector.tick(at_step(step));
         last = raised
             .iter()
@@ -517,24 +384,11 @@ fn compares_latest_values_with_recent_peak() {
     let mut bench = DetectorFixture::new(5);
     bench.warm_up(30);
     for _ in 0..4 {
-        bench.run_interval(ServiceBehaviour {
-            error_ratio: 0.4,
-            ..ServiceBehaviour::default()
-        });
+        bench.run_interval(USUAL.with_error_ratio(0.4));
     }
-    let errors = |bench: &DetectorFixture| {
-        bench
-            .detector
-            .readings(&service_id_for("cart"), bench.now())
-            .receding
-            .errors
-            .unwrap()
-    };
+    let errors = |bench: &DetectorFixture| bench.readings().receding.errors.unwrap();
     assert!(errors(&bench) > 0.7, "{}", errors(&bench));
-    bench.run_interval(ServiceBehaviour {
-        error_ratio: 0.1,
-        ..ServiceBehaviour::default()
-    });
+    bench.run_interval(USUAL.with_error_ratio(0.1));
     assert!(errors(&bench) < 0.5, "{}", errors(&bench));
 }
 

@@ -3,7 +3,11 @@
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ids::ServiceId;
-use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Resource, Signal, Temporality};
+use picket_core::ports::Readings;
+use picket_core::signal::{
+    LogRecord, MetricPoint, MetricValue, Resource, SecurityEvent, Signal, Span, SpanKind,
+    Temporality,
+};
 use picket_core::time::Timestamp;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
@@ -14,6 +18,18 @@ pub const START_MS: i64 = 1_700_000_000_000;
 const LATENCY_BUCKET_BOUNDS: [f64; 14] = [
     0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
 ];
+
+pub const CPU_USAGE: &str = "container.cpu.usage";
+pub const CPU_LIMIT: &str = "k8s.container.cpu_limit";
+pub const MEMORY_USED: &str = "container.memory.working_set";
+pub const MEMORY_LIMIT: &str = "k8s.container.memory_limit";
+pub const RESTARTS: &str = "k8s.container.restarts";
+pub const DESIRED: &str = "k8s.deployment.desired";
+pub const AVAILABLE: &str = "k8s.deployment.available";
+
+pub fn at_step(step: i64) -> Timestamp {
+    Timestamp(START_MS + step * INTERVAL_MS)
+}
 
 pub fn service_id_for(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
@@ -27,15 +43,67 @@ pub fn resource(service: &str, pod: &str) -> Resource {
     }
 }
 
-pub fn gauge(service: &str, pod: &str, name: &str, at: Timestamp, value: f64) -> Signal {
-    Signal::Metric(MetricPoint {
+pub fn gauge_point(service: &str, pod: &str, name: &str, at: Timestamp, value: f64) -> MetricPoint {
+    MetricPoint {
         resource: resource(service, pod),
         name: name.to_owned(),
         unit: String::new(),
         attributes: Default::default(),
         at,
         value: MetricValue::Gauge { value },
+    }
+}
+
+pub fn gauge(service: &str, pod: &str, name: &str, at: Timestamp, value: f64) -> Signal {
+    Signal::Metric(gauge_point(service, pod, name, at, value))
+}
+
+/// The number of requests that a pod has served since `start`.
+pub fn request_counter(
+    service: &str,
+    pod: &str,
+    at: Timestamp,
+    value: f64,
+    temporality: Temporality,
+    start: Timestamp,
+) -> Signal {
+    Signal::Metric(MetricPoint {
+        unit: "s".to_owned(),
+        value: MetricValue::Sum {
+            value,
+            monotonic: true,
+            temporality,
+            start,
+        },
+        ..gauge_point(service, pod, "http.server.request.duration", at, 0.0)
     })
+}
+
+pub fn span(resource: Resource, kind: SpanKind, start: Timestamp, end: Timestamp) -> Span {
+    Span {
+        resource,
+        trace_id: String::new(),
+        span_id: String::new(),
+        parent_span_id: String::new(),
+        name: String::new(),
+        kind,
+        start,
+        end,
+        error: false,
+        peer_service: None,
+        attributes: Default::default(),
+    }
+}
+
+pub fn security_event(resource: Resource, step: i64, priority: &str, rule: &str) -> SecurityEvent {
+    SecurityEvent {
+        resource,
+        at: at_step(step),
+        rule: rule.to_owned(),
+        priority: priority.to_owned(),
+        output: String::new(),
+        fields: BTreeMap::new(),
+    }
 }
 
 pub fn with_attribute(signal: Signal, key: &str, value: &str) -> Signal {
@@ -81,16 +149,41 @@ pub struct ServiceBehaviour {
     pub error_logs: f64,
 }
 
-impl Default for ServiceBehaviour {
-    fn default() -> Self {
+pub const USUAL: ServiceBehaviour = ServiceBehaviour {
+    rate: 40.0,
+    median_ms: 30.0,
+    error_ratio: 0.002,
+    cpu: 0.35,
+    memory: 0.5,
+    error_logs: 0.3,
+};
+
+impl ServiceBehaviour {
+    pub fn with_rate(self, rate: f64) -> Self {
+        Self { rate, ..self }
+    }
+
+    pub fn with_median_ms(self, median_ms: f64) -> Self {
+        Self { median_ms, ..self }
+    }
+
+    pub fn with_error_ratio(self, error_ratio: f64) -> Self {
         Self {
-            rate: 40.0,
-            median_ms: 30.0,
-            error_ratio: 0.002,
-            cpu: 0.35,
-            memory: 0.5,
-            error_logs: 0.3,
+            error_ratio,
+            ..self
         }
+    }
+
+    pub fn with_cpu(self, cpu: f64) -> Self {
+        Self { cpu, ..self }
+    }
+
+    pub fn with_memory(self, memory: f64) -> Self {
+        Self { memory, ..self }
+    }
+
+    pub fn with_error_logs(self, error_logs: f64) -> Self {
+        Self { error_logs, ..self }
     }
 }
 
@@ -194,49 +287,24 @@ impl SyntheticService {
         let mut out = Vec::new();
         for pod in 0..self.pods {
             let name = format!("p{pod}");
-            out.push(self.histogram(
-                "http.server.request.duration",
-                pod,
-                at,
-                &self.ok[pod],
-                &[("http.response.status_code", "200")],
-            ));
-            // Like a real SDK, omit the failure counter until the first failure.
-            if self.failed[pod].iter().any(|c| *c > 0) {
-                out.push(self.histogram(
-                    "http.server.request.duration",
-                    pod,
-                    at,
-                    &self.failed[pod],
-                    &[("http.response.status_code", "500")],
-                ));
+            for (counts, code) in [(&self.ok[pod], "200"), (&self.failed[pod], "500")] {
+                // Like a real SDK, omit the failure counter until the first failure.
+                if code == "200" || counts.iter().any(|count| *count > 0) {
+                    let metric = "http.server.request.duration";
+                    let status = [("http.response.status_code", code)];
+                    out.push(self.histogram(metric, pod, at, counts, &status));
+                }
             }
-            let (cpu, memory) = (
-                shape.cpu * (1.0 + 0.08 * self.gaussian()),
-                shape.memory * (1.0 + 0.02 * self.gaussian()),
-            );
-            out.push(gauge(&self.service, &name, "container.cpu.usage", at, cpu));
-            out.push(gauge(
-                &self.service,
-                &name,
-                "k8s.container.cpu_limit",
-                at,
-                1.0,
-            ));
-            out.push(gauge(
-                &self.service,
-                &name,
-                "container.memory.working_set",
-                at,
-                memory * 1e9,
-            ));
-            out.push(gauge(
-                &self.service,
-                &name,
-                "k8s.container.memory_limit",
-                at,
-                1e9,
-            ));
+            let cpu = shape.cpu * (1.0 + 0.08 * self.gaussian());
+            let memory = shape.memory * (1.0 + 0.02 * self.gaussian());
+            for (metric, value) in [
+                (CPU_USAGE, cpu),
+                (CPU_LIMIT, 1.0),
+                (MEMORY_USED, memory * 1e9),
+                (MEMORY_LIMIT, 1e9),
+            ] {
+                out.push(gauge(&self.service, &name, metric, at, value));
+            }
         }
         for _ in 0..self.poisson(shape.error_logs) {
             let resource = resource(&self.service, "p0");
@@ -296,7 +364,11 @@ impl DetectorFixture {
     }
 
     pub fn now(&self) -> Timestamp {
-        Timestamp(START_MS + self.step * INTERVAL_MS)
+        at_step(self.step)
+    }
+
+    pub fn readings(&self) -> Readings {
+        self.detector.readings(&service_id_for("cart"), self.now())
     }
 
     /// Simulates one interval and returns the detector's anomalies.
@@ -310,7 +382,7 @@ impl DetectorFixture {
 
     pub fn warm_up(&mut self, steps: usize) {
         for _ in 0..steps {
-            self.run_interval(ServiceBehaviour::default());
+            self.run_interval(USUAL);
         }
     }
 

@@ -1,12 +1,12 @@
 //! Tests that faults are detected within a few windows and cleared when they end.
 
 use super::emitter::{
-    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, SyntheticService, service_id_for,
+    DetectorFixture, INTERVAL_MS, ServiceBehaviour, SyntheticService, USUAL, at_step,
+    service_id_for,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{DetectorKind, Direction, Symptom};
 use picket_core::policy::{SettingValue, SettingValues};
-use picket_core::time::Timestamp;
 
 /// Returns the largest number of windows that detection takes over twelve seeds, after a short
 /// warm-up.
@@ -24,88 +24,33 @@ fn windows_to_detect_max(symptom: Symptom, shape: ServiceBehaviour) -> usize {
 }
 
 #[test]
-fn step_faults_are_found_within_three_windows() {
-    let usual = ServiceBehaviour::default();
-    let cases = [
-        (
-            Symptom::LatencyHigh,
-            ServiceBehaviour {
-                median_ms: 200.0,
-                ..usual
-            },
-        ),
-        (
-            Symptom::ErrorRateHigh,
-            ServiceBehaviour {
-                error_ratio: 0.3,
-                ..usual
-            },
-        ),
-        (
-            Symptom::TrafficHigh,
-            ServiceBehaviour {
-                rate: 120.0,
-                ..usual
-            },
-        ),
-        (Symptom::TrafficLow, ServiceBehaviour { rate: 4.0, ..usual }),
-        (Symptom::CpuHigh, ServiceBehaviour { cpu: 0.99, ..usual }),
-        (Symptom::CpuLow, ServiceBehaviour { cpu: 0.02, ..usual }),
-        (
-            Symptom::MemoryHigh,
-            ServiceBehaviour {
-                memory: 0.97,
-                ..usual
-            },
-        ),
-        (
-            Symptom::ErrorLogsHigh,
-            ServiceBehaviour {
-                error_logs: 30.0,
-                ..usual
-            },
-        ),
-    ];
-    for (symptom, shape) in cases {
+fn faults_are_found_within_three_windows_and_milder_ones_within_five() {
+    let few_failures = USUAL.with_error_ratio(0.15).with_rate(10.0);
+    for (symptom, shape, windows_max) in [
+        (Symptom::LatencyHigh, USUAL.with_median_ms(200.0), 3),
+        (Symptom::ErrorRateHigh, USUAL.with_error_ratio(0.3), 3),
+        (Symptom::TrafficHigh, USUAL.with_rate(120.0), 3),
+        (Symptom::TrafficLow, USUAL.with_rate(4.0), 3),
+        (Symptom::CpuHigh, USUAL.with_cpu(0.99), 3),
+        (Symptom::CpuLow, USUAL.with_cpu(0.02), 3),
+        (Symptom::MemoryHigh, USUAL.with_memory(0.97), 3),
+        (Symptom::ErrorLogsHigh, USUAL.with_error_logs(30.0), 3),
+        (Symptom::ErrorRateHigh, few_failures, 5),
+        (Symptom::LatencyHigh, USUAL.with_median_ms(75.0), 5),
+    ] {
         let windows = windows_to_detect_max(symptom, shape);
         assert!(
-            windows <= 3,
+            windows <= windows_max,
             "{symptom:?} took {windows} windows for {shape:?}"
         );
     }
 }
 
 #[test]
-fn milder_faults_are_found_within_five_windows() {
-    assert!(
-        windows_to_detect_max(
-            Symptom::ErrorRateHigh,
-            ServiceBehaviour {
-                error_ratio: 0.15,
-                rate: 10.0,
-                ..ServiceBehaviour::default()
-            }
-        ) <= 5
-    );
-    assert!(
-        windows_to_detect_max(
-            Symptom::LatencyHigh,
-            ServiceBehaviour {
-                median_ms: 75.0,
-                ..ServiceBehaviour::default()
-            }
-        ) <= 5
-    );
-}
-
-#[test]
 fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
     let mut bench = DetectorFixture::new(3);
     bench.warm_up(30);
-    let fault = ServiceBehaviour {
-        median_ms: 300.0,
-        ..ServiceBehaviour::default()
-    };
+    let fault = USUAL.with_median_ms(300.0);
     let began = bench.now().plus_ms(INTERVAL_MS);
     bench
         .intervals_until_symptom(Symptom::LatencyHigh, 5, fault)
@@ -128,10 +73,10 @@ fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
             "{one:?}"
         );
     }
-    bench.run_interval(ServiceBehaviour::default());
-    bench.run_interval(ServiceBehaviour::default());
+    bench.run_interval(USUAL);
+    bench.run_interval(USUAL);
     assert!(
-        bench.run_interval(ServiceBehaviour::default()).is_empty(),
+        bench.run_interval(USUAL).is_empty(),
         "the anomaly must clear when the fault ends"
     );
 }
@@ -145,10 +90,7 @@ fn lasting_change_becomes_new_baseline() {
         ..DetectionSettings::default()
     });
     bench.warm_up(40);
-    let busier = ServiceBehaviour {
-        rate: 100.0,
-        ..ServiceBehaviour::default()
-    };
+    let busier = USUAL.with_rate(100.0);
     bench
         .intervals_until_symptom(Symptom::TrafficHigh, 5, busier)
         .unwrap();
@@ -163,37 +105,20 @@ fn lasting_change_becomes_new_baseline() {
 fn a_constant_series_that_changes_is_seen() {
     let mut bench = DetectorFixture::new(9);
     // Without variance, only the minimum deviation keeps the score finite.
-    let flat = ServiceBehaviour {
-        error_ratio: 0.0,
-        error_logs: 0.0,
-        ..ServiceBehaviour::default()
-    };
+    let flat = USUAL.with_error_ratio(0.0).with_error_logs(0.0);
     for _ in 0..30 {
         assert!(bench.run_interval(flat).is_empty());
     }
-    assert!(
-        bench
-            .intervals_until_symptom(
-                Symptom::ErrorRateHigh,
-                4,
-                ServiceBehaviour {
-                    error_ratio: 0.1,
-                    ..flat
-                }
-            )
-            .is_some()
-    );
+    let failing = flat.with_error_ratio(0.1);
+    let intervals = bench.intervals_until_symptom(Symptom::ErrorRateHigh, 4, failing);
+    assert!(intervals.is_some());
 }
 
 /// A briefly full queue rejects a few requests, which is not an anomaly. A small but lasting error
 /// ratio must still be reported.
 #[test]
 fn small_error_ratio_is_reported_only_if_it_lasts() {
-    let many = ServiceBehaviour {
-        rate: 400.0,
-        error_ratio: 0.001,
-        ..ServiceBehaviour::default()
-    };
+    let many = USUAL.with_rate(400.0).with_error_ratio(0.001);
     let warmed = || {
         let mut bench = DetectorFixture::new(12);
         for _ in 0..40 {
@@ -201,12 +126,9 @@ fn small_error_ratio_is_reported_only_if_it_lasts() {
         }
         bench
     };
-    let failing = |error_ratio: f64| ServiceBehaviour {
-        error_ratio,
-        ..many
+    let windows = |ratio: f64| {
+        warmed().intervals_until_symptom(Symptom::ErrorRateHigh, 12, many.with_error_ratio(ratio))
     };
-    let windows =
-        |ratio: f64| warmed().intervals_until_symptom(Symptom::ErrorRateHigh, 12, failing(ratio));
     assert_eq!((windows(0.03), windows(0.10)), (Some(6), Some(2)));
     assert_eq!(windows(0.015), None);
 }
@@ -221,18 +143,11 @@ fn slow_and_failing_dependencies_name_the_callee() {
     let mut db = SyntheticService::new("db", 2, 3);
     let mut symptoms = Vec::new();
     for step in 1..30 {
-        let at = Timestamp(START_MS + step * INTERVAL_MS);
-        let shape = if step > 20 {
-            ServiceBehaviour {
-                median_ms: 300.0,
-                error_ratio: 0.3,
-                ..ServiceBehaviour::default()
-            }
-        } else {
-            ServiceBehaviour::default()
-        };
+        let at = at_step(step);
+        let ill = USUAL.with_median_ms(300.0).with_error_ratio(0.3);
+        let shape = if step > 20 { ill } else { USUAL };
         let signals = [
-            cart.emit(at, ServiceBehaviour::default()),
+            cart.emit(at, USUAL),
             to_db.emit_calls(at, "db", shape),
             db.emit(at, shape),
         ]
@@ -257,17 +172,10 @@ fn slow_and_failing_dependencies_name_the_callee() {
     assert!(symptoms.iter().any(|a| a.service == service_id_for("db")
         && a.symptom == Symptom::LatencyHigh
         && a.peer.is_none()));
-    let names: Vec<_> = detector
-        .series_of(&service_id_for("cart"))
-        .into_iter()
-        .map(|s| s.name)
-        .collect();
-    assert!(
-        names
-            .iter()
-            .any(|n| n == "http.client.request.duration p95 to db (ms)"),
-        "{names:?}"
-    );
+    let views = detector.series_of(&service_id_for("cart"));
+    let names: Vec<_> = views.iter().map(|view| view.name.as_str()).collect();
+    let of_calls = "http.client.request.duration p95 to db (ms)";
+    assert!(names.contains(&of_calls), "{names:?}");
 }
 
 #[test]
@@ -278,13 +186,13 @@ fn resets_and_gaps_are_no_anomaly() {
         let at = bench.now();
         bench.emitter.restart(at);
         for _ in 0..6 {
-            let raised = bench.run_interval(ServiceBehaviour::default());
+            let raised = bench.run_interval(USUAL);
             assert!(raised.is_empty(), "a counter reset raised {raised:?}");
         }
         // Send nothing for 90 seconds, then continue normally.
         bench.step += 18;
         for _ in 0..6 {
-            let raised = bench.run_interval(ServiceBehaviour::default());
+            let raised = bench.run_interval(USUAL);
             assert!(raised.is_empty(), "a gap in the reports raised {raised:?}");
         }
     }
@@ -308,9 +216,7 @@ fn series_views_are_bounded_and_accurate() {
         rate.expected,
         rate.sigma
     );
-    let readings = bench
-        .detector
-        .readings(&service_id_for("cart"), bench.now());
+    let readings = bench.readings();
     assert_eq!(readings.memory_limit_bytes, Some(1e9));
     assert!(
         (0.3..0.6).contains(&readings.cpu_p95_cores.unwrap())
@@ -329,10 +235,7 @@ fn series_views_are_bounded_and_accurate() {
 
 #[test]
 fn sensitivity_applies_only_in_its_namespace() {
-    let slow = ServiceBehaviour {
-        median_ms: 200.0,
-        ..ServiceBehaviour::default()
-    };
+    let slow = USUAL.with_median_ms(200.0);
     for (namespace, is_reported) in [("shop", false), ("pay", true)] {
         let mut bench = DetectorFixture::new(0);
         bench

@@ -1,9 +1,8 @@
 //! Tests the detection of anomalies in unrecognised gauges.
 
-use super::emitter::{INTERVAL_MS, START_MS, gauge, service_id_for};
+use super::emitter::{at_step, gauge, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Direction, Symptom};
-use picket_core::time::Timestamp;
 
 /// Deterministic uniform noise in -1..1.
 fn noise(n: i64) -> f64 {
@@ -12,23 +11,14 @@ fn noise(n: i64) -> f64 {
     (z >> 11) as f64 / (1_u64 << 52) as f64 - 1.0
 }
 
-fn at_step(step: i64) -> Timestamp {
-    Timestamp(START_MS + step * INTERVAL_MS)
-}
-
 #[test]
 fn reports_level_shift_and_then_treats_it_as_normal() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut reported = Vec::new();
     for step in 0..900 {
         let level = if step >= 600 { 400.0 } else { 100.0 };
-        detector.observe(&gauge(
-            "cart",
-            "p0",
-            "queue.depth",
-            at_step(step),
-            level + 5.0 * noise(step),
-        ));
+        let depth = level + 5.0 * noise(step);
+        detector.observe(&gauge("cart", "p0", "queue.depth", at_step(step), depth));
         for anomaly in detector.tick(at_step(step)) {
             assert_eq!(
                 (&anomaly.service, anomaly.symptom),
@@ -68,13 +58,8 @@ fn many_volatile_gauges_raise_few_anomalies() {
             // Each gauge drifts and occasionally jumps to a new level.
             let jumps = (step + 37 * n) / 211;
             let value = 50.0 + 20.0 * noise(1_000 * n + jumps) + noise(7_919 * n + step);
-            detector.observe(&gauge(
-                "cart",
-                "p0",
-                &format!("own.{n}"),
-                at_step(step),
-                value,
-            ));
+            let name = format!("own.{n}");
+            detector.observe(&gauge("cart", "p0", &name, at_step(step), value));
         }
         let now: std::collections::BTreeSet<_> = detector
             .tick(at_step(step))

@@ -1,9 +1,12 @@
 //! Tests how pods, counters and gaps affect the idle time.
 
-use super::emitter::{START_MS, gauge, resource, service_id_for};
+use super::emitter::{
+    self, CPU_USAGE, RESTARTS, START_MS, gauge, request_counter, resource, service_id_for,
+    with_attribute,
+};
 use super::restart::restarted_detector;
 use crate::{DetectionSettings, Detector};
-use picket_core::signal::{MetricPoint, MetricValue, Signal, Span, SpanKind, Temporality};
+use picket_core::signal::{Signal, Span, SpanKind, Temporality};
 use picket_core::time::Timestamp;
 
 const STEP_MS: i64 = 60_000;
@@ -21,26 +24,9 @@ fn at_minute(minute: i64) -> Timestamp {
     Timestamp(START_MS + minute * STEP_MS)
 }
 
-fn served_requests_signal(
-    pod: &str,
-    now: Timestamp,
-    start: i64,
-    total: u64,
-    temporality: Temporality,
-) -> Signal {
-    Signal::Metric(MetricPoint {
-        resource: resource("cart", pod),
-        name: "http.server.request.duration".to_owned(),
-        unit: "s".to_owned(),
-        attributes: Default::default(),
-        at: now,
-        value: MetricValue::Sum {
-            value: total as f64,
-            monotonic: true,
-            temporality,
-            start: at_minute(start),
-        },
-    })
+fn served(pod: &str, minute: i64, start: i64, total: u64, temporality: Temporality) -> Signal {
+    let (now, start) = (at_minute(minute), at_minute(start));
+    request_counter("cart", pod, now, total as f64, temporality, start)
 }
 
 impl WatchedService {
@@ -58,13 +44,8 @@ impl WatchedService {
             self.minute += 1;
             let now = at_minute(self.minute);
             for (pod, start, total) in pods {
-                self.detector.observe(&served_requests_signal(
-                    pod,
-                    now,
-                    *start,
-                    *total,
-                    Temporality::Cumulative,
-                ));
+                let signal = served(pod, self.minute, *start, *total, Temporality::Cumulative);
+                self.detector.observe(&signal);
             }
             self.tick_idle_minutes(now)
         })
@@ -109,13 +90,8 @@ fn ended_series_does_not_count_as_idle() {
     cart.report_for_minutes(101, &BOTH_PODS);
     for _ in 0..60 {
         // The pod is alive but no longer reports its requests.
-        cart.detector.observe(&gauge(
-            "cart",
-            "b",
-            "container.cpu.usage",
-            at_minute(cart.minute + 1),
-            0.3,
-        ));
+        let usage = gauge("cart", "b", CPU_USAGE, at_minute(cart.minute + 1), 0.3);
+        cart.detector.observe(&usage);
         cart.report_for_minutes(1, &BOTH_PODS[..1]);
     }
     assert_eq!(cart.tick_idle_minutes(at_minute(cart.minute)), None);
@@ -127,14 +103,9 @@ fn new_nonzero_counter_resets_idle_time() {
     let mut cart = WatchedService::new(1);
     cart.report_for_minutes(101, &BOTH_PODS[..1]);
     // A new counter has seen requests at an unknown time.
-    let mut probe =
-        served_requests_signal("a", at_minute(102), -9_000, 40, Temporality::Cumulative);
-    if let Signal::Metric(point) = &mut probe {
-        point
-            .attributes
-            .insert("http.route".to_owned(), "/".to_owned());
-    }
-    cart.detector.observe(&probe);
+    let probe = served("a", 102, -9_000, 40, Temporality::Cumulative);
+    cart.detector
+        .observe(&with_attribute(probe, "http.route", "/"));
     assert_eq!(cart.report_for_minutes(1, &[]), Some(0));
 }
 
@@ -186,15 +157,7 @@ fn handles_counter_resets() {
         Some(19),
         "a new process with requests must reset the idle time"
     );
-    let restarts = |count: f64| {
-        gauge(
-            "cart",
-            "a",
-            "k8s.container.restarts",
-            at_minute(141 + count as i64),
-            count,
-        )
-    };
+    let restarts = |count: f64| gauge("cart", "a", RESTARTS, at_minute(141 + count as i64), count);
     cart.detector.observe(&restarts(0.0));
     cart.report_for_minutes(2, &[("a", 121, 3)]);
     cart.detector.observe(&restarts(1.0));
@@ -222,18 +185,10 @@ fn server_span_resets_idle_time() {
     let mut cart = WatchedService::new(2);
     cart.report_for_minutes(101, &BOTH_PODS);
     let mut span = |kind| {
+        let now = at_minute(cart.minute);
         cart.detector.observe(&Signal::Span(Span {
-            resource: resource("cart", "a"),
-            trace_id: String::new(),
-            span_id: String::new(),
-            parent_span_id: String::new(),
             name: "Cart/Add".to_owned(),
-            kind,
-            start: at_minute(cart.minute),
-            end: at_minute(cart.minute),
-            error: false,
-            peer_service: None,
-            attributes: Default::default(),
+            ..emitter::span(resource("cart", "a"), kind, now, now)
         }));
         cart.report_for_minutes(10, &BOTH_PODS)
     };
@@ -249,13 +204,8 @@ fn server_span_resets_idle_time() {
 fn interval_of_lost_delta_point_does_not_count_as_idle() {
     let mut cart = WatchedService::new(1);
     let mut report = |minute: i64, since: i64| {
-        cart.detector.observe(&served_requests_signal(
-            "a",
-            at_minute(minute),
-            since,
-            0,
-            Temporality::Delta,
-        ));
+        let delta = served("a", minute, since, 0, Temporality::Delta);
+        cart.detector.observe(&delta);
         cart.tick_idle_minutes(at_minute(minute))
     };
     let reported: Vec<_> = (1..=10).map(|minute| report(minute, minute - 1)).collect();

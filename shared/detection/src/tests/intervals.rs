@@ -1,7 +1,7 @@
 //! Tests that detection counts reports instead of elapsed time, at intervals from seconds to
 //! minutes.
 
-use super::emitter::{START_MS, ServiceBehaviour, SyntheticService};
+use super::emitter::{START_MS, ServiceBehaviour, SyntheticService, USUAL};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::signal::Signal;
@@ -20,13 +20,9 @@ struct PeriodicallyReportingService {
 
 impl PeriodicallyReportingService {
     fn new(every_s: i64, seed: u64) -> Self {
-        let (detector, emitter) = (
-            Detector::new(DetectionSettings::default()),
-            SyntheticService::new("cart", 3, seed),
-        );
         Self {
-            detector,
-            emitter,
+            detector: Detector::new(DetectionSettings::default()),
+            emitter: SyntheticService::new("cart", 3, seed),
             now: Timestamp(START_MS),
             every_ms: every_s * 1_000,
         }
@@ -36,10 +32,7 @@ impl PeriodicallyReportingService {
     fn send_report(&mut self, shape: ServiceBehaviour) -> Vec<Vec<Anomaly>> {
         // `emit` always generates five seconds of requests, so scale the rate to the reporting
         // interval. Generate only a fifth of the full number, which is enough for detection.
-        let shape = ServiceBehaviour {
-            rate: shape.rate * self.every_ms as f64 / 25_000.0,
-            ..shape
-        };
+        let shape = shape.with_rate(shape.rate * self.every_ms as f64 / 25_000.0);
         for signal in self.emitter.emit(self.now, shape) {
             self.detector.observe(&signal);
         }
@@ -64,50 +57,15 @@ fn has_symptom(anomalies: &[Anomaly], symptom: Symptom) -> bool {
 fn detects_fault_in_three_reports_at_any_interval() {
     for every_s in [5, 10, 60, 300] {
         for (symptom, shape) in [
-            (
-                Symptom::LatencyHigh,
-                ServiceBehaviour {
-                    median_ms: 200.0,
-                    ..ServiceBehaviour::default()
-                },
-            ),
-            (
-                Symptom::ErrorRateHigh,
-                ServiceBehaviour {
-                    error_ratio: 0.3,
-                    ..ServiceBehaviour::default()
-                },
-            ),
-            (
-                Symptom::CpuHigh,
-                ServiceBehaviour {
-                    cpu: 0.99,
-                    ..ServiceBehaviour::default()
-                },
-            ),
-            (
-                Symptom::MemoryHigh,
-                ServiceBehaviour {
-                    memory: 0.97,
-                    ..ServiceBehaviour::default()
-                },
-            ),
-            (
-                Symptom::TrafficLow,
-                ServiceBehaviour {
-                    rate: 4.0,
-                    ..ServiceBehaviour::default()
-                },
-            ),
+            (Symptom::LatencyHigh, USUAL.with_median_ms(200.0)),
+            (Symptom::ErrorRateHigh, USUAL.with_error_ratio(0.3)),
+            (Symptom::CpuHigh, USUAL.with_cpu(0.99)),
+            (Symptom::MemoryHigh, USUAL.with_memory(0.97)),
+            (Symptom::TrafficLow, USUAL.with_rate(4.0)),
         ] {
             let mut paced = PeriodicallyReportingService::new(every_s, 3);
             for report in 0..20 {
-                let reported = paced
-                    .send_report(ServiceBehaviour {
-                        error_logs: 0.0,
-                        ..ServiceBehaviour::default()
-                    })
-                    .concat();
+                let reported = paced.send_report(USUAL.with_error_logs(0.0)).concat();
                 assert!(
                     reported.is_empty(),
                     "false alarm at report {report} (interval {every_s} s): {:?}",
@@ -129,12 +87,9 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     assert!(one.last_seen.since_ms(one.onset) > 0);
                 }
             }
-            (0..2).for_each(|_| drop(paced.send_report(ServiceBehaviour::default())));
+            (0..2).for_each(|_| drop(paced.send_report(USUAL)));
             assert!(
-                !has_symptom(
-                    &paced.send_report(ServiceBehaviour::default()).concat(),
-                    symptom
-                ),
+                !has_symptom(&paced.send_report(USUAL).concat(), symptom),
                 "{symptom:?} did not clear after the fault (interval {every_s} s)"
             );
         }
@@ -144,11 +99,8 @@ fn detects_fault_in_three_reports_at_any_interval() {
 #[test]
 fn report_is_valid_until_next_is_due() {
     let mut paced = PeriodicallyReportingService::new(60, 3);
-    (0..20).for_each(|_| drop(paced.send_report(ServiceBehaviour::default())));
-    let slow = ServiceBehaviour {
-        median_ms: 200.0,
-        ..ServiceBehaviour::default()
-    };
+    (0..20).for_each(|_| drop(paced.send_report(USUAL)));
+    let slow = USUAL.with_median_ms(200.0);
     let last = (0..4).flat_map(|_| paced.send_report(slow)).last().unwrap();
     let one = last
         .iter()
@@ -172,7 +124,7 @@ fn steady_services_raise_no_false_alarm_at_any_interval() {
         let mut paced = PeriodicallyReportingService::new(every_s, 11);
         for report in 0..200 {
             let reported: BTreeSet<_> = paced
-                .send_report(ServiceBehaviour::default())
+                .send_report(USUAL)
                 .concat()
                 .into_iter()
                 .map(|a| a.symptom)
@@ -217,24 +169,10 @@ fn mixed_intervals_do_not_interfere() {
     for second in (0..21_600).step_by(5) {
         let now = Timestamp(START_MS + second * 1_000);
         let ill = (18_000..20_000).contains(&second);
-        let shape = if ill {
-            ServiceBehaviour {
-                cpu: 0.99,
-                median_ms: 300.0,
-                memory: 0.97,
-                ..ServiceBehaviour::default()
-            }
-        } else {
-            ServiceBehaviour::default()
-        };
+        let fault = USUAL.with_cpu(0.99).with_median_ms(300.0).with_memory(0.97);
+        let shape = if ill { fault } else { USUAL };
         if second % 10 == 0 {
-            for signal in emitter.emit(
-                now,
-                ServiceBehaviour {
-                    error_logs: 0.0,
-                    ..shape
-                },
-            ) {
+            for signal in emitter.emit(now, shape.with_error_logs(0.0)) {
                 let part = schedule_of(&signal);
                 if is_due(part, second) {
                     all.observe(&signal);
@@ -268,26 +206,12 @@ fn repeated_late_and_disordered_batches_change_nothing() {
     );
     let mut before: Vec<Signal> = Vec::new();
     for report in 0..60 {
-        let shape = if report > 50 {
-            ServiceBehaviour {
-                error_ratio: 0.3,
-                ..ServiceBehaviour::default()
-            }
-        } else {
-            ServiceBehaviour::default()
-        };
-        let shape = ServiceBehaviour {
-            error_logs: 0.0,
-            ..shape
-        };
+        let usual = USUAL.with_error_logs(0.0);
+        let failing = usual.with_error_ratio(0.3);
+        let shape = if report > 50 { failing } else { usual };
         let reported = plain.send_report(shape);
-        let batch = fouled.emitter.emit(
-            fouled.now,
-            ServiceBehaviour {
-                rate: shape.rate * 60_000.0 / 25_000.0,
-                ..shape
-            },
-        );
+        let scaled = shape.with_rate(shape.rate * 60_000.0 / 25_000.0);
+        let batch = fouled.emitter.emit(fouled.now, scaled);
         for signal in batch.iter().rev().chain(&before).chain(&batch) {
             fouled.detector.observe(signal);
         }

@@ -1,6 +1,6 @@
 //! Tests that neither size nor a limit hides an outage.
 
-use super::emitter::{START_MS, gauge, resource, service_id_for};
+use super::emitter::{CPU_USAGE, START_MS, gauge, resource, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Temporality};
@@ -100,7 +100,7 @@ fn forgets_a_deleted_workload_but_not_a_silent_one() {
         ..Default::default()
     };
     for name in ["deleted", "silent"] {
-        detector.observe(&gauge(name, "p0", "container.cpu.usage", time_of(0), 0.1));
+        detector.observe(&gauge(name, "p0", CPU_USAGE, time_of(0), 0.1));
     }
     for seq in [0, 30] {
         let facts = picket_core::facts::ClusterFacts {

@@ -1,10 +1,12 @@
 //! Tests that delayed or wrongly timestamped telemetry is evaluated at the time of measurement.
 
 use super::emitter::{
-    INTERVAL_MS, START_MS, ServiceBehaviour, SyntheticService, kubernetes_event, service_id_for,
+    INTERVAL_MS, ServiceBehaviour, SyntheticService, USUAL, at_step, kubernetes_event,
+    service_id_for,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::ports::Readings;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
@@ -52,7 +54,11 @@ impl DelayedCluster {
     }
 
     fn now(&self) -> Timestamp {
-        Timestamp(START_MS + self.step * INTERVAL_MS)
+        at_step(self.step)
+    }
+
+    fn readings(&self) -> Readings {
+        self.detector.readings(&service_id_for("cart"), self.now())
     }
 
     fn run_interval(&mut self, cart: ServiceBehaviour, events: &[Signal]) -> Vec<Anomaly> {
@@ -61,19 +67,9 @@ impl DelayedCluster {
         let mut metrics = Vec::new();
         for (place, emitter) in self.emitters.iter_mut().enumerate() {
             // Every service also sends logs, which arrive on time.
-            let shape = if place == 0 {
-                cart
-            } else {
-                ServiceBehaviour::default()
-            };
+            let shape = if place == 0 { cart } else { USUAL };
             let by_ms = if place == 0 { self.ahead_ms } else { 0 };
-            for signal in emitter.emit(
-                now,
-                ServiceBehaviour {
-                    error_logs: 3.0,
-                    ..shape
-                },
-            ) {
+            for signal in emitter.emit(now, shape.with_error_logs(3.0)) {
                 match shift_timestamp(signal, by_ms) {
                     signal @ Signal::Metric(_) => metrics.push(signal),
                     signal => self.detector.observe(&signal),
@@ -85,13 +81,8 @@ impl DelayedCluster {
             self.detector
                 .observe(&shift_timestamp(signal.clone(), self.ahead_ms));
         }
-        while self.held.front().is_some_and(|(due, _)| *due <= now) {
-            for signal in self
-                .held
-                .pop_front()
-                .map(|(_, signals)| signals)
-                .unwrap_or_default()
-            {
+        while let Some((_, signals)) = self.held.pop_front_if(|(due, _)| *due <= now) {
+            for signal in signals {
                 self.detector.observe(&signal);
             }
         }
@@ -100,7 +91,7 @@ impl DelayedCluster {
 
     fn warm_up(&mut self, steps: usize) {
         for _ in 0..steps {
-            self.run_interval(ServiceBehaviour::default(), &[]);
+            self.run_interval(USUAL, &[]);
         }
     }
 }
@@ -124,10 +115,7 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
         let mut cluster = DelayedCluster::new(late_ms, ahead_ms);
         cluster.warm_up(40);
         let began = cluster.now().plus_ms(INTERVAL_MS);
-        let slow = ServiceBehaviour {
-            median_ms: 300.0,
-            ..ServiceBehaviour::default()
-        };
+        let slow = USUAL.with_median_ms(300.0);
         let found = (0..20).find_map(|_| {
             find_anomaly(&cluster.run_interval(slow, &[]), Symptom::LatencyHigh).cloned()
         });
@@ -143,12 +131,8 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
             cluster.now().since_ms(began) <= late_ms + 4 * INTERVAL_MS,
             "fault detected too late (delay {late_ms} ms, clock offset {ahead_ms} ms)"
         );
-        assert_eq!(
-            cluster
-                .now()
-                .since_ms(cluster.detector.metrics_complete_until(cluster.now())),
-            late_ms
-        );
+        let complete_until = cluster.detector.metrics_complete_until(cluster.now());
+        assert_eq!(cluster.now().since_ms(complete_until), late_ms);
     }
 }
 
@@ -156,21 +140,11 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
 fn delayed_metrics_provide_current_values() {
     let mut cluster = DelayedCluster::new(60_000, -12_000);
     cluster.warm_up(40);
-    let readings = cluster
-        .detector
-        .readings(&service_id_for("cart"), cluster.now());
-    assert!(
-        readings
-            .request_rate
-            .is_some_and(|rate| (rate - 40.0).abs() < 15.0),
-        "{readings:?}"
-    );
-    assert!(
-        readings
-            .cpu_utilization
-            .is_some_and(|cpu| (cpu - 0.35).abs() < 0.15),
-        "{readings:?}"
-    );
+    let readings = cluster.readings();
+    let rate = readings.request_rate.unwrap();
+    assert!((rate - 40.0).abs() < 15.0, "{readings:?}");
+    let cpu = readings.cpu_utilization.unwrap();
+    assert!((cpu - 0.35).abs() < 0.15, "{readings:?}");
 }
 
 #[test]
@@ -180,13 +154,7 @@ fn delayed_metrics_expire_when_reports_stop() {
     cluster.held.clear();
     cluster.late_ms = 3_600_000;
     cluster.warm_up(6);
-    assert_eq!(
-        cluster
-            .detector
-            .readings(&service_id_for("cart"), cluster.now())
-            .cpu_utilization,
-        None
-    );
+    assert_eq!(cluster.readings().cpu_utilization, None);
 }
 
 #[test]
@@ -195,7 +163,7 @@ fn oom_kill_is_retained_until_delayed_metrics_arrive() {
     cluster.warm_up(40);
     let killed = cluster.now().plus_ms(INTERVAL_MS);
     let kill = kubernetes_event("cart", "OOMKilling", killed, &[]);
-    let reported = cluster.run_interval(ServiceBehaviour::default(), std::slice::from_ref(&kill));
+    let reported = cluster.run_interval(USUAL, std::slice::from_ref(&kill));
     let one = find_anomaly(&reported, Symptom::OomKilled)
         .expect("the OOM kill must be reported immediately");
     assert!(
@@ -203,16 +171,9 @@ fn oom_kill_is_retained_until_delayed_metrics_arrive() {
         "the onset is off by {} ms",
         one.onset.since_ms(killed)
     );
-    let held = (1..40)
-        .take_while(|_| {
-            find_anomaly(
-                &cluster.run_interval(ServiceBehaviour::default(), &[]),
-                Symptom::OomKilled,
-            )
-            .is_some()
-        })
-        .count() as i64
-        * INTERVAL_MS;
+    let is_held =
+        |_: &i64| find_anomaly(&cluster.run_interval(USUAL, &[]), Symptom::OomKilled).is_some();
+    let held = (1..40).take_while(is_held).count() as i64 * INTERVAL_MS;
     assert!(
         (80_000..=100_000).contains(&held),
         "the OOM kill must be reported for 80 to 100 s, not {held} ms"

@@ -1,6 +1,6 @@
 //! Tests that healthy services and normal load swings raise no alarms, even over long runs.
 
-use super::emitter::{DetectorFixture, ServiceBehaviour};
+use super::emitter::{DetectorFixture, ServiceBehaviour, USUAL};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::severity::has_impact;
 use std::collections::BTreeMap;
@@ -29,28 +29,15 @@ fn steady_services_raise_no_user_facing_anomaly_for_hours() {
     // Covers a busy, a small and a noisy service, with lognormal latencies, Poisson arrivals and
     // failures, and Gaussian gauges.
     let shapes = [
-        ServiceBehaviour::default(),
-        ServiceBehaviour {
-            rate: 4.0,
-            ..ServiceBehaviour::default()
-        },
-        ServiceBehaviour {
-            rate: 0.8,
-            median_ms: 120.0,
-            ..ServiceBehaviour::default()
-        },
-        ServiceBehaviour {
-            error_ratio: 0.02,
-            rate: 15.0,
-            ..ServiceBehaviour::default()
-        },
-        ServiceBehaviour {
-            median_ms: 400.0,
-            cpu: 0.7,
-            memory: 0.8,
-            error_logs: 4.0,
-            ..ServiceBehaviour::default()
-        },
+        USUAL,
+        USUAL.with_rate(4.0),
+        USUAL.with_rate(0.8).with_median_ms(120.0),
+        USUAL.with_error_ratio(0.02).with_rate(15.0),
+        USUAL
+            .with_median_ms(400.0)
+            .with_cpu(0.7)
+            .with_memory(0.8)
+            .with_error_logs(4.0),
     ];
     for (i, shape) in shapes.into_iter().enumerate() {
         for seed in 0..3 {
@@ -78,10 +65,7 @@ fn cold_start_raises_no_anomaly() {
         let mut bench = DetectorFixture::new(seed);
         for step in 0..40 {
             let rate = 3.0 + 10.0 * (seed % 4) as f64;
-            let raised = bench.run_interval(ServiceBehaviour {
-                rate,
-                ..ServiceBehaviour::default()
-            });
+            let raised = bench.run_interval(USUAL.with_rate(rate));
             assert!(raised.is_empty(), "seed {seed}, step {step}: {raised:?}");
         }
     }
@@ -100,13 +84,10 @@ fn load_swing_raises_no_user_facing_anomaly() {
                 .min(1.0)
                 .min((36.0 - f64::from(step)) / 12.0)
                 * 0.8;
-            let base = ServiceBehaviour::default();
-            let shape = ServiceBehaviour {
-                rate: base.rate * (1.0 + swell),
-                cpu: base.cpu * (1.0 + swell),
-                median_ms: base.median_ms * (1.0 + 0.25 * swell),
-                ..base
-            };
+            let shape = USUAL
+                .with_rate(USUAL.rate * (1.0 + swell))
+                .with_cpu(USUAL.cpu * (1.0 + swell))
+                .with_median_ms(USUAL.median_ms * (1.0 + 0.25 * swell));
             let raised = bench.run_interval(shape);
             assert_eq!(
                 count_user_facing_anomalies(&raised),
@@ -131,10 +112,7 @@ fn tolerates_flapping_and_single_spikes() {
     bench.warm_up(20);
     for step in 0..60 {
         let spike = step % 4 == 0;
-        let shape = ServiceBehaviour {
-            median_ms: if spike { 400.0 } else { 30.0 },
-            ..ServiceBehaviour::default()
-        };
+        let shape = USUAL.with_median_ms(if spike { 400.0 } else { 30.0 });
         assert_eq!(
             count_user_facing_anomalies(&bench.run_interval(shape)),
             0,

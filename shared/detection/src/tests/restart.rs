@@ -1,7 +1,7 @@
 //! Tests that baselines and seasonal profiles survive a restart, by comparing a restored detector
 //! with an empty one.
 
-use super::emitter::{DetectorFixture, ServiceBehaviour, gauge, service_id_for};
+use super::emitter::{CPU_LIMIT, CPU_USAGE, DetectorFixture, USUAL, gauge, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::time::Timestamp;
@@ -34,8 +34,8 @@ fn raises_cpu_alarm(detector: &mut Detector, day: i64, minutes: Range<i64>, has_
         let at = Timestamp((20_000 + day) * 86_400_000 + half * 30_000);
         let is_busy = has_job && (240..260).contains(half);
         let cores = if is_busy { 0.7 } else { 0.2 };
-        detector.observe(&gauge("cart", "a", "k8s.container.cpu_limit", at, 1.0));
-        detector.observe(&gauge("cart", "a", "container.cpu.usage", at, cores));
+        detector.observe(&gauge("cart", "a", CPU_LIMIT, at, 1.0));
+        detector.observe(&gauge("cart", "a", CPU_USAGE, at, cores));
         let found = detector.tick(at);
         found.iter().any(|one| one.symptom == Symptom::CpuHigh)
     });
@@ -92,10 +92,7 @@ fn a_fault_right_after_a_restart_is_found_unless_the_week_is_old() {
         bench.warm_up(30);
         bench.detector = next(&bench.detector);
         bench.step += steps_away;
-        let slow = ServiceBehaviour {
-            median_ms: 400.0,
-            ..ServiceBehaviour::default()
-        };
+        let slow = USUAL.with_median_ms(400.0);
         bench
             .intervals_until_symptom(Symptom::LatencyHigh, 20, slow)
             .is_some()

@@ -1,6 +1,6 @@
 //! Tests rollouts that show only in pods with another template, without an event or a version.
 
-use super::emitter::{START_MS, gauge, kubernetes_event, service_id_for};
+use super::emitter::{CPU_USAGE, START_MS, gauge, gauge_point, kubernetes_event, service_id_for};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::incident::ChangeKind;
@@ -19,13 +19,7 @@ fn detected_rollout_seconds(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
     let mut detector = Detector::new(DetectionSettings::default());
     for second in (0..2_000).step_by(20) {
         for (pod, _) in pods.iter().filter(|(_, lives)| lives.contains(&second)) {
-            detector.observe(&gauge(
-                "cart",
-                pod,
-                "container.cpu.usage",
-                at_second(second),
-                0.1,
-            ));
+            detector.observe(&gauge("cart", pod, CPU_USAGE, at_second(second), 0.1));
         }
     }
     let changes = detector.changes_since(at_second(0));
@@ -100,30 +94,17 @@ fn detects_rollout_from_replica_set_event() {
         log.body = body.to_owned();
         Signal::Log(log)
     };
+    let usage = |pod: &str, second: i64| gauge("cart", pod, CPU_USAGE, at_second(second), 0.1);
     for second in (0..400).step_by(20) {
-        detector.observe(&gauge(
-            "cart",
-            "cart-7d4b9c6f5-x2x9k",
-            "container.cpu.usage",
-            at_second(second),
-            0.1,
-        ));
+        detector.observe(&usage("cart-7d4b9c6f5-x2x9k", second));
     }
-    detector.observe(&scaled(
-        "Scaled up replica set cart-7d4b9c6f5 from 1 to 2",
-        400,
-    ));
-    detector.observe(&scaled(
-        "Scaled up replica set cart-5c8d4f7b9 from 0 to 1",
-        410,
-    ));
-    detector.observe(&gauge(
-        "cart",
-        "cart-5c8d4f7b9-h4tqs",
-        "container.cpu.usage",
-        at_second(420),
-        0.1,
-    ));
+    for signal in [
+        scaled("Scaled up replica set cart-7d4b9c6f5 from 1 to 2", 400),
+        scaled("Scaled up replica set cart-5c8d4f7b9 from 0 to 1", 410),
+        usage("cart-5c8d4f7b9-h4tqs", 420),
+    ] {
+        detector.observe(&signal);
+    }
     let rollouts: Vec<_> = detector
         .changes_since(at_second(0))
         .into_iter()
@@ -147,12 +128,10 @@ fn first_replica_shortage_second(
             let replacements = replaced.iter().skip(number).step_by(4);
             let generation = replacements.filter(|then| *then <= second).count();
             let pod = format!("cart-{number}");
-            let mut signal = gauge("cart", &pod, "container.cpu.usage", at_second(*second), 0.1);
-            if let Signal::Metric(point) = &mut signal {
-                let uid = format!("{pod}-{generation}");
-                point.resource.attributes.insert("k8s.pod.uid".into(), uid);
-            }
-            detector.observe(&signal);
+            let mut point = gauge_point("cart", &pod, CPU_USAGE, at_second(*second), 0.1);
+            let uid = format!("{pod}-{generation}");
+            point.resource.attributes.insert("k8s.pod.uid".into(), uid);
+            detector.observe(&Signal::Metric(point));
         }
         let ready = if short.contains(second) { ready } else { 4.0 };
         for (name, value) in [("desired_pods", 4.0), ("ready_pods", ready)] {

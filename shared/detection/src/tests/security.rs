@@ -1,93 +1,46 @@
 //! Tests the score of security findings.
 
-use super::direct::at_step;
-use super::emitter::resource;
+use super::emitter::{at_step, resource, security_event};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Anomaly;
 use picket_core::signal::{Resource, SecurityEvent, Signal};
-use std::collections::BTreeMap;
 
 #[test]
 fn security_score_depends_on_priority_and_workload() {
-    let graded = |priority: &str, rule: &str, tags: &str, image: &str| {
+    let reads = "Read sensitive file untrusted";
+    let shell = "Terminal shell in container";
+    let calls_api = "Contact K8S API Server From Container";
+    let internal = "Falco internal: syscall event drop";
+    let drops = "Drop and execute new binary in container";
+    for (priority, rule, tags, image, score) in [
+        ("Critical", reads, "", "", Some(10.0)),
+        ("Error", reads, "", "", Some(8.0)),
+        // This is too low for an action without approval.
+        ("Warning", reads, "", "", Some(4.0)),
+        ("Notice", shell, "shell,mitre_execution", "", Some(2.0)),
+        ("Notice", calls_api, "mitre_discovery", "", None),
+        ("Debug", reads, "mitre_execution", "", None),
+        ("Critical", internal, "", "", None),
+        // Velero reads secrets as part of its job.
+        ("Warning", reads, "", "velero/velero", None),
+        ("Critical", reads, "", "velero/velero", Some(4.0)),
+        ("Critical", drops, "", "velero/velero", Some(10.0)),
+        ("Warning", reads, "", "evil/velero", Some(4.0)),
+    ] {
         let mut detector = Detector::new(DetectionSettings::default());
         detector.tick(at_step(0));
-        let fields = [("tags", tags), ("container.image.repository", image)]
-            .map(|(k, v)| (k.to_owned(), v.to_owned()));
-        let mut resource = resource("velero", "p0");
-        resource.service.namespace = "velero".to_owned();
-        detector.observe(&Signal::Event(SecurityEvent {
-            resource,
-            at: at_step(1),
-            rule: rule.to_owned(),
-            priority: priority.to_owned(),
-            output: String::new(),
-            fields: BTreeMap::from(fields),
-        }));
-        detector.tick(at_step(1)).first().map(|a| a.score)
-    };
-    let reads = "Read sensitive file untrusted";
-    assert_eq!(graded("Critical", reads, "", ""), Some(10.0));
-    assert_eq!(graded("Error", reads, "", ""), Some(8.0));
-    assert_eq!(
-        graded("Warning", reads, "", ""),
-        Some(4.0),
-        "a warning must score too low for an action without approval"
-    );
-    assert_eq!(
-        graded(
-            "Notice",
-            "Terminal shell in container",
-            "shell,mitre_execution",
-            ""
-        ),
-        Some(2.0)
-    );
-    assert_eq!(
-        graded(
-            "Notice",
-            "Contact K8S API Server From Container",
-            "mitre_discovery",
-            ""
-        ),
-        None
-    );
-    assert_eq!(graded("Debug", reads, "mitre_execution", ""), None);
-    assert_eq!(
-        graded("Critical", "Falco internal: syscall event drop", "", ""),
-        None
-    );
-    assert_eq!(
-        graded("Warning", reads, "", "velero/velero"),
-        None,
-        "a warning about Velero reading secrets must be ignored"
-    );
-    assert_eq!(graded("Critical", reads, "", "velero/velero"), Some(4.0));
-    assert_eq!(
-        graded(
-            "Critical",
-            "Drop and execute new binary in container",
-            "",
-            "velero/velero"
-        ),
-        Some(10.0)
-    );
-    assert_eq!(
-        graded("Warning", reads, "", "evil/velero"),
-        Some(4.0),
-        "an image from another organisation must not be treated as Velero"
-    );
+        let mut event = event(resource("velero", "p0"), priority, rule);
+        event.resource.service.namespace = "velero".to_owned();
+        let fields = [("tags", tags), ("container.image.repository", image)];
+        event.fields = fields.map(|(k, v)| (k.to_owned(), v.to_owned())).into();
+        detector.observe(&Signal::Event(event));
+        let found = detector.tick(at_step(1)).first().map(|a| a.score);
+        assert_eq!(found, score, "{priority} {rule} in {image:?}");
+    }
 }
 
 fn event(resource: Resource, priority: &str, rule: &str) -> SecurityEvent {
-    SecurityEvent {
-        resource,
-        at: at_step(1),
-        rule: rule.to_owned(),
-        priority: priority.to_owned(),
-        output: String::new(),
-        fields: BTreeMap::new(),
-    }
+    security_event(resource, 1, priority, rule)
 }
 
 /// Returns the intrusions in the first window after the events, which ends at this step.

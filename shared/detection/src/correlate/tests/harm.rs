@@ -41,12 +41,6 @@ fn failed_calls(caller: &str, callee: &str) -> Anomaly {
 }
 
 impl CorrelatorFixture {
-    fn roots_at(&mut self, s: i64, anomalies: &[Anomaly]) -> Vec<String> {
-        self.ingest_as_seen_at(s, anomalies);
-        let open = self.correlator.open_incidents();
-        open.map(|one| one.service.name.clone()).collect()
-    }
-
     /// Returns the harm in the only event of this second.
     fn reported_harm(&mut self, s: i64, anomaly: Anomaly) -> Harm {
         let events = self.ingest_as_seen_at(s, &[anomaly]);
@@ -155,13 +149,7 @@ fn rollout_of_a_caller_before_or_during_an_outage_gives_one_incident() {
         let mut bench = CorrelatorFixture::new();
         for s in (0..400).step_by(5) {
             if s == released_s {
-                let release = ChangeEvent {
-                    service: service_id("web"),
-                    kind: ChangeKind::Deployment,
-                    at: at_second(s),
-                    what: "v2".into(),
-                    release: None,
-                };
+                let release = rollout(service_id("web"), s);
                 bench.correlator.record_rollouts(&[release], at_second(s));
             }
             assert_eq!(bench.roots_at(s, &all), [root], "at {s} s");
@@ -188,11 +176,8 @@ fn work_that_stops_behind_a_fault_joins_it_until_it_should_have_resumed() {
         let mut bench = CorrelatorFixture::new();
         let all = [harmed("web", ErrorRateHigh, 1.0, 0), stopped(name, 0)];
         assert_eq!(bench.roots_at(60, &all), ["web"]);
-        assert!(
-            bench.open_incidents()[0]
-                .services
-                .contains(&service_id(name))
-        );
+        let incident = bench.open_incidents()[0];
+        assert!(incident.services.contains(&service_id(name)));
         assert_eq!(bench.roots_at(200, &all[1..]), ["web"]);
         assert_eq!(bench.roots_at(300, &all[1..]), [name]);
     }

@@ -6,25 +6,25 @@ use picket_core::alert::Level;
 #[test]
 fn severity_only_rises() {
     let mut bench = CorrelatorFixture::new();
-    bench.ingest_as_seen_at(0, &[anomaly("db", Symptom::LatencyHigh, 0)]);
-    assert_eq!(bench.open_incidents()[0].severity, Severity::Three);
-    bench.ingest_as_seen_at(
-        5,
-        &[
-            anomaly("db", Symptom::LatencyHigh, 0),
-            slow_calls_anomaly("cart", "db", 5),
-            slow_calls_anomaly("pay", "db", 5),
-        ],
-    );
-    assert_eq!(bench.open_incidents()[0].severity, Severity::Two);
-    bench.ingest_as_seen_at(10, &[anomaly("db", Symptom::LatencyHigh, 0)]);
-    assert_eq!(bench.open_incidents()[0].severity, Severity::Two);
+    let all = [
+        slow("db", 0),
+        slow_calls_anomaly("cart", "db", 5),
+        slow_calls_anomaly("pay", "db", 5),
+    ];
+    for (s, seen, severity) in [
+        (0, &all[..1], Severity::Three),
+        (5, &all[..], Severity::Two),
+        (10, &all[..1], Severity::Two),
+    ] {
+        bench.ingest_as_seen_at(s, seen);
+        assert_eq!(bench.open_incidents()[0].severity, severity, "at {s} s");
+    }
 }
 
 #[test]
 fn emits_updates_and_resolves_after_quiet_period() {
     let mut bench = CorrelatorFixture::new();
-    let one = [anomaly("db", Symptom::LatencyHigh, 0)];
+    let one = [slow("db", 0)];
     assert_eq!(bench.ingest_as_seen_at(0, &one).len(), 1);
     assert!(bench.ingest_as_seen_at(5, &one).is_empty());
     assert!(bench.ingest_as_seen_at(10, &one).is_empty());
@@ -43,7 +43,7 @@ fn emits_updates_and_resolves_after_quiet_period() {
 #[test]
 fn reopens_only_within_dedup_window() {
     let mut bench = CorrelatorFixture::new();
-    let one = |onset| [anomaly("db", Symptom::LatencyHigh, onset)];
+    let one = |onset| [slow("db", onset)];
     bench.ingest_as_seen_at(0, &one(0));
     bench.ingest_as_seen_at(30, &[]);
     let events = bench.ingest_as_seen_at(100, &one(100));
@@ -59,13 +59,8 @@ fn reopens_only_within_dedup_window() {
         "a different symptom must open a new incident"
     );
     bench.ingest_as_seen_at(200, &[]);
-    assert_eq!(
-        bench.ingest_as_seen_at(400, &one(400))[0]
-            .incident()
-            .id
-            .as_str(),
-        "inc-east-3"
-    );
+    let late = bench.ingest_as_seen_at(400, &one(400));
+    assert_eq!(late[0].incident().id.as_str(), "inc-east-3");
 }
 
 #[test]
@@ -137,16 +132,10 @@ fn least_severe_incident_gives_way_until_there_is_room_again() {
     alerts.truncate(3);
     assert_eq!(changes(40, &alerts), ["d ends"]);
     assert_eq!(changes(45, &alerts), ["a opens"]);
-    assert!(
-        bench
-            .open_incidents()
-            .iter()
-            .all(|open| !open.has_given_way)
-    );
-    assert_eq!(
-        bench.correlator.blind_spots(at_second(45))[0].kind,
-        "incidents"
-    );
+    let open = bench.open_incidents();
+    assert!(open.iter().all(|incident| !incident.has_given_way));
+    let spots = bench.correlator.blind_spots(at_second(45));
+    assert_eq!(spots[0].kind, "incidents");
 }
 
 #[test]
@@ -172,19 +161,11 @@ fn timeouts_adapt_to_reporting_interval() {
     let incidents = |interval_ms: i64| {
         let mut bench = CorrelatorFixture::new();
         bench.correlator.set_reporting_interval(interval_ms);
-        let caller = [
-            anomaly("cart", Symptom::LatencyHigh, 0),
-            slow_calls_anomaly("cart", "db", 0),
-        ];
+        let caller = [slow("cart", 0), slow_calls_anomaly("cart", "db", 0)];
         bench.ingest_as_seen_at(0, &caller);
-        let callee = anomaly("db", Symptom::LatencyHigh, 45);
+        let callee = slow("db", 45);
         bench.ingest_as_seen_at(45, &[&caller[..], &[callee]].concat());
-        bench.ingest_as_seen_at(100, &[]);
-        bench
-            .open_incidents()
-            .into_iter()
-            .map(|i| i.service.name.clone())
-            .collect::<Vec<_>>()
+        bench.roots_at(100, &[])
     };
     assert_eq!(incidents(60_000), ["db"]);
     assert_eq!(
@@ -200,16 +181,13 @@ fn caller_that_still_waits_for_the_cause_opens_no_second_incident() {
     let both = ["cart", "db"].map(service_id);
     bench.correlator.set_monitored_services(both.into());
     let all = [
-        anomaly("db", Symptom::LatencyHigh, 0),
-        anomaly("cart", Symptom::LatencyHigh, 0),
+        slow("db", 0),
+        slow("cart", 0),
         slow_calls_anomaly("cart", "db", 0),
         anomaly("db", Symptom::TrafficHigh, 0),
     ];
     bench.ingest_as_seen_at(0, &all);
     for second in (5..=120).step_by(5) {
-        bench.ingest_as_seen_at(second, &all[1..]);
-        let open = bench.open_incidents();
-        let services: Vec<_> = open.iter().map(|open| &open.service).collect();
-        assert_eq!(services, [&service_id("db")], "at {second} s");
+        assert_eq!(bench.roots_at(second, &all[1..]), ["db"], "at {second} s");
     }
 }

@@ -6,7 +6,7 @@ use super::*;
 fn two_faults_are_two_incidents_even_under_one_caller() {
     let mut bench = CorrelatorFixture::new();
     let all = [
-        anomaly("db", Symptom::LatencyHigh, 0),
+        slow("db", 0),
         slow_calls_anomaly("cart", "db", 0),
         anomaly("index", Symptom::ErrorRateHigh, 3),
         slow_calls_anomaly("search", "index", 3),
@@ -33,30 +33,18 @@ fn caller_gets_own_incident_only_after_quiet_period() {
     let mut bench = CorrelatorFixture::new();
     let caller = [
         slow_calls_anomaly("cart", "db", 0),
-        anomaly("cart", Symptom::LatencyHigh, 0),
-        anomaly("web", Symptom::LatencyHigh, 0),
+        slow("cart", 0),
+        slow("web", 0),
     ];
-    bench.ingest_as_seen_at(
-        10,
-        &[&caller[..], &[anomaly("db", Symptom::LatencyHigh, 0)]].concat(),
-    );
+    bench.ingest_as_seen_at(10, &[&caller[..], &[slow("db", 0)]].concat());
     for s in [15, 20, 25, 30] {
-        bench.ingest_as_seen_at(s, &caller);
         assert_eq!(
-            bench.open_incidents().len(),
+            bench.roots_at(s, &caller).len(),
             1,
             "the caller must not have its own incident yet at {s} s"
         );
     }
-    bench.ingest_as_seen_at(35, &caller);
-    assert_eq!(
-        bench
-            .open_incidents()
-            .iter()
-            .map(|i| i.service.name.as_str())
-            .collect::<Vec<_>>(),
-        ["db", "cart"]
-    );
+    assert_eq!(bench.roots_at(35, &caller), ["db", "cart"]);
     assert_eq!(
         bench.open_incidents()[1].services,
         [service_id("cart"), service_id("web")]
@@ -69,31 +57,16 @@ fn callee_is_not_blamed_for_callers_own_or_earlier_fault() {
     // cart is OOM-killed while db happens to be slow. web's anomaly begins long before db's.
     let all = [
         anomaly("cart", Symptom::OomKilled, 0),
-        anomaly("cart", Symptom::LatencyHigh, 0),
-        anomaly("db", Symptom::LatencyHigh, 5),
+        slow("cart", 0),
+        slow("db", 5),
     ];
-    bench.ingest_as_seen_at(10, &all);
-    assert_eq!(
-        bench
-            .open_incidents()
-            .iter()
-            .map(|i| i.service.name.as_str())
-            .collect::<Vec<_>>(),
-        ["cart", "db"]
-    );
+    assert_eq!(bench.roots_at(10, &all), ["cart", "db"]);
     assert_eq!(
         bench.open_incidents()[0].fingerprint,
         "east/shop/cart|oom_killed"
     );
-    let mut late = CorrelatorFixture::new();
-    late.ingest_as_seen_at(
-        60,
-        &[
-            anomaly("cart", Symptom::LatencyHigh, 0),
-            anomaly("db", Symptom::LatencyHigh, 50),
-        ],
-    );
-    assert_eq!(late.open_incidents().len(), 2);
+    let late = [slow("cart", 0), slow("db", 50)];
+    assert_eq!(CorrelatorFixture::new().roots_at(60, &late).len(), 2);
 }
 
 #[test]
@@ -102,28 +75,15 @@ fn later_callee_fault_is_separate_incident() {
     bench.ingest_as_seen_at(10, &[anomaly("cart", Symptom::CrashLoop, 5)]);
     bench.ingest_as_seen_at(30, &[anomaly("cart", Symptom::CrashLoop, 5)]);
     // The crash loop has ended. Now the database is slow, which slows down its caller.
+    let later = [slow("db", 55), slow_calls_anomaly("cart", "db", 55)];
     for s in [60, 65, 70] {
-        bench.ingest_as_seen_at(
-            s,
-            &[
-                anomaly("db", Symptom::LatencyHigh, 55),
-                slow_calls_anomaly("cart", "db", 55),
-            ],
-        );
+        bench.ingest_as_seen_at(s, &later);
     }
-    let roots: Vec<_> = bench
-        .correlator
-        .open_incidents()
-        .map(|i| i.service.name.clone())
-        .collect();
-    assert!(roots.contains(&"db".to_owned()), "{roots:?}");
-    assert!(
-        !bench
-            .correlator
-            .open_incidents()
-            .any(|i| i.service == service_id("db")
-                && i.anomalies.iter().any(|a| a.symptom == Symptom::CrashLoop))
-    );
+    let mut of_db = bench.open_incidents();
+    of_db.retain(|incident| incident.service == service_id("db"));
+    assert!(!of_db.is_empty());
+    let mut anomalies = of_db.iter().flat_map(|incident| &incident.anomalies);
+    assert!(anomalies.all(|a| a.symptom != Symptom::CrashLoop));
 }
 
 #[test]
@@ -131,26 +91,18 @@ fn sibling_fault_is_separate_incident() {
     let mut bench = CorrelatorFixture::new();
     let cause = [
         anomaly("cart", Symptom::CrashLoop, 5),
-        anomaly("web", Symptom::LatencyHigh, 6),
+        slow("web", 6),
         anomaly("search", Symptom::CpuHigh, 8),
     ];
     bench.ingest_as_seen_at(10, &cause);
     bench.ingest_as_seen_at(15, &cause);
     // The crash loop ends. The service `search`, which so far only had high CPU use, now has a
     // fault of its own.
-    bench.ingest_as_seen_at(
-        20,
-        &[
-            anomaly("search", Symptom::LatencyHigh, 15),
-            anomaly("search", Symptom::TrafficHigh, 15),
-        ],
-    );
-    assert!(
-        bench
-            .correlator
-            .open_incidents()
-            .any(|i| i.service == service_id("search"))
-    );
+    let later = [
+        slow("search", 15),
+        anomaly("search", Symptom::TrafficHigh, 15),
+    ];
+    assert!(bench.roots_at(20, &later).contains(&"search".to_owned()));
 }
 
 #[test]
@@ -161,29 +113,16 @@ fn recent_rollout_can_give_caller_its_own_incident() {
     };
     let incidents = |own_ratio: f64, changed_at_s: Option<i64>| {
         let mut bench = CorrelatorFixture::new();
-        let change = |s: i64| ChangeEvent {
-            service: service_id("cart"),
-            kind: ChangeKind::Deployment,
-            at: at_second(s),
-            what: "v2".into(),
-            release: None,
-        };
+        let change = changed_at_s.map(|s| rollout(service_id("cart"), s));
+        let all = [failing("db", 0.3, 90), failing("cart", own_ratio, 100)];
+        let mut roots = Vec::new();
         for s in [90, 95, 100, 105, 110] {
-            bench.correlator.record_rollouts(
-                &changed_at_s.map(change).into_iter().collect::<Vec<_>>(),
-                at_second(s),
-            );
-            let mut seen = vec![failing("db", 0.3, 90)];
-            if s >= 100 {
-                seen.push(failing("cart", own_ratio, 100));
-            }
-            bench.ingest_as_seen_at(s, &seen);
+            bench
+                .correlator
+                .record_rollouts(change.as_slice(), at_second(s));
+            roots = bench.roots_at(s, if s < 100 { &all[..1] } else { &all });
         }
-        bench
-            .open_incidents()
-            .into_iter()
-            .map(|i| i.service.name.clone())
-            .collect::<Vec<_>>()
+        roots
     };
     assert_eq!(
         incidents(0.33, None),
@@ -216,26 +155,15 @@ fn caller_worse_than_callee_gets_own_incident() {
     let slow =
         |service: &str, ms: f64, s: i64| value(ms, 20.0, anomaly(service, Symptom::LatencyHigh, s));
     let waits = |ms: f64, s: i64| value(ms, 20.0, slow_calls_anomaly("cart", "db", s));
-    let calls_fail = |ratio: f64, s: i64| {
-        value(
-            ratio,
-            0.0,
-            Anomaly {
-                symptom: Symptom::DependencyErrorsHigh,
-                ..slow_calls_anomaly("cart", "db", s)
-            },
-        )
+    let calls_fail = |ratio: f64, s: i64| Anomaly {
+        symptom: Symptom::DependencyErrorsHigh,
+        ..value(ratio, 0.0, slow_calls_anomaly("cart", "db", s))
     };
     let incidents = |later: Vec<Anomaly>| {
         let mut bench = CorrelatorFixture::new();
         let first = vec![slow("db", 45.0, 0), waits(45.0, 0)];
         bench.ingest_as_seen_at(10, &first);
-        bench.ingest_as_seen_at(45, &[first, later].concat());
-        bench
-            .open_incidents()
-            .into_iter()
-            .map(|i| i.service.name.clone())
-            .collect::<Vec<_>>()
+        bench.roots_at(45, &[first, later].concat())
     };
     assert_eq!(
         incidents(vec![slow("cart", 60.0, 40)]),
@@ -267,26 +195,16 @@ fn caller_worse_than_callee_gets_own_incident() {
         "a callee that restarted must explain failed calls to it"
     );
     // The callee is so slow that calls to it time out.
-    let mut stuck = CorrelatorFixture::new();
     let all = [
         slow("db", 900.0, 0),
         waits(900.0, 0),
         calls_fail(0.4, 5),
         failing("cart", 0.4, 5),
     ];
-    stuck.ingest_as_seen_at(10, &all);
-    assert_eq!(stuck.open_incidents().len(), 1);
-    let mut lossy = CorrelatorFixture::new();
-    lossy.ingest_as_seen_at(
-        10,
-        &[slow("db", 45.0, 0), waits(600.0, 0), slow("cart", 600.0, 0)],
-    );
+    assert_eq!(CorrelatorFixture::new().roots_at(10, &all).len(), 1);
+    let lossy = [slow("db", 45.0, 0), waits(600.0, 0), slow("cart", 600.0, 0)];
     assert_eq!(
-        lossy
-            .open_incidents()
-            .iter()
-            .map(|i| i.service.name.as_str())
-            .collect::<Vec<_>>(),
+        CorrelatorFixture::new().roots_at(10, &lossy),
         ["cart", "db"],
         "a caller that waits far longer than its callee measures must get its own incident"
     );

@@ -67,6 +67,20 @@ impl Cluster {
         self.anomalies.last_mut().unwrap()
     }
 
+    fn clues(&mut self, team: usize, name: &str) -> &mut Clues {
+        self.around.clues.get_mut(&id(team, name)).unwrap()
+    }
+
+    /// Lets a workload log an error at this second.
+    fn log_error(&mut self, team: usize, name: &str, kind: ErrorKind, text: &str, at_s: i64) {
+        self.clues(team, name).errors = vec![SeenError {
+            kind,
+            text: text.into(),
+            first_at: at_second(at_s),
+            last_at: at_second(at_s),
+        }];
+    }
+
     fn slow(&mut self, team: usize, ms: f64, onset_s: i64) {
         for name in ["front", "api"] {
             self.add(id(team, name), Symptom::LatencyHigh, ms, onset_s);
@@ -74,13 +88,9 @@ impl Cluster {
     }
 
     fn lose_calls(&mut self, team: usize, onset_s: i64) {
-        self.add(id(team, "front"), Symptom::ErrorRateHigh, 1.0, onset_s);
-        let calls = self.add(
-            id(team, "front"),
-            Symptom::DependencyErrorsHigh,
-            1.0,
-            onset_s,
-        );
+        let front = id(team, "front");
+        self.add(front.clone(), Symptom::ErrorRateHigh, 1.0, onset_s);
+        let calls = self.add(front, Symptom::DependencyErrorsHigh, 1.0, onset_s);
         calls.peer = Some(id(team, "api"));
     }
 
@@ -121,18 +131,7 @@ fn failed_lookups_join_earlier_incidents_under_the_dns() {
     cluster.lose_calls(1, 20);
     assert_eq!(cluster.run(0..40).len(), 2);
     for team in [0, 1] {
-        let error = SeenError {
-            kind: ErrorKind::Lookup,
-            text: "".into(),
-            first_at: at_second(40),
-            last_at: at_second(40),
-        };
-        cluster
-            .around
-            .clues
-            .get_mut(&id(team, "front"))
-            .unwrap()
-            .errors = vec![error];
+        cluster.log_error(team, "front", ErrorKind::Lookup, "", 40);
     }
     cluster.lose_calls(2, 45);
     let dns = ["east/kube-system/coredns"];
@@ -261,7 +260,7 @@ fn node_whose_pods_do_badly_takes_no_workload_that_fails_everywhere() {
         ..PodRequests::default()
     };
     for (team, elsewhere_ms, onset_s) in [(0, 20.0, 0), (1, 20.0, 0), (2, 900.0, 60)] {
-        let clues = cluster.around.clues.get_mut(&id(team, "api")).unwrap();
+        let clues = cluster.clues(team, "api");
         clues.pods = vec![pod("one", 900.0), pod("two", elsewhere_ms)];
         clues.nodes.insert("two".into());
         cluster.slow(team, 900.0, onset_s);
@@ -296,19 +295,7 @@ fn crowd_that_slows_a_little_hides_no_real_fault() {
 #[test]
 fn busy_node_does_not_hide_a_dependency_that_hangs() {
     for cores in [0.1, 1.8] {
-        let mut cluster = Cluster::new(true);
-        let pod = PodUsage {
-            cores,
-            ..PodUsage::default()
-        };
-        let mut load = NodeLoad {
-            pods: vec![(id(11, "batch"), pod)],
-            monitored: 24,
-            ..NodeLoad::default()
-        };
-        load.state.millicores = 2_000;
-        cluster.around.nodes.insert("one".into(), load);
-        (0..9).for_each(|team| cluster.slow(team, 260.0, 0));
+        let mut cluster = alike::slow_node(true, cores, 260.0, 0);
         assert_eq!(cluster.run(0..60), ["east/_/Node/one"]);
         let own = (cluster.anomalies.iter_mut()).filter(|a| a.service.namespace == "team8");
         own.for_each(|a| a.value = 2_000.0);
@@ -369,13 +356,7 @@ fn simultaneous_failures_with_different_errors_stay_apart() {
         let mut cluster = Cluster::new(true);
         for (team, text) in texts.into_iter().enumerate() {
             cluster.add(id(team, "api"), Symptom::ErrorRateHigh, 1.0, 0);
-            let clues = cluster.around.clues.get_mut(&id(team, "api")).unwrap();
-            clues.errors = vec![SeenError {
-                kind: ErrorKind::Other,
-                text: text.into(),
-                first_at: at_second(0),
-                last_at: at_second(0),
-            }];
+            cluster.log_error(team, "api", ErrorKind::Other, text, 0);
         }
         cluster.run(0..50).len()
     };

@@ -97,17 +97,9 @@ fn stale_or_invalid_data_is_no_state() {
 #[test]
 fn only_long_and_unusual_locks_count() {
     shows(T::Locked, &[&format!("{LOCKS}: 0 1 1")]);
-    shows(
-        T::Locked,
-        &[
-            "pg_stat_activity_count wait_event_type=Lock: - 4 6",
-            "pg_up: 1",
-        ],
-    );
-    is_well(&[
-        "pg_stat_activity_count wait_event_type=Lock: - 4 6 -",
-        "pg_up: 1",
-    ]);
+    let waiting = "pg_stat_activity_count wait_event_type=Lock: - 4 6";
+    shows(T::Locked, &[waiting, "pg_up: 1"]);
+    is_well(&[&format!("{waiting} -"), "pg_up: 1"]);
     is_well(&["pg_locks_count mode=accesssharelock: 1 90 90", "pg_up: 1"]);
     for values in ["0 1 0 1", "1 1 1", "0 1 1 0 1 1 0 1 1 0 1 1 0 1 1"] {
         is_well(&[&format!("{LOCKS}: {values}")]);
@@ -124,12 +116,8 @@ fn a_sidecar_describes_its_own_pod() {
         "[::1]:5432",
         "10.1.1.7:5432",
     ] {
-        shows(
-            T::Locked,
-            &[&format!(
-                "{LOCKS} instance=10.1.1.7:9187 server={server}: 0 1 1"
-            )],
-        );
+        let series = format!("{LOCKS} instance=10.1.1.7:9187 server={server}: 0 1 1");
+        shows(T::Locked, &[&series]);
     }
 }
 
@@ -162,14 +150,8 @@ fn roles_count_only_when_they_change() {
 fn connections_add_up_within_a_pod() {
     let limit = "pg_settings_max_connections: 100";
     let orders = "pg_stat_database_numbackends datname=orders: 5 60";
-    shows(
-        T::OutOfConnections,
-        &[
-            orders,
-            limit,
-            "pg_stat_database_numbackends datname=mail: 37",
-        ],
-    );
+    let mail = "pg_stat_database_numbackends datname=mail: 37";
+    shows(T::OutOfConnections, &[orders, limit, mail]);
     is_well(&[orders, limit, "pg_stat_database_numbackends pod=db-1: 37"]);
     shows(
         T::OutOfConnections,
@@ -193,23 +175,11 @@ fn redis_has_its_limit_in_either_series_or_in_both() {
 
 #[test]
 fn a_store_is_full_only_if_it_refuses_writes() {
-    let (used, limit) = (
-        "redis_memory_used_bytes: 10 100",
-        "redis_memory_max_bytes: 100",
-    );
-    shows(
-        T::Full,
-        &[
-            used,
-            limit,
-            "redis_instance_info maxmemory_policy=noeviction: 1",
-        ],
-    );
-    is_well(&[
-        used,
-        limit,
-        "redis_instance_info maxmemory_policy=allkeys-lru: 1",
-    ]);
+    let used = "redis_memory_used_bytes: 10 100";
+    let limit = "redis_memory_max_bytes: 100";
+    let policy = |name| format!("redis_instance_info maxmemory_policy={name}: 1");
+    shows(T::Full, &[used, limit, &policy("noeviction")]);
+    is_well(&[used, limit, &policy("allkeys-lru")]);
     shows(T::Full, &["redis_errors_total err=OOM: 7 20 41"]);
     is_well(&["redis_errors_total err=OOM: 7 20 20"]);
     shows(

@@ -45,6 +45,16 @@ fn convert_to_lines(samples: &[(&str, i64, f64)]) -> Vec<String> {
     points.map(|point| format_point(&point)).collect()
 }
 
+/// Like `convert_to_lines`, for samples of the form `SECOND SERIES LABEL=VALUE … VALUE`.
+fn convert_lines(lines: &[&str]) -> Vec<String> {
+    let samples = lines.iter().map(|line| {
+        let (at_s, rest) = line.split_once(' ').unwrap();
+        let (series, value) = rest.rsplit_once(' ').unwrap();
+        (series, at_s.parse().unwrap(), value.parse().unwrap())
+    });
+    convert_to_lines(&samples.collect::<Vec<_>>())
+}
+
 fn format_point(point: &MetricPoint) -> String {
     let resource = &point.resource;
     let who = format!(
@@ -217,16 +227,10 @@ fn prefers_application_metrics_to_proxy() {
         ]);
     }
     let got = convert_to_lines(&samples);
-    assert_eq!(
-        got.iter().filter(|line| line.contains("cart-1")).count(),
-        3,
-        "{got:?}"
-    );
-    assert_eq!(
-        got.iter().filter(|line| line.contains("web-1")).count(),
-        3,
-        "{got:?}"
-    );
+    for pod in ["cart-1", "web-1"] {
+        let of_pod = got.iter().filter(|line| line.contains(pod));
+        assert_eq!(of_pod.count(), 3, "{pod}: {got:?}");
+    }
 }
 
 #[test]
@@ -271,49 +275,21 @@ fn restart_includes_reason_in_either_order() {
 
 #[test]
 fn converts_container_series() {
-    let got = convert_to_lines(&[
-        (
-            "container_memory_working_set_bytes namespace=shop pod=cart-1 container=cart",
-            30,
-            300.0,
-        ),
-        (
-            "container_memory_working_set_bytes namespace=shop pod=cart-1",
-            30,
-            999.0,
-        ),
-        (
-            "container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total",
-            30,
-            100.0,
-        ),
-        (
-            "container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total",
-            60,
-            115.0,
-        ),
-        (
-            "container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart cpu=total",
-            90,
-            1.0,
-        ),
-        (
-            "kube_pod_container_resource_limits exported_namespace=shop exported_pod=cart-1 \
-             exported_container=cart namespace=monitoring pod=ksm-1 container=ksm resource=memory",
-            60,
-            400.0,
-        ),
-        (
-            "kube_pod_container_status_waiting_reason namespace=shop pod=cart-1 container=cart \
-             reason=CrashLoopBackOff",
-            60,
-            1.0,
-        ),
-        (
-            "kube_pod_container_status_ready namespace=shop pod=cart-1 container=cart",
-            60,
-            0.0,
-        ),
+    let got = convert_lines(&[
+        "30 container_memory_working_set_bytes namespace=shop pod=cart-1 container=cart 300",
+        "30 container_memory_working_set_bytes namespace=shop pod=cart-1 999",
+        "30 container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart \
+         cpu=total 100",
+        "60 container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart \
+         cpu=total 115",
+        "90 container_cpu_usage_seconds_total namespace=shop pod=cart-1 container=cart \
+         cpu=total 1",
+        "60 kube_pod_container_resource_limits exported_namespace=shop exported_pod=cart-1 \
+         exported_container=cart namespace=monitoring pod=ksm-1 container=ksm resource=memory \
+         400",
+        "60 kube_pod_container_status_waiting_reason namespace=shop pod=cart-1 container=cart \
+         reason=CrashLoopBackOff 1",
+        "60 kube_pod_container_status_ready namespace=shop pod=cart-1 container=cart 0",
     ]);
     let expected = [
         "30 container.memory.working_set shop/cart-1 cart 300",
@@ -344,46 +320,18 @@ fn cadvisor_gives_the_throttled_share() {
 
 #[test]
 fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
-    let got = convert_to_lines(&[
-        (
-            "kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data",
-            30,
-            60.0,
-        ),
-        (
-            "kube_pod_spec_volumes_persistentvolumeclaims_info namespace=shop \
-             persistentvolumeclaim=data pod=db-0",
-            30,
-            1.0,
-        ),
-        (
-            "kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data",
-            60,
-            50.0,
-        ),
-        (
-            "node_uname_info instance=10.0.0.5:9100 nodename=worker-1",
-            60,
-            1.0,
-        ),
-        (
-            "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
-             mountpoint=/",
-            60,
-            7.0,
-        ),
-        (
-            "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda2 fstype=vfat \
-             mountpoint=/boot/efi",
-            60,
-            0.0,
-        ),
-        (
-            "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=tmpfs fstype=tmpfs \
-             mountpoint=/tmp",
-            60,
-            0.0,
-        ),
+    let got = convert_lines(&[
+        "30 kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data 60",
+        "30 kube_pod_spec_volumes_persistentvolumeclaims_info namespace=shop \
+         persistentvolumeclaim=data pod=db-0 1",
+        "60 kubelet_volume_stats_available_bytes namespace=shop persistentvolumeclaim=data 50",
+        "60 node_uname_info instance=10.0.0.5:9100 nodename=worker-1 1",
+        "60 node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
+         mountpoint=/ 7",
+        "60 node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda2 fstype=vfat \
+         mountpoint=/boot/efi 0",
+        "60 node_filesystem_avail_bytes instance=10.0.0.5:9100 device=tmpfs fstype=tmpfs \
+         mountpoint=/tmp 0",
     ]);
     assert_eq!(
         got,
@@ -396,24 +344,12 @@ fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
 
 #[test]
 fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
-    let got = convert_to_lines(&[
-        (
-            "pg_stat_database_numbackends namespace=shop pod=db-0 datname=orders",
-            30,
-            5.0,
-        ),
-        (
-            "pg_stat_database_numbackends namespace=monitoring pod=exporter-1 server=db.shop:5432 \
-             datname=orders",
-            30,
-            6.0,
-        ),
-        (
-            "kafka_consumergroup_lag_sum namespace=shop pod=exporter-1 consumergroup=invoice \
-             topic=orders",
-            30,
-            7.0,
-        ),
+    let got = convert_lines(&[
+        "30 pg_stat_database_numbackends namespace=shop pod=db-0 datname=orders 5",
+        "30 pg_stat_database_numbackends namespace=monitoring pod=exporter-1 \
+         server=db.shop:5432 datname=orders 6",
+        "30 kafka_consumergroup_lag_sum namespace=shop pod=exporter-1 consumergroup=invoice \
+         topic=orders 7",
     ]);
     let expected = [
         "30 pg_stat_database_numbackends shop/db-0 orders 5",
@@ -425,27 +361,11 @@ fn databases_and_queues_belong_to_the_server_that_the_exporter_names() {
 
 #[test]
 fn reads_sloth_and_pyrra_burn_rates() {
-    let got = convert_to_lines(&[
-        (
-            "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability",
-            30,
-            3.0,
-        ),
-        (
-            "pyrra_objective slo=cart-errors namespace=shop service=cart",
-            30,
-            0.99,
-        ),
-        (
-            "pyrra_requests:rate5m slo=cart-errors namespace=shop service=cart",
-            30,
-            50.0,
-        ),
-        (
-            "pyrra_errors:rate5m slo=cart-errors namespace=shop service=cart",
-            30,
-            2.0,
-        ),
+    let got = convert_lines(&[
+        "30 slo:current_burn_rate:ratio sloth_service=cart sloth_slo=availability 3",
+        "30 pyrra_objective slo=cart-errors namespace=shop service=cart 0.99",
+        "30 pyrra_requests:rate5m slo=cart-errors namespace=shop service=cart 50",
+        "30 pyrra_errors:rate5m slo=cart-errors namespace=shop service=cart 2",
     ]);
     assert_eq!(
         got[0],
@@ -471,19 +391,16 @@ fn every_queried_series_has_a_conversion_rule() {
     assert!(read.len() > 30 && !read.contains(&"up".to_owned()));
 }
 
-/// Passes the same exposed values to a detector ten times, every 30 s, and returns the services and
-/// symptoms that it reports.
-fn detect_symptoms(
-    detector: &mut Detector,
-    exposed: &[(&str, f64)],
-) -> BTreeSet<(String, Symptom)> {
+/// Passes the same samples, of the form `SERIES LABEL=VALUE … VALUE`, to a detector ten times, every
+/// 30 s. Returns the services and symptoms that it reports.
+fn detect_symptoms(detector: &mut Detector, exposed: &[&str]) -> BTreeSet<(String, Symptom)> {
     let mut exporters = PrometheusSampleConverter::default();
     let mut reported = BTreeSet::new();
     for at_s in (0..10).map(|scrape| 1_000 + 30 * scrape) {
-        let points = exposed.iter().flat_map(|(series, value)| {
-            exporters
-                .convert_signal(&sample(series, at_s, *value))
-                .unwrap()
+        let points = exposed.iter().flat_map(|line| {
+            let (series, value) = line.rsplit_once(' ').unwrap();
+            let signal = sample(series, at_s, value.parse().unwrap());
+            exporters.convert_signal(&signal).unwrap()
         });
         points.for_each(|point| detector.observe(&Signal::Metric(point)));
         reported.extend(
@@ -499,41 +416,18 @@ fn detect_symptoms(
 #[test]
 fn detects_full_node_disk_and_missing_pods() {
     let mut detector = Detector::new(DetectionSettings::default());
-    let reported = detect_symptoms(
-        &mut detector,
-        &[
-            (
-                "node_uname_info instance=10.0.0.5:9100 nodename=worker-1",
-                1.0,
-            ),
-            (
-                "node_filesystem_size_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
-                 mountpoint=/",
-                100.0,
-            ),
-            (
-                "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
-                 mountpoint=/",
-                3.0,
-            ),
-            (
-                "kube_statefulset_replicas namespace=shop statefulset=db",
-                3.0,
-            ),
-            (
-                "kube_statefulset_status_replicas_ready namespace=shop statefulset=db",
-                2.0,
-            ),
-            (
-                "kube_daemonset_status_desired_number_scheduled namespace=shop daemonset=agent",
-                4.0,
-            ),
-            (
-                "kube_daemonset_status_number_ready namespace=shop daemonset=agent",
-                4.0,
-            ),
-        ],
-    );
+    let exposed = [
+        "node_uname_info instance=10.0.0.5:9100 nodename=worker-1 1",
+        "node_filesystem_size_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
+         mountpoint=/ 100",
+        "node_filesystem_avail_bytes instance=10.0.0.5:9100 device=/dev/sda1 fstype=ext4 \
+         mountpoint=/ 3",
+        "kube_statefulset_replicas namespace=shop statefulset=db 3",
+        "kube_statefulset_status_replicas_ready namespace=shop statefulset=db 2",
+        "kube_daemonset_status_desired_number_scheduled namespace=shop daemonset=agent 4",
+        "kube_daemonset_status_number_ready namespace=shop daemonset=agent 4",
+    ];
+    let reported = detect_symptoms(&mut detector, &exposed);
     let expected = [
         ("east//Node/worker-1", Symptom::DiskFilling),
         ("east/shop/StatefulSet/db", Symptom::ReplicasUnavailable),
@@ -555,23 +449,12 @@ fn slo_burn_rate_is_attributed_to_the_named_workload() {
         aliases: ["cart".to_owned()].into(),
         ..WorkloadNames::default()
     });
-    let reported = detect_symptoms(
-        &mut detector,
-        &[
-            (
-                "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=latency",
-                3.0,
-            ),
-            (
-                "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=errors",
-                14.0,
-            ),
-            (
-                "slo:current_burn_rate:ratio sloth_service=a-team sloth_slo=errors",
-                50.0,
-            ),
-        ],
-    );
+    let exposed = [
+        "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=latency 3",
+        "slo:current_burn_rate:ratio sloth_service=cart sloth_slo=errors 14",
+        "slo:current_burn_rate:ratio sloth_service=a-team sloth_slo=errors 50",
+    ];
+    let reported = detect_symptoms(&mut detector, &exposed);
     assert_eq!(
         reported,
         BTreeSet::new(),

@@ -18,8 +18,7 @@ fn set_latency(cluster: &mut Cluster, team: usize, usual_ms: f64, ms: f64) {
 
 fn set_mean(cluster: &mut Cluster, team: usize, ms: f64) {
     for name in ["front", "api"] {
-        let clues = cluster.around.clues.get_mut(&id(team, name)).unwrap();
-        clues.pods[0].recent = RequestCounts {
+        cluster.clues(team, name).pods[0].recent = RequestCounts {
             all: 40.0,
             failed: 0.0,
             total_ms: 40.0 * ms,

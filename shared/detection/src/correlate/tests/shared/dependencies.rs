@@ -17,13 +17,7 @@ fn without_database(is_traced: bool) -> Cluster {
 
 fn release(cluster: &mut Cluster, at_s: i64) {
     cluster.around.releases = vec![(id(0, "api"), at_second(at_s))];
-    let change = ChangeEvent {
-        service: id(0, "api"),
-        kind: ChangeKind::Deployment,
-        at: at_second(at_s),
-        what: "v2".into(),
-        release: None,
-    };
+    let change = rollout(id(0, "api"), at_s);
     (cluster.fixture.correlator).record_rollouts(&[change], at_second(at_s));
 }
 
