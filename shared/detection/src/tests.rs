@@ -6,7 +6,7 @@ mod clues;
 mod containers;
 mod default_sdk;
 mod direct;
-mod emitter;
+pub(crate) mod emitter;
 mod faults;
 mod gauges;
 mod idle;

@@ -50,15 +50,25 @@ fn sample_directory() -> WorkloadDirectory {
     directory
 }
 
-fn sent_resource(service: ServiceId, pod: Option<&str>, attributes: &[(&str, &str)]) -> Resource {
+/// A resource that has only the name of a service.
+fn named(namespace: &str, name: &str) -> Resource {
     Resource {
-        service,
-        pod: pod.map(str::to_owned),
-        attributes: attributes
-            .iter()
-            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-            .collect(),
+        service: service_id(namespace, name),
         ..Resource::default()
+    }
+}
+
+fn of_pod(namespace: &str, name: &str, pod: &str) -> Resource {
+    Resource {
+        pod: Some(pod.to_owned()),
+        ..named(namespace, name)
+    }
+}
+
+fn with_attribute(namespace: &str, name: &str, key: &str, value: &str) -> Resource {
+    Resource {
+        attributes: [(key.to_owned(), value.to_owned())].into(),
+        ..named(namespace, name)
     }
 }
 
@@ -66,42 +76,19 @@ fn sent_resource(service: ServiceId, pod: Option<&str>, attributes: &[(&str, &st
 fn each_identifier_of_a_pod_leads_to_its_workload() {
     let directory = sample_directory();
     let pod = "accounts-7d4b9c6f5-x2x9k";
-    let unnamed = || service_id("", "");
+    let ip = format!("ip-{pod}");
+    let container = format!("containerd://container-{pod}");
     for resource in [
-        sent_resource(service_id("shop", "account-service"), Some(pod), &[]),
-        sent_resource(unnamed(), None, &[("k8s.pod.uid", &format!("uid-{pod}"))]),
-        sent_resource(unnamed(), None, &[("k8s.pod.ip", &format!("ip-{pod}"))]),
-        sent_resource(
-            service_id("", "scrape-job"),
-            None,
-            &[("server.address", &format!("ip-{pod}"))],
-        ),
-        sent_resource(
-            service_id("", "account-service"),
-            None,
-            &[("container.id", &format!("containerd://container-{pod}"))],
-        ),
-        sent_resource(
-            service_id("", "account-service"),
-            None,
-            &[("host.name", pod)],
-        ),
-        sent_resource(
-            service_id("shop", "account-service"),
-            None,
-            &[("k8s.deployment.name", "accounts")],
-        ),
-        sent_resource(
-            service_id("shop", ""),
-            None,
-            &[("k8s.replicaset.name", "accounts-7d4b9c6f5")],
-        ),
-        sent_resource(
-            service_id("shop", ""),
-            Some("accounts-5c6b55bbf9-bbbbb"),
-            &[],
-        ),
-        sent_resource(service_id("shop", "accounts-http"), None, &[]),
+        of_pod("shop", "account-service", pod),
+        with_attribute("", "", "k8s.pod.uid", &format!("uid-{pod}")),
+        with_attribute("", "", "k8s.pod.ip", &ip),
+        with_attribute("", "scrape-job", "server.address", &ip),
+        with_attribute("", "account-service", "container.id", &container),
+        with_attribute("", "account-service", "host.name", pod),
+        with_attribute("shop", "account-service", "k8s.deployment.name", "accounts"),
+        with_attribute("shop", "", "k8s.replicaset.name", "accounts-7d4b9c6f5"),
+        of_pod("shop", "", "accounts-5c6b55bbf9-bbbbb"),
+        named("shop", "accounts-http"),
     ] {
         assert_eq!(
             directory.resolve(&resource),
@@ -112,74 +99,44 @@ fn each_identifier_of_a_pod_leads_to_its_workload() {
 }
 
 #[test]
-fn the_owner_of_a_replica_set_may_be_of_another_kind() {
-    let replica_set = sent_resource(
-        service_id("shop", ""),
-        None,
-        &[("k8s.replicaset.name", "web-5c6b55bbf9")],
-    );
-    assert_eq!(
-        sample_directory().resolve(&replica_set),
-        Ok(service_id("shop", "Rollout/web"))
-    );
-}
-
-#[test]
-fn shared_name_resolves_to_no_workload() {
+fn finds_workloads_of_other_kinds_and_namespaces() {
     let directory = sample_directory();
-    let resolve = |resource: &Resource| directory.resolve(resource);
-    assert_eq!(
-        resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
-        Err(UnattributedReason::SharedName)
-    );
-    assert_eq!(
-        resolve(&sent_resource(service_id("", "db"), None, &[])),
-        Err(UnattributedReason::SharedName),
-        "a name that exists in two namespaces must be ambiguous"
-    );
-    assert_eq!(
-        resolve(&sent_resource(service_id("", ""), Some("db-0"), &[])),
-        Err(UnattributedReason::UnknownPod)
-    );
-    assert_eq!(
-        resolve(&sent_resource(service_id("bank", "db"), None, &[])),
-        Ok(service_id("bank", "StatefulSet/db"))
-    );
-    assert_eq!(
-        resolve(&sent_resource(service_id("team-a", "postgres"), None, &[])),
-        Ok(service_id("shop", "StatefulSet/db")),
-        "a name in an unknown namespace must be looked up in all namespaces"
-    );
+    let replica_set = with_attribute("shop", "", "k8s.replicaset.name", "web-5c6b55bbf9");
+    for (resource, namespace, workload) in [
+        (replica_set, "shop", "Rollout/web"),
+        (named("bank", "db"), "bank", "StatefulSet/db"),
+        // A name in an unknown namespace is looked up in all namespaces.
+        (named("team-a", "postgres"), "shop", "StatefulSet/db"),
+    ] {
+        let expected = Ok(service_id(namespace, workload));
+        assert_eq!(directory.resolve(&resource), expected, "{resource:?}");
+    }
 }
 
 #[test]
 fn reports_why_attribution_failed() {
+    use UnattributedReason::{Nameless, Node, SharedName, UnknownPod};
     let directory = sample_directory();
-    let resolve = |resource: &Resource| directory.resolve(resource);
-    assert_eq!(
-        resolve(&sent_resource(
-            service_id("shop", ""),
-            Some("unheard-of"),
-            &[]
-        )),
-        Err(UnattributedReason::UnknownPod)
-    );
-    assert_eq!(
-        resolve(&sent_resource(service_id("", ""), None, &[])),
-        Err(UnattributedReason::Nameless)
-    );
-    assert_eq!(
-        resolve(&Resource {
-            node: Some("worker-1".into()),
-            ..sent_resource(service_id("", ""), None, &[])
-        }),
-        Err(UnattributedReason::Node)
-    );
+    let of_node = Resource {
+        node: Some("worker-1".into()),
+        ..named("", "")
+    };
+    for (resource, reason) in [
+        (named("shop", "backend"), SharedName),
+        // The name exists in two namespaces.
+        (named("", "db"), SharedName),
+        (of_pod("", "", "db-0"), UnknownPod),
+        (of_pod("shop", "", "unheard-of"), UnknownPod),
+        (named("", ""), Nameless),
+        (of_node, Node),
+    ] {
+        assert_eq!(directory.resolve(&resource), Err(reason), "{resource:?}");
+    }
 }
 
 #[test]
 fn a_service_outside_kubernetes_keeps_its_name() {
-    let mainframe = sent_resource(service_id("", "mainframe"), None, &[]);
+    let mainframe = named("", "mainframe");
     assert_eq!(
         sample_directory().resolve(&mainframe),
         Ok(service_id("", "mainframe"))
@@ -189,11 +146,7 @@ fn a_service_outside_kubernetes_keeps_its_name() {
         Ok(service_id("", "mainframe"))
     );
     assert_eq!(
-        WorkloadDirectory::default().resolve(&sent_resource(
-            service_id("shop", "cart"),
-            Some("p0"),
-            &[]
-        )),
+        WorkloadDirectory::default().resolve(&of_pod("shop", "cart", "p0")),
         Ok(service_id("shop", "cart"))
     );
 }
@@ -202,12 +155,12 @@ fn a_service_outside_kubernetes_keeps_its_name() {
 fn learns_service_name_from_pod() {
     let mut directory = sample_directory();
     let at = Timestamp(1_000_000);
-    let logs = sent_resource(service_id("shop", "account-service"), None, &[]);
+    let logs = named("shop", "account-service");
     assert_eq!(
         directory.resolve(&logs),
         Ok(service_id("shop", "account-service"))
     );
-    let metrics = |pod: &str| sent_resource(service_id("shop", "account-service"), Some(pod), &[]);
+    let metrics = |pod: &str| of_pod("shop", "account-service", pod);
     assert_eq!(
         directory.resolve_and_learn_name(&metrics("accounts-7d4b9c6f5-x2x9k"), at),
         Ok(service_id("shop", "accounts"))
@@ -239,14 +192,10 @@ fn forgets_names_of_changed_or_removed_workloads() {
         "accounts-5c6b55bbf9-bbbbb",
         &[],
     ));
-    let old = sent_resource(
-        service_id("", ""),
-        None,
-        &[("k8s.pod.uid", "uid-accounts-7d4b9c6f5-x2x9k")],
-    );
+    let old = with_attribute("", "", "k8s.pod.uid", "uid-accounts-7d4b9c6f5-x2x9k");
     assert_eq!(directory.resolve(&old), Err(UnattributedReason::Nameless));
     assert_eq!(
-        directory.resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
+        directory.resolve(&named("shop", "backend")),
         Ok(service_id("shop", "cart")),
         "an alias must resolve once only one workload has it"
     );
@@ -255,7 +204,7 @@ fn forgets_names_of_changed_or_removed_workloads() {
         ..WorkloadNames::default()
     });
     assert_eq!(
-        directory.resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
+        directory.resolve(&named("shop", "backend")),
         Ok(service_id("shop", "backend"))
     );
 }
@@ -264,29 +213,21 @@ fn forgets_names_of_changed_or_removed_workloads() {
 fn resolves_hosts_to_callees() {
     let directory = sample_directory();
     let caller = service_id("shop", "cart");
+    let accounts = service_id("shop", "accounts");
+    let [of_shop, of_bank] = ["shop", "bank"].map(|name| service_id(name, "StatefulSet/db"));
     for (host, callee) in [
-        ("accounts-http", Some(service_id("shop", "accounts"))),
-        ("accounts-http.shop", Some(service_id("shop", "accounts"))),
-        (
-            "ledger.bank.svc.cluster.local",
-            Some(service_id("bank", "StatefulSet/db")),
-        ),
-        (
-            "db-0.postgres.shop.svc.cluster.local",
-            Some(service_id("shop", "StatefulSet/db")),
-        ),
+        ("accounts-http", Some(&accounts)),
+        ("accounts-http.shop", Some(&accounts)),
+        ("ledger.bank.svc.cluster.local", Some(&of_bank)),
+        ("db-0.postgres.shop.svc.cluster.local", Some(&of_shop)),
         ("ip-db-0", None),
-        ("ip-cart-7d4b9c6f5-x2x9k", Some(service_id("shop", "cart"))),
+        ("ip-cart-7d4b9c6f5-x2x9k", Some(&caller)),
         ("ledger", None),
         ("backend", None),
         ("api.example.com", None),
         ("", None),
     ] {
-        assert_eq!(
-            directory.resolve_callee(&caller, host),
-            callee.as_ref(),
-            "{host}"
-        );
+        assert_eq!(directory.resolve_callee(&caller, host), callee, "{host}");
     }
 }
 
@@ -295,15 +236,15 @@ fn resolves_new_pods_to_their_deployment_config() {
     let (mut directory, config) = (sample_directory(), "DeploymentConfig/pay");
     directory.update(workload("shop", config, "pay-1-x2x9k", &[]));
     for resource in [
-        sent_resource(service_id("shop", ""), Some("pay-1-x2x9k"), &[]),
-        sent_resource(service_id("shop", ""), Some("pay-2-h892t"), &[]),
-        sent_resource(service_id("shop", "pay"), None, &[]),
+        of_pod("shop", "", "pay-1-x2x9k"),
+        of_pod("shop", "", "pay-2-h892t"),
+        named("shop", "pay"),
         // The gateway derives this name from the pod of an alert.
-        sent_resource(service_id("shop", "DaemonSet/pay-2"), None, &[]),
+        named("shop", "DaemonSet/pay-2"),
     ] {
         assert_eq!(directory.resolve(&resource), Ok(service_id("shop", config)));
     }
-    let other = sent_resource(service_id("shop", ""), Some("cart-2-h892t"), &[]);
+    let other = of_pod("shop", "", "cart-2-h892t");
     assert_eq!(
         directory.resolve(&other),
         Err(UnattributedReason::UnknownPod)

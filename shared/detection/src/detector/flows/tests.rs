@@ -1,3 +1,4 @@
+use crate::tests::emitter::{request_counter, service_id_for as id};
 use crate::{
     Acceptance, CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent,
 };
@@ -7,10 +8,7 @@ use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::pods::WorkloadPods;
 use picket_core::ports::Readings;
-use picket_core::signal::{
-    FlowAddresses, FlowSide, MetricPoint, MetricValue, NetworkFlow, Resource, Signal, TcpStats,
-    Temporality,
-};
+use picket_core::signal::{FlowAddresses, FlowSide, NetworkFlow, Signal, TcpStats, Temporality};
 use picket_core::time::Timestamp;
 use picket_core::workload_names::{NetworkNames, PodNames, ServiceAddresses, WorkloadNames};
 use std::net::SocketAddr;
@@ -20,10 +18,6 @@ const CART: &str = "10.1.0.2";
 const SCRAPER: &str = "10.1.0.3";
 /// The Service in front of `cart`.
 const BASKET: &str = "10.96.0.1:80";
-
-fn id(name: &str) -> ServiceId {
-    ServiceId::new("east", "shop", name)
-}
 
 fn flow(client: &str, server: &str, (opened, open, failed): (u64, u64, u64)) -> NetworkFlow {
     let server: SocketAddr = server.parse().unwrap();
@@ -150,23 +144,9 @@ impl Cluster {
         let mut quiet_ms = 0;
         for _ in 0..5 {
             self.run(60, flows);
-            self.detector.observe(&Signal::Metric(MetricPoint {
-                resource: Resource {
-                    service: id("cart"),
-                    pod: Some("cart-0".into()),
-                    ..Resource::default()
-                },
-                name: "http.server.request.duration".to_owned(),
-                unit: "s".to_owned(),
-                attributes: Default::default(),
-                at: self.now,
-                value: MetricValue::Sum {
-                    value: 0.0,
-                    monotonic: true,
-                    temporality: Temporality::Cumulative,
-                    start: Timestamp(1),
-                },
-            }));
+            let (cumulative, start) = (Temporality::Cumulative, Timestamp(1));
+            let requests = request_counter("cart", "cart-0", self.now, 0.0, cumulative, start);
+            self.detector.observe(&requests);
             quiet_ms = self.detector.idleness(&id("cart"), 1).unwrap().quiet_ms;
         }
         quiet_ms / 60_000

@@ -1,5 +1,6 @@
 use super::*;
 use crate::DetectionSettings;
+use crate::tests::emitter::service_id_for as id;
 use FlowSide::{Client, Server};
 use picket_core::signal::TcpStats;
 use picket_core::workload_names::{NetworkNames, PodNames, ServiceAddresses, WorkloadNames};
@@ -12,10 +13,6 @@ struct Cluster {
     edges: ProbeEdges,
     graph: ServiceGraph,
     now: Timestamp,
-}
-
-fn id(name: &str) -> ServiceId {
-    ServiceId::new("east", "shop", name)
 }
 
 impl Cluster {

@@ -5,6 +5,7 @@ mod limits;
 mod outdated;
 mod triggers;
 
+use crate::tests::emitter::{MEMORY_USED, gauge_point};
 use crate::{CorrelationSettings, Correlator, DetectionSettings, Detector, IncidentEvent};
 use picket_core::alert::{
     ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
@@ -15,7 +16,7 @@ use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::severity::Severity;
-use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Resource, Signal};
+use picket_core::signal::{LogRecord, Resource, Signal};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +53,15 @@ impl Alert {
         }
     }
 
+    fn of_deployment(name: &'static str, service: &str, since_s: i64) -> Self {
+        Self::new(name, "Deployment", service, since_s)
+    }
+
+    fn with_pod(self, pod: &str) -> Self {
+        let pod = Some(pod.to_owned());
+        Self { pod, ..self }
+    }
+
     fn with_level(self, level: Level) -> Self {
         Self { level, ..self }
     }
@@ -62,31 +72,17 @@ impl Alert {
     }
 
     fn to_signal(&self, at_s: i64, resolved_s: Option<i64>) -> Signal {
+        let status = resolved_s.map_or("firing", |_| STATUS_RESOLVED);
+        let fingerprint = format!("{}-{}-{:?}", self.name, self.service, self.pod);
+        let time = |second| at_second(second).0.to_string();
+        let name_label = format!("{LABEL_ATTRIBUTE_PREFIX}alertname");
         let mut attributes = BTreeMap::from([
-            (
-                STATUS_ATTRIBUTE.to_owned(),
-                if resolved_s.is_some() {
-                    STATUS_RESOLVED
-                } else {
-                    "firing"
-                }
-                .to_owned(),
-            ),
-            (
-                FINGERPRINT_ATTRIBUTE.to_owned(),
-                format!("{}-{}-{:?}", self.name, self.service, self.pod),
-            ),
-            (
-                STARTS_AT_ATTRIBUTE.to_owned(),
-                at_second(self.since_s).0.to_string(),
-            ),
-            (
-                format!("{LABEL_ATTRIBUTE_PREFIX}alertname"),
-                self.name.to_owned(),
-            ),
+            (STATUS_ATTRIBUTE.to_owned(), status.to_owned()),
+            (FINGERPRINT_ATTRIBUTE.to_owned(), fingerprint),
+            (STARTS_AT_ATTRIBUTE.to_owned(), time(self.since_s)),
+            (name_label, self.name.to_owned()),
         ]);
-        attributes
-            .extend(resolved_s.map(|s| (ENDS_AT_ATTRIBUTE.to_owned(), at_second(s).0.to_string())));
+        attributes.extend(resolved_s.map(|s| (ENDS_AT_ATTRIBUTE.to_owned(), time(s))));
         attributes.extend(self.more.iter().cloned());
         let resource = Resource {
             service: self.service.clone(),
@@ -145,13 +141,8 @@ impl AlertPipeline {
             let now = at_second(self.now_s);
             let anomalies = self.detector.tick(now);
             self.correlator.check_recoveries(&self.detector, now);
-            events.extend(self.correlator.ingest(
-                &anomalies,
-                &ServiceGraph::default(),
-                None,
-                now,
-                now,
-            ));
+            let graph = ServiceGraph::default();
+            events.extend(self.correlator.ingest(&anomalies, &graph, None, now, now));
             self.now_s += TICK_S;
         }
         self.ids
@@ -163,6 +154,19 @@ impl AlertPipeline {
         self.correlator.open_incidents().collect()
     }
 
+    /// Returns the names of the services of the open incidents.
+    fn roots(&self) -> Vec<&str> {
+        let open = self.correlator.open_incidents();
+        open.map(|incident| incident.service.name.as_str())
+            .collect()
+    }
+
+    #[track_caller]
+    fn only_incident(&self) -> &Incident {
+        assert_eq!(self.roots().len(), 1, "{:?}", self.roots());
+        self.open_incidents()[0]
+    }
+
     fn anomalies(&mut self) -> Vec<Anomaly> {
         self.now_s += TICK_S;
         self.detector.tick(at_second(self.now_s))
@@ -172,24 +176,18 @@ impl AlertPipeline {
 #[test]
 fn alert_opens_and_resolves_one_incident() {
     let mut bench = AlertPipeline::new();
-    let alert = Alert::new("HighErrorRate", "Deployment", "cart", -30);
+    let alert = Alert::of_deployment("HighErrorRate", "cart", -30);
     for _ in 0..10 {
         bench.send_firing(std::slice::from_ref(&alert));
         bench.run_for_seconds(300);
     }
-    let [incident] = &bench.open_incidents()[..] else {
-        panic!("{:?}", bench.open_incidents())
-    };
+    let incident = bench.only_incident();
+    assert_eq!(incident.service.to_string(), "east/shop/cart");
+    assert_eq!(incident.severity, Severity::Two);
+    assert_eq!(incident.anomalies[0].symptom, Symptom::AlertFiring);
     assert_eq!(
-        (incident.service.to_string().as_str(), incident.severity),
-        ("east/shop/cart", Severity::Two)
-    );
-    assert_eq!(
-        (
-            incident.anomalies[0].symptom,
-            incident.anomalies[0].object.as_deref()
-        ),
-        (Symptom::AlertFiring, Some("HighErrorRate"))
+        incident.anomalies[0].object.as_deref(),
+        Some("HighErrorRate")
     );
     assert_eq!(
         bench.ids.len(),
@@ -228,7 +226,7 @@ fn alert_level_determines_incident_severity() {
         (Level::Info, Severity::Four),
     ] {
         let mut bench = AlertPipeline::new();
-        bench.send_firing(&[Alert::new("Custom", "Deployment", "cart", 0).with_level(level)]);
+        bench.send_firing(&[Alert::of_deployment("Custom", "cart", 0).with_level(level)]);
         bench.run_for_seconds(10);
         assert_eq!(bench.open_incidents()[0].severity, severity, "{level:?}");
     }
@@ -238,41 +236,26 @@ fn alert_level_determines_incident_severity() {
     bench.send_firing(&[risk]);
     bench.run_for_seconds(10);
     let incident = bench.open_incidents()[0];
-    assert_eq!(
-        (incident.service.to_string().as_str(), incident.severity),
-        ("east//Node/10.0.0.21", Severity::Two)
-    );
-    assert_eq!(
-        (
-            incident.anomalies[0].symptom,
-            incident.anomalies[0].object.as_deref()
-        ),
-        (Symptom::DiskFilling, Some("/"))
-    );
+    assert_eq!(incident.service.to_string(), "east//Node/10.0.0.21");
+    assert_eq!(incident.severity, Severity::Two);
+    assert_eq!(incident.anomalies[0].symptom, Symptom::DiskFilling);
+    assert_eq!(incident.anomalies[0].object.as_deref(), Some("/"));
 }
 
 #[test]
 fn groups_alerts_by_workload() {
     let mut bench = AlertPipeline::new();
+    let crashing = |since_s| Alert::of_deployment("KubePodCrashLooping", "cart", since_s);
     let alerts = [
-        Alert {
-            pod: Some("cart-1".into()),
-            ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -60)
-        }
-        .with_level(Level::Warning),
-        Alert {
-            pod: Some("cart-2".into()),
-            ..Alert::new("KubePodCrashLooping", "Deployment", "cart", -40)
-        },
-        Alert::new("KubeDeploymentReplicasMismatch", "Deployment", "cart", -20)
+        crashing(-60).with_pod("cart-1").with_level(Level::Warning),
+        crashing(-40).with_pod("cart-2"),
+        Alert::of_deployment("KubeDeploymentReplicasMismatch", "cart", -20)
             .with_level(Level::Warning),
-        Alert::new("CartOrdersStuck", "Deployment", "cart", -20),
+        Alert::of_deployment("CartOrdersStuck", "cart", -20),
     ];
     bench.send_firing(&alerts);
     bench.run_for_seconds(10);
-    let [incident] = &bench.open_incidents()[..] else {
-        panic!("{:?}", bench.open_incidents())
-    };
+    let incident = bench.only_incident();
     assert_eq!(
         incident.symptoms(),
         [
@@ -287,14 +270,11 @@ fn groups_alerts_by_workload() {
         .find(|a| a.symptom == Symptom::CrashLoop)
         .unwrap();
     assert_eq!(
-        (
-            looping.value,
-            looping.score,
-            looping.pod.as_deref(),
-            looping.onset
-        ),
-        (2.0, Level::Critical.score(), None, at_second(-60))
+        (looping.value, looping.score),
+        (2.0, Level::Critical.score())
     );
+    assert_eq!(looping.pod, None);
+    assert_eq!(looping.onset, at_second(-60));
     bench.send_resolved(&alerts[..3]);
     bench.run_for_seconds(60);
     assert_eq!(
@@ -317,7 +297,7 @@ fn anomaly_describes_every_alert_of_its_group() {
         ("d", Level::Warning),
         ("e", Level::Critical),
     ] {
-        bench.send_firing(&[Alert::new("Backlog", "Deployment", "cart", 0)
+        bench.send_firing(&[Alert::of_deployment("Backlog", "cart", 0)
             .with_level(level)
             .with_attribute(FINGERPRINT_ATTRIBUTE, &format!("{queue}{level:?}"))
             .with_attribute(&summary, queue)]);
@@ -341,7 +321,7 @@ fn each_rule_about_one_volume_is_reported() {
     let claim = format!("{LABEL_ATTRIBUTE_PREFIX}persistentvolumeclaim");
     let names = ["VolumeFullInFourDays", "VolumeOutOfDiskSpace"];
     bench.send_firing(
-        &names.map(|name| Alert::new(name, "Deployment", "db", 0).with_attribute(&claim, "data")),
+        &names.map(|name| Alert::of_deployment(name, "db", 0).with_attribute(&claim, "data")),
     );
     let anomalies = bench.anomalies();
     let found: Vec<_> = anomalies.iter().filter_map(Anomaly::alert_name).collect();
@@ -351,19 +331,11 @@ fn each_rule_about_one_volume_is_reported() {
 #[test]
 fn anomaly_includes_annotations() {
     let mut bench = AlertPipeline::new();
-    let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
-        .with_attribute(
-            &format!("{ANNOTATION_ATTRIBUTE_PREFIX}summary"),
-            "Checkout fails",
-        )
-        .with_attribute(
-            &format!("{ANNOTATION_ATTRIBUTE_PREFIX}description"),
-            "5 % of orders are lost",
-        )
-        .with_attribute(
-            &format!("{ANNOTATION_ATTRIBUTE_PREFIX}runbook_url"),
-            "https://wiki.example/cart",
-        )
+    let annotation = |name| format!("{ANNOTATION_ATTRIBUTE_PREFIX}{name}");
+    let alert = Alert::of_deployment("HighErrorRate", "cart", 0)
+        .with_attribute(&annotation("summary"), "Checkout fails")
+        .with_attribute(&annotation("description"), "5 % of orders are lost")
+        .with_attribute(&annotation("runbook_url"), "https://wiki.example/cart")
         .with_attribute(EXPRESSION_ATTRIBUTE, "rate(errors[5m]) > 0.05");
     bench.send_firing(&[alert]);
     let [anomaly] = &bench.anomalies()[..] else {
@@ -384,29 +356,17 @@ fn node_failure_alerts() -> Vec<Alert> {
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0).with_level(Level::Warning),
         Alert::new("InstanceDown", "Node", "10.0.0.23", -120),
     ];
+    let warning = |name, service: &str, since_s| {
+        Alert::of_deployment(name, service, since_s).with_level(Level::Warning)
+    };
     for n in 0..30 {
-        let name = format!("service-{n}");
-        let alert = Alert::new("KubePodNotReady", "Deployment", &name, 10 * n - 100)
-            .with_level(Level::Warning);
-        alerts.push(Alert {
-            pod: Some(format!("{name}-7d4b9c6f5-x2x9k")),
-            ..alert
-        });
+        let alert = warning("KubePodNotReady", &format!("service-{n}"), 10 * n - 100);
+        alerts.push(alert.with_pod(&format!("service-{n}-7d4b9c6f5-x2x9k")));
     }
     for n in 0..4 {
-        alerts.push(
-            Alert::new(
-                "KubeDeploymentReplicasMismatch",
-                "Deployment",
-                &format!("service-{n}"),
-                60,
-            )
-            .with_level(Level::Warning),
-        );
-        alerts.push(
-            Alert::new("QueueGrows", "Deployment", &format!("worker-{n}"), 90)
-                .with_level(Level::Warning),
-        );
+        let service = format!("service-{n}");
+        alerts.push(warning("KubeDeploymentReplicasMismatch", &service, 60));
+        alerts.push(warning("QueueGrows", &format!("worker-{n}"), 90));
     }
     alerts
 }
@@ -424,50 +384,19 @@ fn node_failure_is_one_incident() {
         }
         bench.send_firing(&alerts);
         bench.run_for_seconds(30);
-        let [incident] = &bench.open_incidents()[..] else {
-            panic!(
-                "expected one incident (node alert delayed: {late}), got {:?}",
-                bench
-                    .open_incidents()
-                    .iter()
-                    .map(|i| &i.service)
-                    .collect::<Vec<_>>()
-            )
-        };
-        assert_eq!(
-            (
-                incident.service.to_string().as_str(),
-                incident.services.len()
-            ),
-            ("east//Node/worker-3", 36),
-            "the incident must be attributed to the node (node alert delayed: {late})"
-        );
-        assert_eq!(
-            (incident.severity, incident.fingerprint.as_str()),
-            (Severity::Two, "east//Node/worker-3|node_unavailable")
-        );
+        assert_eq!(bench.roots(), ["Node/worker-3"], "delayed: {late}");
+        let incident = bench.only_incident();
+        assert_eq!(incident.service.to_string(), "east//Node/worker-3");
+        assert_eq!(incident.services.len(), 36, "delayed: {late}");
+        assert_eq!(incident.severity, Severity::Two);
+        assert_eq!(incident.fingerprint, "east//Node/worker-3|node_unavailable");
 
-        // The node recovers first, and the workloads follow.
-        bench.send_resolved(&alerts[..1]);
-        bench.run_for_seconds(120);
-        assert_eq!(
-            bench.open_incidents().len(),
-            1,
-            "one incident must stay open after the node recovers (node alert delayed: {late})"
-        );
-        bench.send_resolved(&alerts[1..20]);
-        bench.run_for_seconds(120);
-        assert_eq!(
-            bench.open_incidents().len(),
-            1,
-            "one incident must stay open while some alerts fire (node alert delayed: {late})"
-        );
-        bench.send_resolved(&alerts);
-        bench.run_for_seconds(60);
-        assert!(
-            bench.open_incidents().is_empty(),
-            "the incident must be resolved with its last alert (node alert delayed: {late})"
-        );
+        // The node recovers first, and the workloads follow. The last alert ends the incident.
+        for (resolved, seconds, open) in [(0..1, 120, 1), (1..20, 120, 1), (0..40, 60, 0)] {
+            bench.send_resolved(&alerts[resolved.clone()]);
+            bench.run_for_seconds(seconds);
+            assert_eq!(bench.roots().len(), open, "{resolved:?}, delayed: {late}");
+        }
     }
 }
 
@@ -476,21 +405,17 @@ fn unrelated_alerts_keep_own_incidents() {
     let mut bench = AlertPipeline::new();
     let elsewhere = Alert {
         node: Some("worker-1"),
-        ..Alert::new("KubePodNotReady", "Deployment", "search", 5)
+        ..Alert::of_deployment("KubePodNotReady", "search", 5)
     };
     bench.send_firing(&[
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0),
-        Alert::new("KubePodNotReady", "Deployment", "cart", 5),
+        Alert::of_deployment("KubePodNotReady", "cart", 5),
         elsewhere,
-        Alert::new("PaymentsFail", "Deployment", "pay", 5),
-        Alert::new("KubePodNotReady", "Deployment", "old", -86_400),
+        Alert::of_deployment("PaymentsFail", "pay", 5),
+        Alert::of_deployment("KubePodNotReady", "old", -86_400),
     ]);
     bench.run_for_seconds(10);
-    let mut roots: Vec<_> = bench
-        .open_incidents()
-        .iter()
-        .map(|i| i.service.name.as_str())
-        .collect();
+    let mut roots = bench.roots();
     roots.sort_unstable();
     assert_eq!(roots, ["Node/worker-3", "old", "pay", "search"]);
 }
@@ -498,34 +423,17 @@ fn unrelated_alerts_keep_own_incidents() {
 #[test]
 fn finds_node_and_claim_owner_from_telemetry() {
     let mut bench = AlertPipeline::new();
-    let point = |name: &str, pairs: &[(&str, &str)]| {
-        Signal::Metric(MetricPoint {
-            resource: Resource {
-                service: ServiceId::new("east", "shop", "db"),
-                pod: Some("db-0".into()),
-                node: Some("worker-3".into()),
-                ..Resource::default()
-            },
-            name: name.into(),
-            unit: String::new(),
-            attributes: pairs
-                .iter()
-                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
-                .collect(),
-            at: at_second(0),
-            value: MetricValue::Gauge { value: 1e9 },
-        })
-    };
-    bench
-        .detector
-        .observe(&point("container.memory.working_set", &[]));
-    bench.detector.observe(&point(
-        "k8s.volume.capacity",
-        &[("k8s.persistentvolumeclaim.name", "data-db-0")],
-    ));
+    let claim = ("k8s.persistentvolumeclaim.name", "data-db-0");
+    for (name, attribute) in [(MEMORY_USED, None), ("k8s.volume.capacity", Some(claim))] {
+        let mut point = gauge_point("db", "db-0", name, at_second(0), 1e9);
+        point.resource.node = Some("worker-3".into());
+        let attribute = attribute.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        point.attributes.extend(attribute);
+        bench.detector.observe(&Signal::Metric(point));
+    }
     bench.send_firing(&[
         Alert::new("KubeNodeNotReady", "Node", "worker-3", 0),
-        Alert::new("OrdersLost", "Deployment", "db", 5),
+        Alert::of_deployment("OrdersLost", "db", 5),
         Alert::new(
             "KubePersistentVolumeFillingUp",
             "PersistentVolumeClaim",
@@ -552,13 +460,9 @@ fn missing_heartbeat_opens_incident() {
         assert!(bench.run_for_seconds(300).is_empty());
     }
     bench.run_for_seconds(900);
-    let [incident] = &bench.open_incidents()[..] else {
-        panic!("{:?}", bench.open_incidents())
-    };
-    assert_eq!(
-        (incident.anomalies[0].symptom, incident.severity),
-        (Symptom::AlertsSilent, Severity::Three)
-    );
+    let incident = bench.only_incident();
+    assert_eq!(incident.anomalies[0].symptom, Symptom::AlertsSilent);
+    assert_eq!(incident.severity, Severity::Three);
     bench.send_firing(&[watchdog]);
     bench.run_for_seconds(60);
     assert!(bench.open_incidents().is_empty());
@@ -568,11 +472,11 @@ fn missing_heartbeat_opens_incident() {
 fn ignores_inhibitor_and_test_alerts() {
     let mut bench = AlertPipeline::new();
     bench.send_firing(&[
-        Alert::new("InfoInhibitor", "Deployment", "cart", 0)
+        Alert::of_deployment("InfoInhibitor", "cart", 0)
             .with_attribute("alert.label.severity", "none"),
         Alert::new("TestAlert", "Alert", "TestAlert", 0)
             .with_attribute("alert.label.instance", "Grafana"),
-        Alert::new("", "Deployment", "", 0),
+        Alert::of_deployment("", "", 0),
     ]);
     assert!(bench.anomalies().is_empty());
 }

@@ -20,13 +20,9 @@ fn scores_starting_at(start: i64, values: &[f64]) -> Vec<StreamScore> {
         .collect()
 }
 
-fn alert_indexes(values: &[f64]) -> Vec<usize> {
-    scores(values)
-        .iter()
-        .enumerate()
-        .filter(|(_, s)| s.is_alert())
-        .map(|(i, _)| i)
-        .collect()
+fn alert_indexes(count: usize, value: impl Fn(usize) -> f64) -> Vec<usize> {
+    let scores = scores(&(0..count).map(value).collect::<Vec<_>>());
+    (0..count).filter(|i| scores[*i].is_alert()).collect()
 }
 
 /// Maps an index to the value of a series.
@@ -54,81 +50,62 @@ fn normal_series_of_many_kinds_raise_few_alerts() {
         ("sparse", |i| if i % 50 == 0 { 1.0 } else { 0.0 }),
     ];
     for (kind, value) in kinds {
-        let values: Vec<f64> = (0..14 * STEPS_PER_DAY).map(value).collect();
-        let late: Vec<usize> = alert_indexes(&values)
-            .into_iter()
-            .filter(|i| *i > 2 * STEPS_PER_DAY)
-            .collect();
+        let mut late = alert_indexes(14 * STEPS_PER_DAY, value);
+        late.retain(|i| *i > 2 * STEPS_PER_DAY);
         assert!(late.len() <= 3, "{kind}: {late:?}");
     }
 }
 
 #[test]
 fn a_spike_alerts_at_once() {
-    let mut values: Vec<f64> = (0..10 * STEPS_PER_DAY).map(daily_cycle_value).collect();
-    values[2_000] = 60.0;
-    let all = alert_indexes(&values);
+    let value = |i| {
+        if i == 2_000 {
+            60.0
+        } else {
+            daily_cycle_value(i)
+        }
+    };
+    let all = alert_indexes(10 * STEPS_PER_DAY, value);
     assert!(all.contains(&2_000), "{all:?}");
 }
 
 #[test]
 fn level_shift_alerts_and_then_becomes_normal() {
-    let values: Vec<f64> = (0..10 * STEPS_PER_DAY)
-        .map(|i| daily_cycle_value(i) + if i >= 2_000 { 20.0 } else { 0.0 })
-        .collect();
-    let all = alert_indexes(&values);
-    let after: Vec<usize> = all.into_iter().filter(|i| *i >= 2_000).collect();
+    let value = |i| daily_cycle_value(i) + if i >= 2_000 { 20.0 } else { 0.0 };
+    let mut after = alert_indexes(10 * STEPS_PER_DAY, value);
+    after.retain(|i| *i >= 2_000);
     assert!((2_000..2_005).contains(&after[0]), "{after:?}");
-    assert!(
-        after
-            .iter()
-            .filter(|i| **i >= 2_000 + STEPS_PER_DAY)
-            .count()
-            <= 2,
-        "{after:?}"
-    );
+    let a_day_later = after.iter().filter(|i| **i >= 2_000 + STEPS_PER_DAY);
+    assert!(a_day_later.count() <= 2, "{after:?}");
 }
 
 #[test]
 fn missing_daily_peak_raises_alert() {
-    let values: Vec<f64> = (0..14 * STEPS_PER_DAY)
-        .map(|i| {
-            if i % STEPS_PER_DAY > 100 && i % STEPS_PER_DAY < 200 && i / STEPS_PER_DAY != 10 {
-                80.0 + noise(i)
-            } else {
-                20.0 + noise(i)
-            }
-        })
-        .collect();
-    let all = alert_indexes(&values);
-    assert!(
-        all.iter()
-            .any(|i| (10 * STEPS_PER_DAY + 100..11 * STEPS_PER_DAY).contains(i)),
-        "{all:?}"
-    );
+    let all = alert_indexes(14 * STEPS_PER_DAY, |i| {
+        let is_peak = (101..200).contains(&(i % STEPS_PER_DAY)) && i / STEPS_PER_DAY != 10;
+        noise(i) + if is_peak { 80.0 } else { 20.0 }
+    });
+    let missed = 10 * STEPS_PER_DAY + 100..11 * STEPS_PER_DAY;
+    assert!(all.iter().any(|i| missed.contains(i)), "{all:?}");
 }
 
 #[test]
 fn a_series_that_flattens_out_alerts() {
-    let values: Vec<f64> = (0..10 * STEPS_PER_DAY)
-        .map(|i| {
-            if (2_000..2_200).contains(&i) {
-                0.0
-            } else {
-                noise(i) * 10.0
-            }
-        })
-        .collect();
-    let all = alert_indexes(&values);
-    assert!(all.iter().any(|i| (2_000..2_200).contains(i)), "{all:?}");
+    let flat = 2_000..2_200;
+    let value = |i| {
+        if flat.contains(&i) {
+            0.0
+        } else {
+            noise(i) * 10.0
+        }
+    };
+    let all = alert_indexes(10 * STEPS_PER_DAY, value);
+    assert!(all.iter().any(|i| flat.contains(i)), "{all:?}");
 }
 
 #[test]
 fn few_alerts_when_constant_becomes_noisy() {
-    let values: Vec<f64> = (0..4_000)
-        .map(|i| if i < 2_000 { 0.0 } else { noise(i) })
-        .collect();
-    let all = alert_indexes(&values);
+    let all = alert_indexes(4_000, |i| if i < 2_000 { 0.0 } else { noise(i) });
     assert!(all.first() == Some(&2_000) && all.len() <= 6, "{all:?}");
 }
 

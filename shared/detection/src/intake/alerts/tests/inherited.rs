@@ -2,8 +2,8 @@ use super::*;
 
 #[test]
 fn alert_that_the_bus_has_lost_fires_until_its_sender_says_more() {
-    let alert = Alert::new("QueueTooLong", "Deployment", "cart", 0);
-    let other = Alert::new("QueueTooLong", "Deployment", "pay", 0);
+    let alert = Alert::of_deployment("QueueTooLong", "cart", 0);
+    let other = Alert::of_deployment("QueueTooLong", "pay", 0);
     let mut before = AlertPipeline::new();
     before.send_firing(std::slice::from_ref(&alert));
     before.run_for_seconds(30);

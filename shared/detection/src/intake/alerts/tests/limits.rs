@@ -8,10 +8,7 @@ use picket_core::signal::SignalBatch;
 fn alerts_are_bounded_and_expire() {
     let mut bench = AlertPipeline::new();
     for n in 0..ALERTS_MAX + 5 {
-        let alert = Alert {
-            pod: Some(n.to_string()),
-            ..Alert::new("Custom", "Deployment", "cart", 0)
-        };
+        let alert = Alert::of_deployment("Custom", "cart", 0).with_pod(&n.to_string());
         bench.detector.observe(&alert.to_signal(0, None));
     }
     assert_eq!(bench.anomalies()[0].value, ALERTS_MAX as f64);
@@ -23,46 +20,31 @@ fn alerts_are_bounded_and_expire() {
 #[test]
 fn least_severe_alert_gives_way_and_does_not_recover() {
     let mut bench = AlertPipeline::new();
-    let warnings = (1..ALERTS_MAX).map(|n| Alert {
-        pod: Some(n.to_string()),
-        ..Alert::new("Custom", "Deployment", "cart", 0).with_level(Level::Warning)
-    });
+    let warning = Alert::of_deployment("Custom", "cart", 0).with_level(Level::Warning);
+    let warnings = (1..ALERTS_MAX).map(|n| warning.clone().with_pod(&n.to_string()));
     bench.send_firing(&Vec::from_iter(warnings));
-    bench.send_firing(&[Alert::new("Hint", "Deployment", "blog", 0).with_level(Level::Info)]);
+    bench.send_firing(&[Alert::of_deployment("Hint", "blog", 0).with_level(Level::Info)]);
     bench.run_for_seconds(5);
-    bench.send_firing(&[Alert::new("Outage", "Deployment", "pay", 5)]);
+    bench.send_firing(&[Alert::of_deployment("Outage", "pay", 5)]);
     let last = bench
         .run_for_seconds(30)
         .into_iter()
         .rfind(|event| event.incident().service.name == "blog");
     assert!(matches!(last, Some(IncidentEvent::Resolved(blog)) if blog.has_given_way));
-    let open = Vec::from_iter(
-        bench
-            .open_incidents()
-            .iter()
-            .map(|open| open.service.name.as_str()),
-    );
-    assert_eq!(open, ["cart", "pay"]);
+    assert_eq!(bench.roots(), ["cart", "pay"]);
 }
 
 #[test]
 fn no_incident_ends_until_lost_metrics_are_back() {
     let mut bench = AlertPipeline::new();
-    let alerts = [Alert::new("HighErrorRate", "Deployment", "cart", 0)];
+    let alerts = [Alert::of_deployment("HighErrorRate", "cart", 0)];
     let report = |bench: &mut AlertPipeline, reports: usize, attribute: &str| {
         for _ in 0..reports {
-            bench.detector.observe(&Signal::Metric(MetricPoint {
-                resource: Resource {
-                    service: alerts[0].service.clone(),
-                    attributes: [(attribute.to_owned(), "any".to_owned())].into(),
-                    ..Resource::default()
-                },
-                name: "container.memory.working_set".to_owned(),
-                unit: "By".to_owned(),
-                attributes: Default::default(),
-                at: at_second(bench.now_s),
-                value: MetricValue::Gauge { value: 1e6 },
-            }));
+            let mut point = gauge_point("cart", "", MEMORY_USED, at_second(bench.now_s), 1e6);
+            point.unit = "By".to_owned();
+            point.resource.pod = None;
+            point.resource.attributes = [(attribute.to_owned(), "any".to_owned())].into();
+            bench.detector.observe(&Signal::Metric(point));
             bench.run_for_seconds(30);
         }
         bench.open_incidents().len()

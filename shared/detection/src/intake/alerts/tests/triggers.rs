@@ -66,26 +66,21 @@ fn finds_the_workload_by_any_usual_label_but_never_takes_the_alert_of_another() 
         ("shop/unknown", "container=worker", "worker", false),
     ] {
         let (key, value) = label.split_once('=').unwrap();
-        let mut alert = Alert::new("Stalled", "Deployment", "worker", 0)
+        let mut alert = Alert::of_deployment("Stalled", "worker", 0)
             .with_attribute(&format!("{LABEL_ATTRIBUTE_PREFIX}{key}"), value);
         let (namespace, name) = subject.split_once('/').unwrap();
         (alert.service.namespace, alert.service.name) = (namespace.into(), name.into());
         let state = state_of_worker(&[alert.to_signal(30, None)], selected, 60);
-        assert_eq!(
-            state
-                == TriggerState::Holds {
-                    since: at_second(0)
-                },
-            holds,
-            "{subject} {label}"
-        );
+        let since = at_second(0);
+        let is_held = state == TriggerState::Holds { since };
+        assert_eq!(is_held, holds, "{subject} {label}");
     }
 }
 
 #[test]
 fn alert_ends_only_if_a_working_sender_resolves_it() {
     let [alert, watchdog] =
-        ["Stalled", "Watchdog"].map(|name| Alert::new(name, "Deployment", "worker", 0));
+        ["Stalled", "Watchdog"].map(|name| Alert::of_deployment(name, "worker", 0));
     let signals = [
         alert.to_signal(0, None),
         alert.to_signal(60, Some(60)),
