@@ -29,7 +29,32 @@ fn sample_of_target(target: ServiceHealth) -> HealthSample {
     }
 }
 
+/// The health of a service that reports no figures.
+fn without_figures(at_s: i64) -> ServiceHealth {
+    ServiceHealth {
+        at: Timestamp(at_s * 1000),
+        ..ServiceHealth::default()
+    }
+}
+
+/// Marks figures as those of a report at `reported_s`, from a service that reports every 5 s.
+fn reported_at(reported_s: i64, health: ServiceHealth) -> ServiceHealth {
+    ServiceHealth {
+        reported: Some((Timestamp(reported_s * 1000), 5_000)),
+        ..health
+    }
+}
+
+/// A sample of a target without figures, and of one caller.
+fn sample_of_caller(name: &str, at_s: i64, caller: ServiceHealth) -> HealthSample {
+    HealthSample {
+        callers: [(service(name), caller)].into(),
+        ..sample_of_target(without_figures(at_s))
+    }
+}
+
 fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
+    let symptoms = [Symptom::LatencyHigh, Symptom::ErrorRateHigh];
     WatchedAction {
         kind: RemediationKind::Rollback,
         revert_for: None,
@@ -40,14 +65,9 @@ fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
         is_requested: false,
         sufferers: None,
         trigger: None,
-        symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
+        symptoms: symptoms.into(),
         applied_at: Timestamp(0),
-        before: sample_of_target(health(
-            0,
-            0.5,
-            0.2,
-            &[Symptom::LatencyHigh, Symptom::ErrorRateHigh],
-        )),
+        before: sample_of_target(health(0, 0.5, 0.2, &symptoms)),
         after,
     }
 }
@@ -58,11 +78,30 @@ fn grade_of(watch: &WatchedAction, now_s: i64) -> Option<&'static str> {
         .map(|o| o.as_str())
 }
 
-fn grade_rollback(after: Vec<ServiceHealth>, now_s: i64) -> Option<&'static str> {
-    grade_of(
-        &watched_rollback(after.into_iter().map(sample_of_target).collect()),
-        now_s,
-    )
+/// Adds a sample every 5 s, in a window of ten minutes. Returns the second of the first grade, and
+/// the grade.
+fn watch_until_graded(
+    mut watch: WatchedAction,
+    after: impl Fn(i64) -> HealthSample,
+) -> (i64, Outcome) {
+    let grade = (5..=600).step_by(5).find_map(|at_s| {
+        watch.after.push(after(at_s));
+        Some((at_s, watch.grade(Timestamp(at_s * 1000), 600_000)?))
+    });
+    grade.expect("the action must have a grade by the end of the window")
+}
+
+fn good(at_s: i64) -> ServiceHealth {
+    health(at_s, 0.1, 0.0, &[])
+}
+
+fn worse(at_s: i64) -> ServiceHealth {
+    health(at_s, 0.5, 0.4, &[Symptom::ErrorRateHigh])
+}
+
+fn grade_rollback(after: &[ServiceHealth], now_s: i64) -> Option<&'static str> {
+    let after = after.iter().cloned().map(sample_of_target).collect();
+    grade_of(&watched_rollback(after), now_s)
 }
 
 #[test]
@@ -83,15 +122,9 @@ fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
 
 #[test]
 fn three_healthy_samples_mean_recovery() {
-    let good = |at| health(at, 0.1, 0.0, &[]);
-    assert_eq!(
-        grade_rollback(vec![good(5), good(10), good(15), good(20)], 20),
-        None
-    );
-    assert_eq!(
-        grade_rollback(vec![good(15), good(20), good(25)], 25),
-        Some("recovered")
-    );
+    assert_eq!(grade_rollback(&[5, 10, 15, 20].map(good), 20), None);
+    let grade = grade_rollback(&[15, 20, 25].map(good), 25);
+    assert_eq!(grade, Some("recovered"));
 }
 
 #[test]
@@ -109,24 +142,18 @@ fn lost_metrics_show_no_recovery() {
 
 #[test]
 fn three_worse_samples_mean_regression() {
-    let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
-    assert_eq!(grade_rollback(vec![worse(15), worse(20)], 20), None);
-    assert_eq!(
-        grade_rollback(vec![worse(15), worse(20), worse(25)], 25),
-        Some("regressed")
-    );
-    let good = health(25, 0.1, 0.0, &[]);
-    assert_eq!(
-        grade_rollback(vec![worse(15), worse(20), good, worse(30)], 30),
-        Some("regressed")
-    );
+    assert_eq!(grade_rollback(&[15, 20].map(worse), 20), None);
+    let in_a_row = [15, 20, 25].map(worse);
+    assert_eq!(grade_rollback(&in_a_row, 25), Some("regressed"));
+    let interrupted = [worse(15), worse(20), good(25), worse(30)];
+    assert_eq!(grade_rollback(&interrupted, 30), Some("regressed"));
 }
 
 #[test]
 fn time_of_a_shared_fault_counts_against_no_action() {
     let sample = |at| HealthSample {
         is_amid_shared_fault: true,
-        ..sample_of_target(health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]))
+        ..sample_of_target(worse(at))
     };
     let watch = watched_rollback((15..=60).step_by(5).map(sample).collect());
     assert_eq!(grade_of(&watch, 60), Some("inconclusive"));
@@ -149,20 +176,12 @@ fn served_requests_may_take_longer_than_failed_ones() {
 
 #[test]
 fn transient_harm_is_not_undone() {
-    let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
-    let samples = vec![
-        worse(15),
-        worse(20),
-        health(25, 0.1, 0.0, &[]),
-        health(30, 0.1, 0.0, &[]),
-        health(35, 0.1, 0.0, &[]),
-    ];
-    assert_eq!(grade_rollback(samples, 35), Some("recovered"));
+    let samples = [worse(15), worse(20), good(25), good(30), good(35)];
+    assert_eq!(grade_rollback(&samples, 35), Some("recovered"));
 }
 
 #[test]
 fn detects_harm_of_cost_saving_action_after_good_grade() {
-    let good = |at| health(at, 0.1, 0.0, &[]);
     let worse = |at| health(at, 0.9, 0.6, &[Symptom::ErrorRateHigh]);
     let late = |symptom: Symptom, samples: Vec<ServiceHealth>| {
         let act = WatchedAction {
@@ -171,14 +190,7 @@ fn detects_harm_of_cost_saving_action_after_good_grade() {
         };
         act.detect_late_harm(60_000).map(|o| o.as_str())
     };
-    let samples = vec![
-        good(15),
-        good(20),
-        good(25),
-        worse(30),
-        worse(35),
-        worse(40),
-    ];
+    let samples = [[15, 20, 25].map(good), [30, 35, 40].map(worse)].concat();
     assert_eq!(late(Symptom::OverRequested, samples[..5].to_vec()), None);
     assert_eq!(
         late(Symptom::OverRequested, samples.clone()),
@@ -193,49 +205,25 @@ fn detects_harm_of_cost_saving_action_after_good_grade() {
 
 #[test]
 fn unchanged_health_means_no_effect() {
-    let same = |at| health(at, 0.5, 0.2, &[Symptom::ErrorRateHigh]);
-    let samples: Vec<_> = (3..12).map(|i| same(i * 5)).collect();
-    assert_eq!(
-        grade_rollback(samples[..4].to_vec(), 20),
-        None,
-        "four samples must not be enough for a grade"
-    );
-    assert_eq!(
-        grade_rollback(samples, 59),
-        Some("no_effect"),
-        "a constant error ratio must be graded as no effect"
-    );
-    // The error ratio is falling, so the service may still recover.
-    let falling = |i: i64| {
-        health(
-            i * 5,
-            0.5,
-            0.2 - 0.015 * i as f64,
-            &[Symptom::ErrorRateHigh],
-        )
+    use Symptom::{ErrorRateHigh, LatencyHigh};
+    let failing = |i: i64| health(i * 5, 0.5, 0.2, &[ErrorRateHigh]);
+    let failing_less = |i: i64| health(i * 5, 0.5, 0.2 - 0.015 * i as f64, &[ErrorRateHigh]);
+    let slow = |i: i64| health(i * 5, 0.5, 0.0, &[LatencyHigh]);
+    let faster = |i: i64| health(i * 5, 0.5 - 0.025 * i as f64, 0.0, &[LatencyHigh]);
+    let symptom_only = |i: i64| health(i * 5, 0.1, 0.0, &[LatencyHigh]);
+    let grade = |after: &dyn Fn(i64) -> ServiceHealth, samples: i64, now_s| {
+        grade_rollback(&(3..3 + samples).map(after).collect::<Vec<_>>(), now_s)
     };
-    assert_eq!(grade_rollback((3..10).map(falling).collect(), 50), None);
-    let slow = |i: i64| health(i * 5, 0.5, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(grade_rollback((3..7).map(slow).collect(), 34), None);
-    assert_eq!(
-        grade_rollback((3..8).map(slow).collect(), 39),
-        Some("no_effect"),
-        "a constant high latency must be graded as no effect"
-    );
-    let faster = |i: i64| health(i * 5, 0.5 - 0.025 * i as f64, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(
-        grade_rollback((3..8).map(faster).collect(), 39),
-        None,
-        "there must be no grade yet while latency is improving"
-    );
+    assert_eq!(grade(&failing, 4, 20), None, "too few samples");
+    assert_eq!(grade(&failing, 9, 59), Some("no_effect"));
+    assert_eq!(grade(&failing_less, 7, 50), None, "it may still recover");
+    assert_eq!(grade(&slow, 4, 34), None, "too few samples");
+    assert_eq!(grade(&slow, 5, 39), Some("no_effect"));
+    assert_eq!(grade(&faster, 5, 39), None, "it may still recover");
     // A service with a symptom but normal latency and errors is watched for the whole window.
-    let seen = |i: i64| health(i * 5, 0.1, 0.0, &[Symptom::LatencyHigh]);
-    assert_eq!(grade_rollback((3..12).map(seen).collect(), 59), None);
-    assert_eq!(
-        grade_rollback((3..12).map(seen).collect(), 60),
-        Some("no_effect")
-    );
-    assert_eq!(grade_rollback(vec![], 60), Some("inconclusive"));
+    assert_eq!(grade(&symptom_only, 9, 59), None);
+    assert_eq!(grade(&symptom_only, 9, 60), Some("no_effect"));
+    assert_eq!(grade_rollback(&[], 60), Some("inconclusive"));
 }
 
 fn service(name: &str) -> ServiceId {
@@ -253,30 +241,19 @@ fn with_peers(mut sample: HealthSample, p95_s: f64, count: usize) -> HealthSampl
 #[test]
 fn cluster_wide_harm_is_not_blamed_on_action() {
     let worse = |at| sample_of_target(health(at, 2.0, 0.4, &[Symptom::ErrorRateHigh]));
-    for (peers_p95_s, count, expected) in [
-        (0.1, 4, Some("regressed")),
-        (3.0, 4, None),
-        (3.0, 2, Some("regressed")),
+    for (peers_p95_s, count, samples, now_s, expected) in [
+        (0.1, 4, 5, 40, Some("regressed")),
+        (3.0, 4, 5, 40, None),
+        (3.0, 2, 5, 40, Some("regressed")),
+        // The whole cluster stays worse.
+        (3.0, 4, 9, 60, Some("inconclusive")),
     ] {
-        let mut watch = watched_rollback(
-            (3..8)
-                .map(|i| with_peers(worse(i * 5), peers_p95_s, count))
-                .collect(),
-        );
+        let after = (3..3 + samples).map(|i| with_peers(worse(i * 5), peers_p95_s, count));
+        let mut watch = watched_rollback(after.collect());
         watch.before = with_peers(watch.before, 0.1, count);
-        assert_eq!(
-            grade_of(&watch, 40),
-            expected,
-            "{count} peers at {peers_p95_s} s"
-        );
+        let grade = grade_of(&watch, now_s);
+        assert_eq!(grade, expected, "{count} peers at {peers_p95_s} s");
     }
-    let mut watch = watched_rollback((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
-    watch.before = with_peers(watch.before, 0.1, 4);
-    assert_eq!(
-        grade_of(&watch, 60),
-        Some("inconclusive"),
-        "the grade must be inconclusive if the whole cluster is worse"
-    );
 }
 
 #[test]
@@ -288,13 +265,8 @@ fn harm_to_healthy_caller_means_regression() {
             ..sample
         }
     };
-    let target_well = |at| sample_of_target(health(at, 0.1, 0.0, &[]));
-    let after = |error_ratio| {
-        (3..6)
-            .map(|i| caller(target_well(i * 5), error_ratio))
-            .collect::<Vec<_>>()
-    };
-    let mut watch = watched_rollback(after(0.3));
+    let after = [15, 20, 25].map(|at| caller(sample_of_target(good(at)), 0.3));
+    let mut watch = watched_rollback(after.into());
     watch.before = caller(watch.before, 0.0);
     let graded = watch.grade(Timestamp(25_000), 60_000);
     assert!(
@@ -342,7 +314,7 @@ fn time_and_result_of_grading(
             ..health(at_s, p95_s, errors, &active)
         })
     };
-    let mut watch = WatchedAction {
+    let watch = WatchedAction {
         before: sample_of_target(ServiceHealth {
             p95_s: Some(0.5),
             error_ratio: Some(0.2),
@@ -350,56 +322,33 @@ fn time_and_result_of_grading(
         }),
         ..watched_rollback(Vec::new())
     };
-    for at_s in (5..=600).step_by(5) {
-        watch.after.push(sample(at_s));
-        if let Some(outcome) = watch.grade(Timestamp(at_s * 1000), 600_000) {
-            return (at_s, outcome.as_str());
-        }
-    }
-    panic!("the action must have a grade by the end of the window");
+    let (at_s, outcome) = watch_until_graded(watch, sample);
+    (at_s, outcome.as_str())
 }
 
 #[test]
 fn counts_each_report_once() {
     // Reports that cover any time before the action do not count.
-    assert_eq!(
-        time_and_result_of_grading(5, 0, |_| true),
-        (25, "recovered")
-    );
-    assert_eq!(
-        time_and_result_of_grading(60, -20, |_| true),
-        (280, "recovered"),
-        "recovery must take three healthy reports: at 160, 220 and 280 s"
-    );
-    assert_eq!(
-        time_and_result_of_grading(60, -20, |_| false),
-        (280, "regressed")
-    );
-    assert_eq!(
-        time_and_result_of_grading(60, -20, |at_s| at_s > 160),
-        (340, "recovered"),
-        "a single unhealthy report must not count as a regression"
-    );
-    assert_eq!(
-        time_and_result_of_grading(300, -20, |_| true),
-        (600, "inconclusive"),
-        "a single report must not be enough for a conclusive grade"
-    );
+    for (every_s, before_s, healthy_after_s, expected) in [
+        (5, 0, 0, (25, "recovered")),
+        // Recovery takes three healthy reports: at 160, 220 and 280 s.
+        (60, -20, 0, (280, "recovered")),
+        (60, -20, 600, (280, "regressed")),
+        // A single unhealthy report is no regression.
+        (60, -20, 160, (340, "recovered")),
+        // A single report is not enough for a conclusive grade.
+        (300, -20, 0, (600, "inconclusive")),
+    ] {
+        let grade = time_and_result_of_grading(every_s, before_s, |at_s| at_s > healthy_after_s);
+        assert_eq!(grade, expected, "every {every_s} s");
+    }
 }
 
 #[test]
 fn missing_reports_are_inconclusive() {
-    let silent = |at_s| {
-        sample_of_target(ServiceHealth {
-            reported: Some((Timestamp(-5_000), 5_000)),
-            ..health(at_s, 0.1, 0.0, &[])
-        })
-    };
+    let silent = |at_s| sample_of_target(reported_at(-5, good(at_s)));
     let mut watch = watched_rollback((1..13).map(|i| silent(i * 5)).collect());
-    watch.before = sample_of_target(ServiceHealth {
-        reported: Some((Timestamp(-5_000), 5_000)),
-        ..watch.before.target
-    });
+    watch.before = sample_of_target(reported_at(-5, watch.before.target));
     assert_eq!(grade_of(&watch, 59), None);
     assert_eq!(grade_of(&watch, 60), Some("inconclusive"));
     // New symptoms count even if the service sends no reports.

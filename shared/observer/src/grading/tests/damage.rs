@@ -2,17 +2,6 @@
 
 use super::*;
 
-fn sample(client: ServiceHealth) -> HealthSample {
-    let target = ServiceHealth {
-        at: client.at,
-        ..ServiceHealth::default()
-    };
-    HealthSample {
-        callers: [(service("api"), client)].into(),
-        ..sample_of_target(target)
-    }
-}
-
 #[test]
 fn end_of_a_slight_delay_is_no_repair_after_own_failures_or_with_its_shared_cause() {
     use RemediationKind::{Rollback, RolloutRestart};
@@ -24,11 +13,11 @@ fn end_of_a_slight_delay_is_no_repair_after_own_failures_or_with_its_shared_caus
         (RolloutRestart, 4.0, true, false, "recovered"),
         (Rollback, 0.9, true, false, "recovered"),
     ] {
-        let mut before = sample(health(0, p95_s, 0.0, &[]));
+        let mut before = sample_of_caller("api", 0, health(0, p95_s, 0.0, &[]));
         before.is_amid_shared_fault = was_shared;
         let after = (5..=60).step_by(5);
         let errors = |at| if breaks && at < 20 { 0.3 } else { 0.0 };
-        let after = after.map(|at| sample(health(at, 0.1, errors(at), &[])));
+        let after = after.map(|at| sample_of_caller("api", at, health(at, 0.1, errors(at), &[])));
         let watch = WatchedAction {
             kind,
             sufferers: Some(Sufferers {

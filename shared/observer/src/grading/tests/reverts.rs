@@ -8,25 +8,18 @@ const DOWN: ApiHealth = ApiHealth::Problem(Impact::Down);
 
 /// Returns a sample whose caller last reported at `reported_s`.
 fn with_caller(at_s: i64, reported_s: i64, error_ratio: f64) -> HealthSample {
-    let caller = ServiceHealth {
-        reported: Some((Timestamp(reported_s * 1000), 5_000)),
-        // Served requests take longer than refused ones.
-        ..health(at_s, 1.0 - error_ratio, error_ratio, &[])
-    };
+    // Served requests take longer than refused ones.
+    let caller = health(at_s, 1.0 - error_ratio, error_ratio, &[]);
     HealthSample {
-        callers: [(ServiceId::new("east", "shop", "front"), caller)].into(),
-        ..with_api(at_s, ApiHealth::Well)
+        api: ApiHealth::Well,
+        ..sample_of_caller("front", at_s, reported_at(reported_s, caller))
     }
 }
 
 fn with_api(at_s: i64, api: ApiHealth) -> HealthSample {
-    let target = ServiceHealth {
-        at: Timestamp(at_s * 1000),
-        ..ServiceHealth::default()
-    };
     HealthSample {
         api,
-        ..sample_of_target(target)
+        ..sample_of_target(without_figures(at_s))
     }
 }
 
@@ -40,7 +33,7 @@ fn first_grade_of(
     before: HealthSample,
     after: impl Fn(i64) -> HealthSample,
 ) -> (i64, &'static str) {
-    let mut watch = WatchedAction {
+    let watch = WatchedAction {
         revert,
         kind: RemediationKind::RevertChange,
         revert_for: Some(BTreeSet::new()),
@@ -48,11 +41,8 @@ fn first_grade_of(
         before,
         ..watched_rollback(Vec::new())
     };
-    let grade = (5..=600).step_by(5).find_map(|at_s| {
-        watch.after.push(after(at_s));
-        Some((at_s, watch.grade(Timestamp(at_s * 1000), 600_000)?.as_str()))
-    });
-    grade.unwrap()
+    let (at_s, outcome) = watch_until_graded(watch, after);
+    (at_s, outcome.as_str())
 }
 
 #[test]

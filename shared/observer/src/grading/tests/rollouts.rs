@@ -1,9 +1,8 @@
 //! Tests grades while two pods are replaced, one after the other.
 
 use super::*;
+use RemediationKind as R;
 use picket_core::pods::{PodGroup, WorkloadPods};
-
-const WINDOW_MS: i64 = 600_000;
 
 fn group(total: u32, ready: u32) -> PodGroup {
     PodGroup {
@@ -56,17 +55,13 @@ fn first_grade(
     symptom: Symptom,
     state: impl Fn(i64) -> HealthSample,
 ) -> (i64, Outcome) {
-    let mut watch = WatchedAction {
+    let watch = WatchedAction {
         kind,
         symptoms: vec![symptom],
         before: state(0),
         ..watched_rollback(Vec::new())
     };
-    let grade = (5..=1200).step_by(5).find_map(|at_s| {
-        watch.after.push(state(at_s));
-        Some((at_s, watch.grade(Timestamp(at_s * 1000), WINDOW_MS)?))
-    });
-    grade.expect("the action must get a grade")
+    watch_until_graded(watch, state)
 }
 
 fn timed(
@@ -80,7 +75,6 @@ fn timed(
 
 #[test]
 fn old_pods_that_still_crash_are_no_regression() {
-    use RemediationKind as R;
     for kind in [R::SetMemoryLimit, R::Rollback, R::RolloutRestart] {
         let grade = timed(kind, Symptom::OomKilled, |at_s| {
             let target = match at_s {
@@ -118,14 +112,10 @@ fn hardening_is_undone_if_its_pods_crash_or_never_start() {
 
 #[test]
 fn slow_pods_are_better_than_crashing_ones() {
-    let grade = timed(
-        RemediationKind::SetMemoryLimit,
-        Symptom::OomKilled,
-        |at_s| {
-            let p95_s = if at_s == 0 { 0.1 } else { 0.9 };
-            sample(health(at_s, p95_s, 0.0, &[]), rolling(at_s, false))
-        },
-    );
+    let grade = timed(R::SetMemoryLimit, Symptom::OomKilled, |at_s| {
+        let p95_s = if at_s == 0 { 0.1 } else { 0.9 };
+        sample(health(at_s, p95_s, 0.0, &[]), rolling(at_s, false))
+    });
     assert_eq!(grade.1, "no_effect");
 }
 
@@ -156,7 +146,6 @@ fn fault_that_grew_before_the_new_pods_served_is_not_blamed_on_them() {
 
 #[test]
 fn crashes_of_new_pods_are_undone_only_if_the_old_pods_did_not_crash() {
-    use RemediationKind as R;
     for (kind, symptom, expected) in [
         (R::SetResources, Symptom::OverRequested, "regressed"),
         (R::Rollback, Symptom::LatencyHigh, "regressed"),
@@ -174,23 +163,13 @@ fn crashes_of_new_pods_are_undone_only_if_the_old_pods_did_not_crash() {
 
 #[test]
 fn stalled_rollout_is_undone_only_into_a_state_that_was_better() {
-    use RemediationKind as R;
+    use Symptom::{LatencyHigh, OomKilled, OverRequested};
     for (kind, symptom, old_ready, expected) in [
-        (
-            R::SetResources,
-            Symptom::OverRequested,
-            2,
-            (600, "regressed"),
-        ),
+        (R::SetResources, OverRequested, 2, (600, "regressed")),
         // Lost pods are missed after three start-up times.
-        (R::Rollback, Symptom::LatencyHigh, 1, (270, "regressed")),
-        (R::Rollback, Symptom::LatencyHigh, 2, (600, "inconclusive")),
-        (
-            R::SetMemoryLimit,
-            Symptom::OomKilled,
-            0,
-            (600, "inconclusive"),
-        ),
+        (R::Rollback, LatencyHigh, 1, (270, "regressed")),
+        (R::Rollback, LatencyHigh, 2, (600, "inconclusive")),
+        (R::SetMemoryLimit, OomKilled, 0, (600, "inconclusive")),
     ] {
         let grade = timed(kind, symptom, |at_s| {
             let pods = stuck(at_s, group(2, old_ready));
@@ -223,24 +202,11 @@ fn scale_up_is_undone_only_if_the_load_does_not_explain_the_harm() {
 #[test]
 fn without_telemetry_pods_must_outlast_twice_their_earlier_run() {
     let grade = |ran_ms: Option<i64>| {
-        timed(
-            RemediationKind::SetMemoryLimit,
-            Symptom::OomKilled,
-            |at_s| {
-                let (pods, at) = (rolling(at_s, true), Timestamp(at_s * 1000));
-                HealthSample {
-                    is_blind: true,
-                    quiet_needed_ms: ran_ms.map(|ms| 2 * ms),
-                    ..sample(
-                        ServiceHealth {
-                            at,
-                            ..ServiceHealth::default()
-                        },
-                        pods,
-                    )
-                }
-            },
-        )
+        timed(R::SetMemoryLimit, Symptom::OomKilled, |at_s| HealthSample {
+            is_blind: true,
+            quiet_needed_ms: ran_ms.map(|ms| 2 * ms),
+            ..sample(without_figures(at_s), rolling(at_s, true))
+        })
     };
     assert_eq!(grade(Some(2_000)), (240, "recovered"));
     assert_eq!(grade(Some(100_000)), (380, "recovered"));

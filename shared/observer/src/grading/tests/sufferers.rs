@@ -2,22 +2,8 @@
 
 use super::*;
 
-fn sample(at_s: i64, client: ServiceHealth) -> HealthSample {
-    let at = Timestamp(at_s * 1000);
-    HealthSample {
-        callers: [(ServiceId::new("east", "shop", "api"), client)].into(),
-        ..sample_of_target(ServiceHealth {
-            at,
-            ..ServiceHealth::default()
-        })
-    }
-}
-
 fn report(at_s: i64, fails: bool) -> ServiceHealth {
-    ServiceHealth {
-        reported: Some((Timestamp(at_s * 1000), 5_000)),
-        ..health(at_s, 0.1, if fails { 0.3 } else { 0.0 }, &[])
-    }
+    reported_at(at_s, health(at_s, 0.1, if fails { 0.3 } else { 0.0 }, &[]))
 }
 
 /// Returns the first grade, as the observer would send it.
@@ -30,23 +16,20 @@ fn grade_from(
     client: impl Fn(i64) -> ServiceHealth,
     change: impl Fn(&mut Sufferers),
 ) -> &'static str {
-    let before = sample(0, then);
+    let before = sample_of_caller("api", 0, then);
     let others = before.callers.keys().cloned().collect();
     let mut all = Sufferers {
         others,
         ..Sufferers::default()
     };
     change(&mut all);
-    let mut watch = WatchedAction {
+    let watch = WatchedAction {
         before,
         sufferers: Some(all),
         ..watched_rollback(Vec::new())
     };
-    let first = (5..=600).step_by(5).find_map(|at| {
-        watch.after.push(sample(at, client(at)));
-        watch.grade(Timestamp(at * 1000), 600_000)
-    });
-    first.unwrap().as_str()
+    let (_, outcome) = watch_until_graded(watch, |at| sample_of_caller("api", at, client(at)));
+    outcome.as_str()
 }
 
 #[test]

@@ -24,10 +24,7 @@ fn crashing(ready: u32, at_s: i64) -> WorkloadPods {
 }
 
 fn report(at_s: i64, reported_s: i64, error_ratio: f64) -> ServiceHealth {
-    ServiceHealth {
-        reported: Some((Timestamp(reported_s * 1000), 5_000)),
-        ..health(at_s, 0.1, error_ratio, &[])
-    }
+    reported_at(reported_s, health(at_s, 0.1, error_ratio, &[]))
 }
 
 fn sample(target: ServiceHealth, pods: WorkloadPods) -> HealthSample {
@@ -49,12 +46,8 @@ fn rollback(symptom: Symptom, before: HealthSample) -> WatchedAction {
     }
 }
 
-fn first_grade(mut watch: WatchedAction, after: impl Fn(i64) -> HealthSample) -> Outcome {
-    let grade = (5..=600).step_by(5).find_map(|at_s| {
-        watch.after.push(after(at_s));
-        watch.grade(Timestamp(at_s * 1000), 600_000)
-    });
-    grade.expect("the action must get a grade")
+fn first_grade(watch: WatchedAction, after: impl Fn(i64) -> HealthSample) -> Outcome {
+    watch_until_graded(watch, after).1
 }
 
 #[test]

@@ -6,14 +6,14 @@ const YEAR_MS: i64 = 365 * 86_400_000;
 
 #[tokio::test]
 async fn incident_and_first_scan_from_the_future_are_moved_to_the_present() {
-    let bus = InMemoryBus::default();
+    let mut observer = Fixture::default();
     let cart = [sample_problem("cart", false)];
-    let mut ahead = ProblemIncidents::default();
     for later_ms in [YEAR_MS, YEAR_MS + PAGE_GRACE_MS] {
-        update_incidents(&mut ahead, &bus, &cart, false, later_ms).await;
+        observer.update(&cart, later_ms).await;
     }
-    update_incidents(&mut ProblemIncidents::default(), &bus, &cart, false, 0).await;
-    let mut records = topics::INCIDENT.all().read(&bus).await.unwrap();
+    observer.restart();
+    observer.update(&cart, 0).await;
+    let mut records = topics::INCIDENT.all().read(&observer.bus).await.unwrap();
     assert_eq!(records.next().unwrap().incident.opened_at, NOW);
 
     // It begins while no observer runs, and is no older than the installation.
@@ -21,9 +21,10 @@ async fn incident_and_first_scan_from_the_future_are_moved_to_the_present() {
         since: NOW.plus_ms(60_000),
         ..sample_problem("late", true)
     };
-    let (problems, mut restarted) = ([late], ProblemIncidents::default());
+    let problems = [late];
+    observer.restart();
     for later_ms in [60_000, 60_000 + PAGE_GRACE_MS] {
-        update_incidents(&mut restarted, &bus, &problems, false, later_ms).await;
+        observer.update(&problems, later_ms).await;
     }
-    assert_eq!(open_incidents(&bus).await, [("late".to_owned(), true)]);
+    assert_eq!(observer.open_incidents().await, ["late needs a person"]);
 }

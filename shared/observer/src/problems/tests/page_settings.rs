@@ -15,47 +15,40 @@ fn tune_cart(incidents: &mut ProblemIncidents, is_needed: bool) {
 
 #[tokio::test]
 async fn page_setting_quiets_one_workload_until_it_is_down() {
-    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let mut observer = Fixture::default();
     let mut noisy = ["cart", "new"].map(|name| ClusterProblem {
         impact: Impact::Degraded,
         ..pull_problem(name, false)
     });
-    let paging = |cart: bool| [("cart".to_owned(), cart), ("new".to_owned(), true)];
-    update_incidents(&mut incidents, &bus, &noisy, false, 0).await;
-    assert_eq!(open_incidents(&bus).await, paging(true));
-    tune_cart(&mut incidents, false);
-    update_incidents(&mut incidents, &bus, &[], false, 5_000).await;
-    update_incidents(&mut incidents, &bus, &noisy, false, 10_000).await;
-    assert_eq!(open_incidents(&bus).await, paging(false));
-    assert_eq!(
-        published_pages(&bus).await[0],
-        ("cart".to_owned(), true, false)
-    );
+    let paging = ["cart needs a person", "new needs a person"];
+    observer.update(&noisy, 0).await;
+    assert_eq!(observer.open_incidents().await, paging);
+    tune_cart(&mut observer.incidents, false);
+    observer.update(&[], 5_000).await;
+    observer.update(&noisy, 10_000).await;
+    assert_eq!(observer.open_incidents().await, ["cart", paging[1]]);
+    assert_eq!(observer.pages().await[0], "cart ended");
     noisy[0].impact = Impact::Down;
-    update_incidents(&mut incidents, &bus, &noisy, false, 15_000).await;
-    assert_eq!(
-        published_pages(&bus).await[0],
-        ("cart".to_owned(), false, false)
-    );
+    observer.update(&noisy, 15_000).await;
+    assert_eq!(observer.pages().await[0], "cart");
 }
 
 #[tokio::test]
 async fn page_for_a_risk_that_a_team_asked_for_lasts_as_long_as_the_risk() {
-    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let mut observer = Fixture::default();
     let risk = [ClusterProblem {
         impact: Impact::AtRisk,
         ..pull_problem("cart", false)
     }];
-    update_incidents(&mut incidents, &bus, &risk, false, 0).await;
-    assert!(published_pages(&bus).await.is_empty());
-    tune_cart(&mut incidents, true);
-    for (problems, later_ms) in [
-        (&risk[..], 5_000),
-        (&risk[..], 10_000),
-        (&risk[..0], 15_000),
+    observer.update(&risk, 0).await;
+    assert!(observer.pages().await.is_empty());
+    tune_cart(&mut observer.incidents, true);
+    for (problems, later_ms, page) in [
+        (&risk[..], 5_000, "cart"),
+        (&risk[..], 10_000, "cart"),
+        (&risk[..0], 15_000, "cart ended"),
     ] {
-        update_incidents(&mut incidents, &bus, problems, false, later_ms).await;
-        let expected = ("cart".to_owned(), problems.is_empty(), false);
-        assert_eq!(published_pages(&bus).await, [expected]);
+        observer.update(problems, later_ms).await;
+        assert_eq!(observer.pages().await, [page]);
     }
 }
