@@ -8,6 +8,7 @@ use crate::{
 };
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::time::Timestamp;
 use std::io::{BufRead as _, BufReader, Lines};
@@ -96,7 +97,7 @@ async fn writes_in_a_process_of_its_own() {
     }
 }
 
-fn all_decisions_query() -> DecisionQuery {
+pub fn all_decisions_query() -> DecisionQuery {
     DecisionQuery {
         since: Timestamp(0),
         state: None,
@@ -171,14 +172,14 @@ async fn newer_states_replace_older_ones(place: &str) {
     // A recreated coordinator cluster reuses entry ids.
     let mut again = sample_entry(0);
     again.history[0].0 = Timestamp(FIRST_RECORD_MS + 30_000);
-    store
-        .write(&RecordBatch::from_entries(&[again]))
-        .await
-        .unwrap();
-    assert_eq!(
-        store.decisions(&all_decisions_query()).await.unwrap().len(),
-        2
-    );
+    let batch = RecordBatch::from_entries(&[again]);
+    store.write(&batch).await.unwrap();
+    assert_eq!(stored_decision_numbers(&store).await.len(), 2);
+}
+
+async fn write_incident(store: &impl Store, record: &IncidentRecord) {
+    let batch = RecordBatch::from_incidents(std::slice::from_ref(record));
+    store.write(&batch).await.unwrap();
 }
 
 async fn decisions_include_their_diagnosis_and_incident(place: &str) {
@@ -186,16 +187,10 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
     store.write(&decision_batch(1..3)).await.unwrap();
     let mut record = sample_incident(1);
     let led_to_it = record.diagnosis.clone();
-    store
-        .write(&RecordBatch::from_incidents(std::slice::from_ref(&record)))
-        .await
-        .unwrap();
+    write_incident(&store, &record).await;
     // The store must ignore a diagnosis from after the decision.
     record.diagnosis.as_mut().unwrap().sentence = "it is over".into();
-    store
-        .write(&RecordBatch::from_incidents(std::slice::from_ref(&record)))
-        .await
-        .unwrap();
+    write_incident(&store, &record).await;
     let of_shadowed = DecisionQuery {
         state: Some(EntryState::Shadowed),
         agent: Some(AgentKind::Sre),
@@ -207,23 +202,14 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
         panic!("{stored:?}")
     };
     assert_eq!((&second.diagnosis, second.incident), (&None, None));
-    assert_eq!(
-        (&first.diagnosis, first.incident),
-        (
-            &led_to_it,
-            Some((IncidentStatus::Resolved, record.incident.updated_at))
-        )
-    );
-    assert_eq!(
-        store
-            .decisions(&DecisionQuery {
-                agent: Some(AgentKind::FinOps),
-                ..all_decisions_query()
-            })
-            .await
-            .unwrap(),
-        []
-    );
+    assert_eq!(first.diagnosis, led_to_it);
+    let end = (IncidentStatus::Resolved, record.incident.updated_at);
+    assert_eq!(first.incident, Some(end));
+    let of_finops = DecisionQuery {
+        agent: Some(AgentKind::FinOps),
+        ..all_decisions_query()
+    };
+    assert_eq!(store.decisions(&of_finops).await.unwrap(), []);
     let of = |id: Option<&str>| IncidentQuery {
         since: Timestamp(FIRST_RECORD_MS),
         id: id.map(Into::into),
@@ -248,8 +234,7 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
     // The record of an open incident may be some minutes old.
     let mut lasting = sample_incident(2);
     lasting.incident.status = IncidentStatus::Open;
-    let batch = RecordBatch::from_incidents(std::slice::from_ref(&lasting));
-    store.write(&batch).await.unwrap();
+    write_incident(&store, &lasting).await;
     let recent = IncidentQuery {
         since: lasting.incident.updated_at.plus_ms(60_000),
         ..of(None)
@@ -260,25 +245,22 @@ async fn decisions_include_their_diagnosis_and_incident(place: &str) {
 async fn pagination_returns_every_record(place: &str) {
     let store = open_store(place);
     // Twenty decisions have the same time.
+    let one_o_clock = Timestamp(FIRST_RECORD_MS + 3_600_000);
     let mut entries: Vec<_> = (10..30).map(sample_entry).collect();
-    entries
-        .iter_mut()
-        .for_each(|entry| entry.history[0].0 = Timestamp(FIRST_RECORD_MS + 3_600_000));
-    store
-        .write(&RecordBatch::from_entries(&entries))
-        .await
-        .unwrap();
+    for entry in &mut entries {
+        entry.history[0].0 = one_o_clock;
+    }
+    let batch = RecordBatch::from_entries(&entries);
+    store.write(&batch).await.unwrap();
     let (mut after, mut seen) = (None, Vec::new());
     loop {
-        let page = store
-            .decisions(&DecisionQuery {
-                since: Timestamp(FIRST_RECORD_MS + 3_600_000),
-                after,
-                max: 7,
-                ..all_decisions_query()
-            })
-            .await
-            .unwrap();
+        let query = DecisionQuery {
+            since: one_o_clock,
+            after,
+            max: 7,
+            ..all_decisions_query()
+        };
+        let page = store.decisions(&query).await.unwrap();
         let Some(StoredDecision { decision, .. }) = page.last() else {
             break;
         };
@@ -299,36 +281,23 @@ async fn old_records_are_pruned(place: &str) {
     assert!(before.size_bytes > 0);
     // Removes everything except the twenty decisions at one o'clock.
     let retention = super::uniform_retention(1_000);
-    let pruned = store
-        .prune(&retention, Timestamp(FIRST_RECORD_MS + 3_600_000))
-        .await
-        .unwrap();
-    assert_eq!(
-        (pruned.decisions, pruned.incidents),
-        (before.decisions.records - 20, 2)
-    );
+    let one_o_clock = Timestamp(FIRST_RECORD_MS + 3_600_000);
+    let pruned = store.prune(&retention, one_o_clock).await.unwrap();
+    assert_eq!(pruned.decisions, before.decisions.records - 20);
+    assert_eq!(pruned.incidents, 2);
     let after = store.status().await.unwrap();
-    assert_eq!(
-        (after.decisions.records, after.decisions.oldest),
-        (20, Some(Timestamp(FIRST_RECORD_MS + 3_600_000)))
-    );
+    assert_eq!(after.decisions.records, 20);
+    assert_eq!(after.decisions.oldest, Some(one_o_clock));
     assert_eq!((after.incidents.records, after.incidents.oldest), (0, None));
 }
 
 async fn migrates_up_and_down(place: &str) {
-    assert_eq!(
-        open_store(place).migrate(0).await.unwrap(),
-        NEWEST_SCHEMA_VERSION
-    );
+    let migrate = async |version| open_store(place).migrate(version).await;
+    assert_eq!(migrate(0).await.unwrap(), NEWEST_SCHEMA_VERSION);
     for version in (0..=NEWEST_SCHEMA_VERSION).chain((0..NEWEST_SCHEMA_VERSION).rev()) {
-        open_store(place).migrate(version).await.unwrap();
+        migrate(version).await.unwrap();
     }
-    assert!(
-        open_store(place)
-            .migrate(NEWEST_SCHEMA_VERSION + 1)
-            .await
-            .is_err()
-    );
+    assert!(migrate(NEWEST_SCHEMA_VERSION + 1).await.is_err());
     // The next use migrates to the newest version again.
     let store = open_store(place);
     store.write(&decision_batch(0..1)).await.unwrap();

@@ -5,8 +5,8 @@ use super::server::PostgresServer;
 use crate::sql::{Cell, Statement};
 use crate::tables::TABLES;
 use crate::{
-    DecisionQuery, PostgresSettings, PostgresStore, RecordBatch, SqlBackend as _, SqliteStore,
-    Store as _, copy_to_postgres,
+    PostgresSettings, PostgresStore, RecordBatch, SqlBackend as _, SqliteStore, Store as _,
+    copy_to_postgres,
 };
 use picket_core::time::Timestamp;
 use std::sync::Arc;
@@ -22,12 +22,8 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
         Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
     from.write(&decision_batch(0..2_500)).await.unwrap();
-    from.write(&RecordBatch::from_incidents(&[
-        sample_incident(1),
-        sample_incident(2),
-    ]))
-    .await
-    .unwrap();
+    let incidents = RecordBatch::from_incidents(&[1, 2].map(sample_incident));
+    from.write(&incidents).await.unwrap();
     let findings = RecordBatch::from_findings(&[super::findings::sample_finding(1)]);
     from.write(&findings).await.unwrap();
     let delivery = super::report::delivery(1, "shop", super::records::cart_service(), "inc-1");
@@ -51,25 +47,9 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
         .take(7)
         .map(|table| (table.copied, table.same, table.different))
         .collect();
-    assert_eq!(
-        rows,
-        [
-            (2_500, 0, 0),
-            (2, 0, 0),
-            (2, 0, 0),
-            (1, 0, 0),
-            (1, 0, 0),
-            (4, 0, 0),
-            (1, 0, 0)
-        ]
-    );
-    let query = DecisionQuery {
-        since: Timestamp(0),
-        state: None,
-        agent: None,
-        after: None,
-        max: 10_000,
-    };
+    let new_rows = [2_500, 2, 2, 1, 1, 4, 1];
+    assert_eq!(rows, new_rows.map(|copied| (copied, 0, 0)));
+    let query = super::conformance::all_decisions_query();
     let copy_of = open_store(&address);
     assert_eq!(
         copy_of.decisions(&query).await.unwrap(),

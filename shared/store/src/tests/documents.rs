@@ -1,7 +1,7 @@
 //! Conformance tests for the documents of the team, and tests of their confirmation.
 
-use super::open_store;
 use super::records::FIRST_RECORD_MS;
+use super::{open_in, open_store};
 use crate::{
     BatchJournal, NEWEST_SCHEMA_VERSION, RunbookConfirmation, RunbookMetadata, Store, StoreRequest,
     StoreResponse, StoreService, remedies_by_cause,
@@ -80,6 +80,10 @@ fn headings(found: &[FoundPassage]) -> Vec<&str> {
         .collect()
 }
 
+async fn search(store: &impl Store, words: &str, vector: &QuantisedVector) -> Vec<FoundPassage> {
+    store.find_passages(words, Some(vector)).await.unwrap()
+}
+
 /// Writes documents, opens the store again and searches it.
 pub async fn documents_are_found_after_a_restart(place: &str) {
     let (queue, of_queue) = sample_document("mail/queue", QUEUE_RUNBOOK, Some(0));
@@ -98,10 +102,8 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
         std::slice::from_ref(&orders)
     );
     // Keyword search. The cause is omitted because the document is unconfirmed.
-    let found = store
-        .find_passages("the order service is crash looping", None)
-        .await
-        .unwrap();
+    let by_keywords = async |words: &str| store.find_passages(words, None).await.unwrap();
+    let found = by_keywords("the order service is crash looping").await;
     assert_eq!(
         (headings(&found), found[0].passage.cause),
         (vec!["OrdersCrashLooping"], None)
@@ -111,48 +113,24 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
         ..orders
     };
     store.update_document(&confirmed).await.unwrap();
-    let found = store
-        .find_passages("OrdersCrashLooping", None)
-        .await
-        .unwrap();
+    let found = by_keywords("OrdersCrashLooping").await;
     assert_eq!(
         (found[0].passage.cause, &found[0].passage.remedies),
         (of_orders[0].cause, &of_orders[0].remedies)
     );
     // Search by embedding only.
-    let found = store
-        .find_passages("", Some(&unit_vector(0)))
-        .await
-        .unwrap();
+    let found = search(&store, "", &unit_vector(0)).await;
     assert_eq!(headings(&found), ["QueueStuck", "Contacts"]);
     assert_eq!(found[0].passage.embedding, Some(unit_vector(0)));
 
     // A new version replaces all of the old one.
     let (shorter, passages) = sample_document("mail/queue", "# Queue\nIt is gone.\n", Some(7));
     store.put_document(&shorter, &passages).await.unwrap();
-    assert_eq!(
-        headings(
-            &store
-                .find_passages("letters", Some(&unit_vector(0)))
-                .await
-                .unwrap()
-        ),
-        ["Queue"]
-    );
-    assert_eq!(
-        (
-            store.remove_document(&queue.id).await.unwrap(),
-            store.remove_document(&queue.id).await.unwrap()
-        ),
-        (true, false)
-    );
-    assert_eq!(
-        store
-            .find_passages("queue", Some(&unit_vector(7)))
-            .await
-            .unwrap(),
-        []
-    );
+    let found = search(&store, "letters", &unit_vector(0)).await;
+    assert_eq!(headings(&found), ["Queue"]);
+    assert!(store.remove_document(&queue.id).await.unwrap());
+    assert!(!store.remove_document(&queue.id).await.unwrap());
+    assert_eq!(search(&store, "queue", &unit_vector(7)).await, []);
     assert_eq!(store.status().await.unwrap().documents.records, 1);
 }
 
@@ -170,10 +148,7 @@ pub async fn search_returns_most_similar_passages(place: &str) {
     let mut asked = vec![0.01; 384];
     (asked[100], asked[200]) = (1.0, 0.8);
     let asked = QuantisedVector::quantise(&asked);
-    let found = open_store(place)
-        .find_passages("", Some(&asked))
-        .await
-        .unwrap();
+    let found = search(&open_store(place), "", &asked).await;
     let near: Vec<_> = found
         .iter()
         .filter(|f| f.passage.embedding.as_ref().unwrap().cosine(&asked) > 0.5)
@@ -187,14 +162,9 @@ pub async fn search_returns_most_similar_passages(place: &str) {
     store.find_passages("", Some(&asked)).await.unwrap();
     let (mut document, passages) = sample_document("many/59", "# New\nText.\n", Some(383));
     document.added_at = Timestamp(FIRST_RECORD_MS + 1);
-    open_store(place)
-        .put_document(&document, &passages)
-        .await
-        .unwrap();
-    let found = store
-        .find_passages("", Some(&unit_vector(383)))
-        .await
-        .unwrap();
+    let other = open_store(place);
+    other.put_document(&document, &passages).await.unwrap();
+    let found = search(&store, "", &unit_vector(383)).await;
     assert!(headings(&found).contains(&"New"));
 }
 
@@ -221,21 +191,15 @@ async fn upgrades_schema_for_documents() {
     let (document, passages) = sample_document("mail/queue", QUEUE_RUNBOOK, None);
     store.put_document(&document, &passages).await.unwrap();
     let status = store.status().await.unwrap();
-    assert_eq!(
-        (
-            status.schema,
-            status.decisions.records,
-            status.documents.records
-        ),
-        (NEWEST_SCHEMA_VERSION, 3, 1)
-    );
+    assert_eq!(status.schema, NEWEST_SCHEMA_VERSION);
+    assert_eq!((status.decisions.records, status.documents.records), (3, 1));
 }
 
 #[tokio::test]
 async fn vectors_of_another_model_are_not_compared_until_they_are_rebuilt() {
     use crate::documents::{replace_embeddings, texts_to_embed};
     let folder = tempfile::tempdir().unwrap();
-    let store = open_store(&folder.path().join("store.db").display().to_string());
+    let store = open_in(folder.path());
     let (mut queue, passages) = sample_document("mail/queue", QUEUE_RUNBOOK, Some(0));
     queue.confirmed_by = Some("ann".into());
     store.put_document(&queue, &passages).await.unwrap();
@@ -266,12 +230,18 @@ async fn vectors_of_another_model_are_not_compared_until_they_are_rebuilt() {
     assert_eq!(stored.confirmed_by, queue.confirmed_by);
 }
 
+#[track_caller]
+fn assert_refused(answer: StoreResponse, because: &str) {
+    let is_refused = matches!(&answer, StoreResponse::Failed { why } if why.contains(because));
+    assert!(is_refused, "{answer:?}");
+}
+
 #[tokio::test]
 async fn runbook_stays_confirmed_until_its_remedies_change() {
     let folder = tempfile::tempdir().unwrap();
     let retention = super::uniform_retention(1);
     let journal = BatchJournal::new(folder.path().join("journal"), 1 << 20);
-    let store = open_store(&folder.path().join("store.db").display().to_string());
+    let store = open_in(folder.path());
     let reads = AtomicI64::new(FIRST_RECORD_MS);
     let clock = move || Timestamp(reads.fetch_add(1, Ordering::Relaxed));
     // A fake signature is the signer's name followed by the statement.
@@ -298,79 +268,48 @@ async fn runbook_stays_confirmed_until_its_remedies_change() {
             confirmed_by: Some("mallory".into()),
             ..document
         };
-        match owner
-            .answer(&StoreRequest::PutDocument { document, passages })
-            .await
-        {
+        let request = StoreRequest::PutDocument { document, passages };
+        match owner.answer(&request).await {
             StoreResponse::Document { document } => document,
             other => panic!("{other:?}"),
         }
     };
-    let signed = |by: &str, confirmation: &RunbookConfirmation| {
-        format!(
-            "{by} {}",
-            String::from_utf8(confirmation.bytes_to_sign()).unwrap()
-        )
+    // The statement is about one document, and the signature is that of a statement about `signed`.
+    let confirm_with = async |document: &RunbookMetadata, signed: &RunbookMetadata, by: &str| {
+        let statement = RunbookConfirmation::for_document(signed).bytes_to_sign();
+        let request = StoreRequest::ConfirmDocument {
+            confirmation: RunbookConfirmation::for_document(document),
+            signature: format!("{by} {}", String::from_utf8(statement).unwrap()),
+        };
+        owner.answer(&request).await
     };
-    let send = async |confirmation: RunbookConfirmation, signature: String| {
-        owner
-            .answer(&StoreRequest::ConfirmDocument {
-                confirmation,
-                signature,
-            })
-            .await
-    };
-    let confirm = async |document: &RunbookMetadata, by: &str| {
-        let confirmation = RunbookConfirmation::for_document(document);
-        let signature = signed(by, &confirmation);
-        send(confirmation, signature).await
-    };
-    let is_refused = |answer: StoreResponse, because: &str| match answer {
-        StoreResponse::Failed { why } => why.contains(because),
-        _ => false,
-    };
+    let confirm =
+        async |document: &RunbookMetadata, by: &str| confirm_with(document, document, by).await;
 
     let first = put(ORDERS_RUNBOOK).await;
-    assert_eq!(
-        (first.confirmed_by.as_deref(), first.added_at),
-        (None, Timestamp(FIRST_RECORD_MS))
-    );
-    assert!(is_refused(
-        send(RunbookConfirmation::for_document(&first), String::new()).await,
-        "not of this statement"
-    ));
-    assert!(is_refused(
-        confirm(&first, "gateway").await,
-        "is not a person"
-    ));
+    assert_eq!(first.confirmed_by, None);
+    assert_eq!(first.added_at, Timestamp(FIRST_RECORD_MS));
+    let unsigned = StoreRequest::ConfirmDocument {
+        confirmation: RunbookConfirmation::for_document(&first),
+        signature: String::new(),
+    };
+    assert_refused(owner.answer(&unsigned).await, "not of this statement");
+    assert_refused(confirm(&first, "gateway").await, "is not a person");
     assert!(
         matches!(confirm(&first, "ann").await, StoreResponse::Document { document }
             if document.confirmed_by.as_deref() == Some("ann"))
     );
-    assert_eq!(
-        put(&format!("{ORDERS_RUNBOOK}Then call Ann.\n"))
-            .await
-            .confirmed_by
-            .as_deref(),
-        Some("ann")
-    );
+    let longer = put(&format!("{ORDERS_RUNBOOK}Then call Ann.\n")).await;
+    assert_eq!(longer.confirmed_by.as_deref(), Some("ann"));
 
     let other = put("# OrdersOOMKilled\nIncrease the memory limit.\n").await;
     assert_eq!(other.confirmed_by, None);
-    assert!(is_refused(confirm(&first, "ann").await, "changed"));
-    assert!(is_refused(
-        send(
-            RunbookConfirmation::for_document(&other),
-            signed("ann", &RunbookConfirmation::for_document(&first))
-        )
-        .await,
-        "not of this statement"
-    ));
+    assert_refused(confirm(&first, "ann").await, "changed");
+    let misplaced = confirm_with(&other, &first, "ann").await;
+    assert_refused(misplaced, "not of this statement");
     // The signature of the first version does not confirm the same text when it is added again.
     assert_eq!(put(ORDERS_RUNBOOK).await.confirmed_by, None);
-    assert!(is_refused(confirm(&first, "ann").await, "changed"));
-    assert!(is_refused(
-        confirm(&put("# Notes\nNothing.\n").await, "ann").await,
-        "no action"
-    ));
+    assert_refused(confirm(&first, "ann").await, "changed");
+    let notes = put("# Notes\nNothing.\n").await;
+    assert_refused(confirm(&notes, "ann").await, "no action");
 }

@@ -5,7 +5,7 @@ use super::records::{
     FIRST_RECORD_MS, cart_service, decision_batch, sample_entry, sample_incident,
     sample_metric_summary,
 };
-use super::{DAY_MS, new_store_service, open_store, uniform_retention};
+use super::{DAY_MS, new_store_service, open_in, open_store, uniform_retention};
 use crate::{
     AnyStore, Baselines, MetricSummary, MetricSummaryQuery, PrunedCounts, RecordBatch,
     RedactedAuditRecord, Retention, Store, StoreRequest, StoreResponse, StoreService,
@@ -131,14 +131,9 @@ async fn roll_up_counts_each_minute_once(owner: &AnyStoreService) {
         expected
     );
     let names = vec!["rate".to_owned()];
-    assert_eq!(
-        owner
-            .answer(&StoreRequest::Series {
-                service: cart_service()
-            })
-            .await,
-        StoreResponse::Series { names }
-    );
+    let service = cart_service();
+    let answer = owner.answer(&StoreRequest::Series { service }).await;
+    assert_eq!(answer, StoreResponse::Series { names });
 }
 
 async fn the_newest_baselines_of_an_agent_are_kept(owner: &AnyStoreService) {
@@ -254,7 +249,7 @@ async fn earlier_incidents_are_counted(owner: &AnyStoreService) {
 #[tokio::test]
 async fn pruning_makes_the_file_smaller() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open_store(folder.path().join("store.db").to_str().unwrap());
+    let store = open_in(folder.path());
     let measures = (0..12_000)
         .map(|n| sample_metric_summary("rate", n, &[1.5]))
         .collect();

@@ -86,21 +86,14 @@ pub async fn runs_are_counted_and_go_with_their_incident<S: Store>(
 #[test]
 fn an_investigation_needs_its_own_incident_and_a_reader_of_all_its_services() {
     let (mut record, mut found) = (sample_incident(1), published(None));
-    let both = viewer_of(&[], &["shop", "bank"]);
+    let (both, shop) = (viewer_of(&[], &["shop", "bank"]), viewer_of(&[], &["shop"]));
     assert!(sees_investigation(&both, &record.incident, &found));
-    assert!(!sees_investigation(
-        &viewer_of(&[], &["shop"]),
-        &record.incident,
-        &found
-    ));
+    assert!(!sees_investigation(&shop, &record.incident, &found));
     found.services.clear();
     assert!(!sees_investigation(&both, &record.incident, &found));
 
     record.incident.opened_at = record.incident.opened_at.plus_ms(DAY_MS);
-    assert!(!sees_investigation(
-        &both,
-        &record.incident,
-        &published(None)
-    ));
+    let of_earlier = published(None);
+    assert!(!sees_investigation(&both, &record.incident, &of_earlier));
     assert_eq!(investigation_of(&record, Some(published(None))), None);
 }

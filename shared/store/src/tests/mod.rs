@@ -62,6 +62,30 @@ fn new_store_service<S: crate::Store>(store: S, journal: &Path) -> StoreService<
     )
 }
 
+/// A SQLite store and its journal in a temporary folder.
+struct LocalStore {
+    owner: StoreService<AnyStore>,
+    folder: tempfile::TempDir,
+}
+
+impl LocalStore {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let store = open_in(folder.path());
+        let owner = new_store_service(store, &folder.path().join("journal"));
+        Self { owner, folder }
+    }
+
+    /// Opens the store a second time, beside its owner.
+    fn open(&self) -> AnyStore {
+        open_in(self.folder.path())
+    }
+}
+
+fn open_in(folder: &Path) -> AnyStore {
+    open_store(folder.join("store.db").to_str().unwrap())
+}
+
 #[tokio::test]
 async fn sqlite_conforms() {
     let folder = tempfile::tempdir().unwrap();

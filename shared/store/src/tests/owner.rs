@@ -3,15 +3,14 @@
 
 use super::records::{FIRST_RECORD_MS, sample_entry, sample_incident};
 use super::server::PostgresServer;
-use super::{DAY_MS, new_store_service, open_store};
-use crate::{LedgerAndBusReader, SqliteStore, Store, StoreRequest, StoreResponse, StoreService};
+use super::{DAY_MS, LocalStore, new_store_service, open_in, open_store};
+use crate::{LedgerAndBusReader, Store, StoreRequest, StoreResponse, StoreService};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_test_kit::ScriptedCoordinator;
-use std::sync::Arc;
 
 /// Returns a ledger that panics on a command and on a read of its status.
 pub fn ledger_with(entries: Vec<LedgerEntry>) -> ScriptedCoordinator {
@@ -31,15 +30,24 @@ async fn bus_with(records: Vec<IncidentRecord>) -> InMemoryBus {
     bus
 }
 
+/// Copies what is new in the ledger, and these incidents from the bus.
+async fn follow<S: Store>(
+    follower: &mut LedgerAndBusReader,
+    ledger: &ScriptedCoordinator,
+    incidents: &[i64],
+    owner: &StoreService<S>,
+) {
+    let bus = bus_with(incidents.iter().copied().map(sample_incident).collect()).await;
+    follower.step(ledger, &bus, owner).await.unwrap();
+}
+
 async fn describe_shadowed_actions<S: Store>(owner: &StoreService<S>) -> Vec<String> {
-    match owner
-        .answer(&StoreRequest::ShadowedActs {
-            since_ms: 2 * DAY_MS,
-            agent: None,
-            after: None,
-        })
-        .await
-    {
+    let question = StoreRequest::ShadowedActs {
+        since_ms: 2 * DAY_MS,
+        agent: None,
+        after: None,
+    };
+    match owner.answer(&question).await {
         StoreResponse::ShadowedActs { acts, next: None } => acts
             .iter()
             .map(|act| format!("{} {}", act.id, act.instead))
@@ -50,29 +58,14 @@ async fn describe_shadowed_actions<S: Store>(owner: &StoreService<S>) -> Vec<Str
 
 #[tokio::test]
 async fn keeps_decisions_after_ledger_compaction() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = SqliteStore::new(
-        folder.path().join("store.db"),
-        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
-    );
-    let owner = new_store_service(store, &folder.path().join("journal"));
+    let LocalStore { owner, .. } = &LocalStore::new();
     let mut follower = LedgerAndBusReader::default();
     let mut ledger = ledger_with(vec![sample_entry(1), sample_entry(2)]);
-    follower
-        .step(&ledger, &bus_with(vec![sample_incident(2)]).await, &owner)
-        .await
-        .unwrap();
+    follow(&mut follower, &ledger, &[2], owner).await;
     // The ledger no longer has all changes since the last step.
     ledger = ledger_with(vec![sample_entry(3), sample_entry(4), sample_entry(5)]);
     ledger.lock().compact();
-    follower
-        .step(
-            &ledger,
-            &bus_with(vec![sample_incident(2), sample_incident(3)]).await,
-            &owner,
-        )
-        .await
-        .unwrap();
+    follow(&mut follower, &ledger, &[2, 3], owner).await;
     let expected = [
         "act-0001-00000005 not known",
         "act-0001-00000004 not known",
@@ -80,7 +73,7 @@ async fn keeps_decisions_after_ledger_compaction() {
         "act-0001-00000002 it ended after 10 min, reason unknown",
         "act-0001-00000001 not known",
     ];
-    assert_eq!(describe_shadowed_actions(&owner).await, expected);
+    assert_eq!(describe_shadowed_actions(owner).await, expected);
 }
 
 #[tokio::test]
@@ -92,14 +85,8 @@ async fn buffers_records_during_database_outage() {
     let mut owner = new_store_service(open_store(&address), &folder.path().join("journal"));
     let mut follower = LedgerAndBusReader::default();
     let words = bus_with(vec![sample_incident(2)]).await;
-    follower
-        .step(
-            &ledger_with(vec![sample_entry(1)]),
-            &InMemoryBus::default(),
-            &owner,
-        )
-        .await
-        .unwrap();
+    let ledger = ledger_with(vec![sample_entry(1)]);
+    follow(&mut follower, &ledger, &[], &owner).await;
     server.kill();
     // The first step writes the records to the journal. The second step returns an error, because
     // the store does not accept them.
@@ -118,10 +105,8 @@ async fn buffers_records_during_database_outage() {
     drop(owner);
     server.restart();
     owner = new_store_service(open_store(&address), &folder.path().join("journal"));
-    LedgerAndBusReader::default()
-        .step(&ledger_with(Vec::new()), &InMemoryBus::default(), &owner)
-        .await
-        .unwrap();
+    let empty = ledger_with(Vec::new());
+    follow(&mut LedgerAndBusReader::default(), &empty, &[], &owner).await;
     assert_eq!(
         describe_shadowed_actions(&owner).await,
         [
@@ -137,22 +122,11 @@ async fn buffers_records_during_database_outage() {
 
 #[tokio::test]
 async fn pruned_records_do_not_come_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = SqliteStore::new(
-        folder.path().join("store.db"),
-        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
-    );
-    let owner = new_store_service(store, &folder.path().join("journal"));
+    let LocalStore { owner, .. } = &LocalStore::new();
     let mut old = sample_entry(1);
     old.history[0].0 = Timestamp(FIRST_RECORD_MS - 40 * DAY_MS);
-    LedgerAndBusReader::default()
-        .step(
-            &ledger_with(vec![old, sample_entry(2)]),
-            &InMemoryBus::default(),
-            &owner,
-        )
-        .await
-        .unwrap();
+    let ledger = ledger_with(vec![old, sample_entry(2)]);
+    follow(&mut LedgerAndBusReader::default(), &ledger, &[], owner).await;
     let StoreResponse::Status { status } = owner.answer(&StoreRequest::Status).await else {
         panic!("expected a status response")
     };
@@ -165,11 +139,7 @@ async fn volume_that_takes_no_writes_is_a_blind_spot() {
     // Nothing can be created below a file.
     let volume = folder.path().join("volume");
     std::fs::write(&volume, "").unwrap();
-    let store = SqliteStore::new(
-        volume.join("store.db"),
-        Arc::new(|| Timestamp(FIRST_RECORD_MS)),
-    );
-    let owner = new_store_service(store, &volume.join("journal"));
+    let owner = new_store_service(open_in(&volume), &volume.join("journal"));
     let batch = || crate::RecordBatch::from_entries(&[sample_entry(1)]);
     assert!(owner.write(batch()).await.is_err());
     assert!(owner.blind_spot().is_some());

@@ -20,14 +20,12 @@ async fn assert_database_role_privileges(server: &PostgresServer, prepare: &str)
         panic!("expected a PostgreSQL store")
     };
     migrator.migrate(1).await.unwrap();
-    migrator
-        .grant("Writer-1", RolePrivileges::Write)
-        .await
-        .unwrap();
-    migrator
-        .grant("reader", RolePrivileges::Read)
-        .await
-        .unwrap();
+    for (role, privileges) in [
+        ("Writer-1", RolePrivileges::Write),
+        ("reader", RolePrivileges::Read),
+    ] {
+        migrator.grant(role, privileges).await.unwrap();
+    }
     for role in ["migrator", "reader, PUBLIC"] {
         let granted = migrator.grant(role, RolePrivileges::Write).await;
         assert!(matches!(granted, Err(PortError::Refused { .. })), "{role}");
@@ -40,19 +38,9 @@ async fn assert_database_role_privileges(server: &PostgresServer, prepare: &str)
     migrator.migrate(NEWEST_SCHEMA_VERSION).await.unwrap();
     history::run_history_suite(&writer).await;
     documents::documents_are_found_after_a_restart(&writer).await;
-    assert!(
-        open_store(&reader)
-            .status()
-            .await
-            .unwrap()
-            .decisions
-            .records
-            > 0
-    );
-    let error = open_store(&reader)
-        .write(&decision_batch(0..1))
-        .await
-        .unwrap_err();
+    let reader = open_store(&reader);
+    assert!(reader.status().await.unwrap().decisions.records > 0);
+    let error = reader.write(&decision_batch(0..1)).await.unwrap_err();
     assert!(error.to_string().contains("42501"), "{error}");
 }
 
