@@ -1,10 +1,13 @@
 //! Tests the queries and the output of the poller.
 
-use super::{EMPTY_RESPONSE, ScriptedTransport, matrix_response, parameter_value, reply};
+use super::{
+    EMPTY_RESPONSE, ScriptedTransport, TEN_SERIES, matrix_response, parameter_value,
+    published_points, reply,
+};
 use crate::follower::PrometheusPoller;
 use crate::server::{Prometheus, Reply, Transport};
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::ports::{Bus as _, PortError, PortResult, Subscription};
+use picket_core::ports::{PortError, PortResult};
 use picket_core::signal::MetricValue;
 use picket_core::time::Timestamp;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -22,10 +25,7 @@ fn reply_with_one_deployment(path: &str, parameters: &[(&str, String)]) -> PortR
         return Ok(reply(200, EMPTY_RESPONSE));
     }
     if path == "/api/v1/query" {
-        return Ok(reply(
-            200,
-            r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#,
-        ));
+        return Ok(reply(200, TEN_SERIES));
     }
     let time_ms =
         |name: &str| (parameter_value(parameters, name).parse::<f64>().unwrap() * 1_000.0) as i64;
@@ -37,13 +37,8 @@ fn reply_with_one_deployment(path: &str, parameters: &[(&str, String)]) -> PortR
     let values: Vec<_> = times
         .map(|at| format!(r#"[{},"{}"]"#, at / 1_000, at / INTERVAL_MS % 1_000))
         .collect();
-    Ok(reply(
-        200,
-        &matrix_response(
-            r#""deployment":"cart","namespace":"shop""#,
-            &values.join(","),
-        ),
-    ))
+    let labels = r#""deployment":"cart","namespace":"shop""#;
+    Ok(reply(200, &matrix_response(labels, &values.join(","))))
 }
 
 fn new_poller<T: Transport>(
@@ -51,6 +46,12 @@ fn new_poller<T: Transport>(
     bus: &InMemoryBus,
 ) -> PrometheusPoller<T, InMemoryBus> {
     PrometheusPoller::new(server, bus.clone(), "east".into(), "")
+}
+
+fn poller_of_one_deployment(
+    bus: &InMemoryBus,
+) -> PrometheusPoller<impl Transport + use<>, InMemoryBus> {
+    new_poller(ScriptedTransport::server(reply_with_one_deployment), bus)
 }
 
 /// Steps until the poller has caught up, and returns its next pause.
@@ -68,29 +69,14 @@ async fn catch_up<T: Transport>(
 
 /// Returns the times of all points on the bus in order of publication.
 async fn published_times(bus: &InMemoryBus) -> Vec<i64> {
-    let all = Subscription {
-        durable: "test".into(),
-        filter: "telemetry.east.>".into(),
-    };
-    let deliveries = bus.pull(&all, 1_000, 0).await.unwrap();
-    let batches = deliveries
-        .into_iter()
-        .map(|delivery| delivery.batch().unwrap());
-    batches
-        .flat_map(|batch| {
-            batch
-                .signals
-                .iter()
-                .map(|signal| signal.at().0)
-                .collect::<Vec<_>>()
-        })
-        .collect()
+    let points = published_points(bus).await;
+    points.iter().map(|point| point.at.0).collect()
 }
 
 #[tokio::test]
 async fn publishes_history_then_new_intervals() {
     let bus = InMemoryBus::default();
-    let mut follower = new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus);
+    let mut follower = poller_of_one_deployment(&bus);
     let pause = catch_up(&mut follower, NOW).await;
     assert_eq!(pause, Duration::from_secs(30));
     let newest = NOW.0 - 5_000;
@@ -110,17 +96,9 @@ async fn publishes_history_then_new_intervals() {
 #[tokio::test]
 async fn a_restart_publishes_nothing_twice() {
     let bus = InMemoryBus::default();
-    catch_up(
-        &mut new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus),
-        NOW,
-    )
-    .await;
-    let later = NOW.plus_ms(2 * INTERVAL_MS);
-    catch_up(
-        &mut new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus),
-        later,
-    )
-    .await;
+    for now in [NOW, NOW.plus_ms(2 * INTERVAL_MS)] {
+        catch_up(&mut poller_of_one_deployment(&bus), now).await;
+    }
     let times = published_times(&bus).await;
     assert_eq!(times.len(), 62);
     assert!(times.is_sorted_by(|a, b| a < b));
@@ -154,8 +132,7 @@ async fn catches_up_after_outage() {
 
 #[tokio::test]
 async fn names_the_usual_series_that_the_server_lacks() {
-    let server = ScriptedTransport::server(reply_with_one_deployment);
-    let mut follower = new_poller(server, &InMemoryBus::default());
+    let mut follower = poller_of_one_deployment(&InMemoryBus::default());
     catch_up(&mut follower, NOW).await;
     let spot = &follower.blind_spots(NOW)[0];
     assert_eq!(spot.kind, "prometheus_missing_series");
@@ -166,21 +143,15 @@ async fn names_the_usual_series_that_the_server_lacks() {
 async fn failing_query_does_not_block_others() {
     let bus = InMemoryBus::default();
     let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
-        if !parameter_value(parameters, "query")
-            .contains("kube_deployment_status_replicas_available")
-        {
+        let query = parameter_value(parameters, "query");
+        if !query.contains("kube_deployment_status_replicas_available") {
             return reply_with_one_deployment(path, parameters);
         }
         if path == "/api/v1/query" {
-            return Ok(reply(
-                200,
-                r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#,
-            ));
+            return Ok(reply(200, TEN_SERIES));
         }
-        Ok(reply(
-            422,
-            r#"{"status":"error","errorType":"execution","error":"many-to-many matching not allowed"}"#,
-        ))
+        let error = r#"{"status":"error","errorType":"execution","error":"many-to-many matching not allowed"}"#;
+        Ok(reply(422, error))
     });
     catch_up(&mut new_poller(server, &bus), NOW).await;
     assert_eq!(published_times(&bus).await.len(), 60);
@@ -188,13 +159,9 @@ async fn failing_query_does_not_block_others() {
 
 #[tokio::test]
 async fn a_server_without_known_series_is_an_error() {
-    let bus = InMemoryBus::default();
-    let error = new_poller(
-        ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY_RESPONSE))),
-        &bus,
-    )
-    .step(NOW)
-    .await;
+    let server =
+        ScriptedTransport::server(|_: &str, _: &[(&str, String)]| Ok(reply(200, EMPTY_RESPONSE)));
+    let error = new_poller(server, &InMemoryBus::default()).step(NOW).await;
     assert!(matches!(error, Err(PortError::NotFound { .. })));
 }
 
@@ -225,26 +192,12 @@ async fn multi_cluster_server_requires_label_matchers() {
 #[tokio::test]
 async fn values_match_their_timestamps() {
     let bus = InMemoryBus::default();
-    catch_up(
-        &mut new_poller(ScriptedTransport::server(reply_with_one_deployment), &bus),
-        NOW,
-    )
-    .await;
-    let all = Subscription {
-        durable: "test".into(),
-        filter: "telemetry.east.shop.metrics".into(),
-    };
-    for delivery in bus.pull(&all, 1_000, 0).await.unwrap() {
-        let batch = delivery.batch().unwrap();
-        let picket_core::signal::Signal::Metric(point) = &batch.signals[0] else {
-            panic!("{batch:?}")
-        };
-        assert_eq!(
-            point.value,
-            MetricValue::Gauge {
-                value: (point.at.0 / INTERVAL_MS % 1_000) as f64
-            }
-        );
+    catch_up(&mut poller_of_one_deployment(&bus), NOW).await;
+    let points = published_points(&bus).await;
+    assert!(!points.is_empty());
+    for point in points {
+        let value = (point.at.0 / INTERVAL_MS % 1_000) as f64;
+        assert_eq!(point.value, MetricValue::Gauge { value });
     }
 }
 

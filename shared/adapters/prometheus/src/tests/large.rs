@@ -1,15 +1,14 @@
 //! Reads 1,200 histograms from a real server, behind a proxy that has limits.
 
 use super::program::start_prometheus;
-use super::reply;
+use super::{OpenMetrics, published_points, reply};
 use crate::answer::series_from_reply;
 use crate::{HttpTransport, Prometheus, PrometheusPoller, Reply, Transport};
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::ports::{Bus as _, PortResult, Subscription};
-use picket_core::signal::{MetricValue, Signal};
+use picket_core::ports::PortResult;
+use picket_core::signal::MetricValue;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,8 +18,8 @@ const LAST: i64 = 23;
 /// From this scrape on, the namespace `z` is slow.
 const SLOW_FROM: i64 = 17;
 
-fn series() -> String {
-    let mut text = String::new();
+fn series() -> OpenMetrics {
+    let mut all = OpenMetrics::default();
     for namespace in NAMESPACES {
         let pods = if namespace == "big" { 90 } else { 6 };
         for (pod, method) in (0..pods).flat_map(|pod| (0..10).map(move |method| (pod, method))) {
@@ -30,22 +29,19 @@ fn series() -> String {
                 ("bucket", r#",le="1""#),
                 ("bucket", r#",le="+Inf""#),
             ] {
-                for n in 0..=LAST {
+                let labels =
+                    format!("namespace='{namespace}',pod='web-{pod}',method='{method}'{le}");
+                let samples = (0..=LAST).map(|n| {
                     let is_slow = (namespace, part) == ("z", "sum") && n >= SLOW_FROM;
                     let value = n + if is_slow { 5 * (n + 1 - SLOW_FROM) } else { 0 };
-                    let labels =
-                        format!(r#"namespace="{namespace}",pod="web-{pod}",method="{method}"{le}"#);
-                    let at = FIRST_S + 30 * n;
-                    writeln!(
-                        text,
-                        "http_request_duration_seconds_{part}{{{labels}}} {value} {at}"
-                    )
-                    .unwrap();
-                }
+                    (FIRST_S + 30 * n, value)
+                });
+                let series = format!("http_request_duration_seconds_{part}{{{labels}}}");
+                all.add(&series, samples);
             }
         }
     }
-    text + "# EOF\n"
+    all
 }
 
 struct Limits {
@@ -70,18 +66,14 @@ impl Transport for Limits {
 #[tokio::test]
 #[ignore = "needs prometheus"]
 async fn splits_queries_reads_missed_periods_and_follows_trouble() {
-    let (_child, server) = start_prometheus(&series()).await;
+    let (_child, server) = start_prometheus(series()).await;
     let limits = Arc::new(Limits {
         server,
         refuses_a_namespace: AtomicBool::new(false),
     });
     let bus = InMemoryBus::default();
-    let mut poller = PrometheusPoller::new(
-        Prometheus::new(limits.clone()),
-        bus.clone(),
-        "east".into(),
-        "",
-    );
+    let server = Prometheus::new(limits.clone());
+    let mut poller = PrometheusPoller::new(server, bus.clone(), "east".into(), "");
     for n in 8..=LAST {
         let is_refusing = (10..13).contains(&n);
         limits
@@ -98,24 +90,12 @@ async fn splits_queries_reads_missed_periods_and_follows_trouble() {
         );
     }
 
-    let all = Subscription {
-        durable: "test".into(),
-        filter: "telemetry.east.>".into(),
-    };
     let mut pods: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for delivery in bus.pull(&all, 10_000, 0).await.unwrap() {
-        for signal in &delivery.batch().unwrap().signals {
-            if let Signal::Metric(point) = signal
-                && let MetricValue::Histogram { bounds, count, .. } = &point.value
-            {
-                let pod = (
-                    point.resource.service.namespace.clone(),
-                    point.resource.pod.clone(),
-                );
-                pods.entry(pod)
-                    .or_default()
-                    .push((*count, !bounds.is_empty()));
-            }
+    for point in published_points(&bus).await {
+        if let MetricValue::Histogram { bounds, count, .. } = &point.value {
+            let pod = (point.resource.service.namespace, point.resource.pod);
+            let points = pods.entry(pod).or_default();
+            points.push((*count, !bounds.is_empty()));
         }
     }
     assert_eq!(pods.len(), 120);

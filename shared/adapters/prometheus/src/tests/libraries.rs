@@ -2,18 +2,17 @@
 
 use super::library_defaults::{LIBRARIES, Metric, Shape};
 use super::program::start_prometheus;
+use super::{OpenMetrics, published_batches};
 use crate::{PastReader, Prometheus, PrometheusPoller};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::anomaly::Symptom;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
-use picket_core::ports::{Bus as _, Subscription};
 use picket_core::signal::{MetricPoint, Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use picket_detection::exporters::{PrometheusSampleConverter, supported_series_names};
 use picket_detection::{CorrelationSettings, Correlator, DetectionSettings, Detector};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -145,20 +144,14 @@ fn pairs(labels: &str) -> impl Iterator<Item = (&str, &str)> {
         .map(|pair| pair.split_once('=').unwrap())
 }
 
-fn open_metrics_text() -> String {
-    let mut text = String::new();
+fn series() -> OpenMetrics {
+    let mut all = OpenMetrics::default();
     for ((name, labels), at, value) in samples() {
-        let labels =
-            Vec::from_iter(pairs(&labels).map(|(name, value)| format!(r#"{name}="{value}""#)));
-        writeln!(
-            text,
-            "{name}{{{}}} {value} {}",
-            labels.join(","),
-            at.0 / 1_000
-        )
-        .unwrap();
+        let labels = pairs(&labels).map(|(name, value)| format!("{name}='{value}'"));
+        let series = format!("{name}{{{}}}", labels.collect::<Vec<_>>().join(","));
+        all.add(&series, [(at.0 / 1_000, value)]);
     }
-    text + "# EOF\n"
+    all
 }
 
 /// Plays one service's points, and returns what differs from its fate.
@@ -298,7 +291,7 @@ fn remote_write_shows_slow_and_failing_requests_of_each_library() {
 #[tokio::test]
 #[ignore = "needs prometheus"]
 async fn queries_show_slow_and_failing_requests_of_each_library() {
-    let (_child, transport) = start_prometheus(&open_metrics_text()).await;
+    let (_child, transport) = start_prometheus(series()).await;
     let transport = Arc::new(transport);
     let server = || Prometheus::new(transport.clone());
     let end = time_of(SCRAPES - 1).plus_ms(5_000);
@@ -306,14 +299,7 @@ async fn queries_show_slow_and_failing_requests_of_each_library() {
     let bus = InMemoryBus::default();
     let mut poller = PrometheusPoller::new(server(), bus.clone(), "east".into(), "");
     while poller.step(end).await.unwrap() < Duration::from_secs(1) {}
-    let all = Subscription {
-        durable: "test".into(),
-        filter: "telemetry.east.>".into(),
-    };
-    let polled = bus.pull(&all, 10_000, 0).await.unwrap().into_iter();
-    assert_each_service_meets_its_fate(
-        polled.map(|delivery| SignalBatch::clone(&delivery.batch().unwrap())),
-    );
+    assert_each_service_meets_its_fate(published_batches(&bus).await);
 
     let reader = PastReader::open(server(), "east".into(), "", &[], &[], &[], time_of(0)..end);
     let (mut reader, mut past) = (reader.await.unwrap(), Vec::new());

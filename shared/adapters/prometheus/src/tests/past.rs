@@ -1,5 +1,6 @@
 //! Reads the past from a real server.
 
+use super::OpenMetrics;
 use super::program::start_prometheus;
 use crate::{PastReader, Prometheus, RequestSurvey, Transport};
 use picket_core::config::Cluster;
@@ -7,30 +8,24 @@ use picket_core::route::route_of;
 use picket_core::signal::{MetricValue, Signal};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 const FIRST_S: i64 = 1_797_987_600;
 const LAST: i64 = 30;
 
-fn series() -> String {
+fn series() -> OpenMetrics {
     let few = ["/a/1", "/a/2", "/healthz"].map(|path| ("shop", path.to_owned()));
     let many = (0..2_001).map(|n| ("ids", format!("/a/{n}/status")));
-    let mut text = String::new();
+    let mut all = OpenMetrics::default();
     for (namespace, path) in many.chain(few).chain([("ids", "/healthz".to_owned())]) {
         let labels =
-            format!(r#"namespace="{namespace}",pod="web-0",endpoint="metrics",path="{path}""#);
+            format!("namespace='{namespace}',pod='web-0',endpoint='metrics',path='{path}'");
         // One of the series of a route expires.
-        for n in 0..=if path == "/a/2" { 10 } else { LAST } {
-            writeln!(
-                text,
-                "http_requests_total{{{labels}}} {n} {}",
-                FIRST_S + 30 * n
-            )
-            .unwrap();
-        }
+        let last = if path == "/a/2" { 10 } else { LAST };
+        let samples = (0..=last).map(|n| (FIRST_S + 30 * n, n));
+        all.add(&format!("http_requests_total{{{labels}}}"), samples);
     }
-    text + "# EOF\n"
+    all
 }
 
 /// Returns each counter's namespace and route, the number of its values, and the last one.
@@ -62,7 +57,7 @@ async fn counters<T: Transport>(mut reader: PastReader<T>) -> Vec<String> {
 #[tokio::test]
 #[ignore = "needs prometheus"]
 async fn finds_a_short_lived_metric_and_keeps_the_routes_that_fit() {
-    let (_child, transport) = start_prometheus(&series()).await;
+    let (_child, transport) = start_prometheus(series()).await;
     let transport = Arc::new(transport);
     let server = || Prometheus::new(transport.clone());
     let last = Timestamp((FIRST_S + 30 * LAST) * 1_000);

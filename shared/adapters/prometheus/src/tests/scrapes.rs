@@ -1,6 +1,8 @@
 //! Tests that each scrape is published once, soon, and never as a repeat.
 
-use super::{EMPTY_RESPONSE, ScriptedTransport, matrix_response, parameter_value, reply};
+use super::{
+    EMPTY_RESPONSE, ScriptedTransport, TEN_SERIES, matrix_response, parameter_value, reply,
+};
 use crate::follower::PrometheusPoller;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::ports::{Bus as _, PortError, Subscription};
@@ -35,8 +37,7 @@ async fn published(name: &str) -> Vec<[i64; 3]> {
         } else if !is_of_any_target && !query.contains(&format!("({name}{{")) {
             return Ok(reply(200, EMPTY_RESPONSE));
         } else if path == "/api/v1/query" {
-            let ten = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[1,"10"]}]}}"#;
-            return Ok(reply(200, ten));
+            return Ok(reply(200, TEN_SERIES));
         }
         let [first, last] = ["start", "end"]
             .map(|name| parameter_value(parameters, name).parse::<f64>().unwrap() as i64);

@@ -1,12 +1,12 @@
 //! Tests the conversion of query results to signals.
 
-use super::{matrix_response, reply};
+use super::{into_point, matrix_response, reply};
 use crate::answer::series_from_reply;
 use crate::intervals::Intervals;
 use crate::measures::all_metric_queries;
 use crate::reader::MetricReader;
 use picket_core::ids::ServiceId;
-use picket_core::signal::{MetricPoint, MetricValue, Signal};
+use picket_core::signal::{MetricPoint, MetricValue};
 use picket_core::time::Timestamp;
 
 /// Converts a response with the last query whose source begins with `source`.
@@ -19,11 +19,7 @@ fn convert_response(source: &str, answer: &str) -> Vec<MetricPoint> {
     let series = series_from_reply(&reply(200, answer), false).unwrap();
     intervals.add(&"east".into(), &readers, vec![series]);
     let signals = std::iter::from_fn(|| intervals.take_next(&readers)).flat_map(|(_, all)| all);
-    let points = signals.map(|signal| match signal {
-        Signal::Metric(point) => point,
-        other => panic!("{other:?}"),
-    });
-    points.collect()
+    signals.map(into_point).collect()
 }
 
 #[test]
@@ -34,25 +30,15 @@ fn prefers_exported_pod_labels() {
         &matrix_response(labels, r#"[1797988350,"1"]"#),
     );
     let resource = &got[0].resource;
-    assert_eq!(
-        (&resource.service, resource.pod.as_deref()),
-        (
-            &ServiceId::new("east", "shop", ""),
-            Some("cart-7d4b9c6f5-x2x9k")
-        )
-    );
+    assert_eq!(resource.service, ServiceId::new("east", "shop", ""));
+    assert_eq!(resource.pod.as_deref(), Some("cart-7d4b9c6f5-x2x9k"));
     assert_eq!(
         resource.attributes["k8s.container.status.last_terminated_reason"],
         "OOMKilled"
     );
     assert_eq!(resource.attributes["k8s.container.name"], "cart");
-    assert_eq!(
-        (got[0].at, &got[0].value),
-        (
-            Timestamp(1_797_988_350_000),
-            &MetricValue::Gauge { value: 1.0 }
-        )
-    );
+    assert_eq!(got[0].at, Timestamp(1_797_988_350_000));
+    assert_eq!(got[0].value, MetricValue::Gauge { value: 1.0 });
 }
 
 #[test]
@@ -82,13 +68,8 @@ fn skips_non_finite_values() {
 
 #[test]
 fn series_without_a_pod_or_workload_are_left_out() {
-    assert_eq!(
-        convert_response(
-            "container_memory",
-            &matrix_response(r#""namespace":"""#, r#"[1,"5"]"#)
-        ),
-        []
-    );
+    let answer = matrix_response(r#""namespace":"""#, r#"[1,"5"]"#);
+    assert_eq!(convert_response("container_memory", &answer), []);
 }
 
 #[test]
@@ -103,19 +84,12 @@ fn request_buckets_become_one_histogram() {
         format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{result}]}}}}"#);
     let got = convert_response("istio", &answer);
     assert_eq!(got.len(), 1);
-    assert_eq!(
-        (
-            got[0].unit.as_str(),
-            got[0].attributes["peer.service"].as_str()
-        ),
-        ("ms", "money/pay")
-    );
+    assert_eq!(got[0].unit, "ms");
+    assert_eq!(got[0].attributes["peer.service"], "money/pay");
     assert_eq!(got[0].attributes["http.response.status_code"], "503");
     let MetricValue::Histogram { bounds, counts, .. } = &got[0].value else {
         panic!("{:?}", got[0].value)
     };
-    assert_eq!(
-        (bounds.as_slice(), counts.as_slice()),
-        ([25.0, 100.0].as_slice(), [1, 3, 6].as_slice())
-    );
+    assert_eq!(*bounds, [25.0, 100.0]);
+    assert_eq!(*counts, [1, 3, 6]);
 }

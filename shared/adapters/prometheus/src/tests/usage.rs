@@ -1,7 +1,7 @@
 //! Reads two days of usage from Debian's Prometheus, and from servers with limits.
 
 use super::program::start_prometheus;
-use super::{EMPTY_RESPONSE, ScriptedTransport, parameter_value, reply};
+use super::{EMPTY_RESPONSE, OpenMetrics, ScriptedTransport, parameter_value, reply};
 use crate::UsageReader;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::advice::WHOLE_POD;
@@ -13,7 +13,6 @@ use picket_core::topics;
 use picket_core::usage_history::WorkloadHistory;
 use picket_core::workload_names::WorkloadNames;
 use serde_json::json;
-use std::fmt::Write as _;
 use std::ops::Range;
 use std::sync::Mutex;
 
@@ -31,99 +30,78 @@ fn east() -> Cluster {
     }
 }
 
+/// Returns one sample for each of these minutes.
+fn each_minute(
+    minutes: Range<i64>,
+    value: impl Fn(i64) -> i64,
+) -> impl Iterator<Item = (i64, i64)> {
+    minutes.map(move |minute| (START.0 / 1_000 + 60 * minute + 1, value(minute)))
+}
+
+/// Adds series that keep their value. Each row is a series and that value.
+fn add_steady(all: &mut OpenMetrics, minutes: Range<i64>, rows: &[&str]) {
+    for row in rows {
+        let (series, value) = row.split_once(' ').unwrap();
+        let value: i64 = value.parse().unwrap();
+        all.add(series, each_minute(minutes.clone(), |_| value));
+    }
+}
+
 /// A Deployment whose old pod is busy in every tenth minute and has one spike of memory. Its new pod
 /// is busy only while it starts, is scraped twice, and has been killed for lack of memory.
-fn series() -> String {
-    let mut text = String::new();
-    let mut write = |series: &str, minutes: Range<i64>, value: &dyn Fn(i64) -> i64| {
-        let series = series
-            .replace('\'', "\"")
-            .replace('{', "{namespace=\"shop\",");
-        for minute in minutes {
-            let at_s = START.0 / 1_000 + 60 * minute + 1;
-            writeln!(text, "{series} {} {at_s}", value(minute)).unwrap();
-        }
-    };
-    let (cpu, memory) = (
-        "container_cpu_usage_seconds_total",
-        "container_memory_working_set_bytes",
-    );
-    let old = "{pod='old',container='app'}";
-    write(&format!("{cpu}{old}"), 0..ROLLOUT, &|n| {
-        6 * n + 24 * (n / 10)
-    });
-    write(&format!("{memory}{old}"), 0..ROLLOUT, &|n| {
-        if n == 77 { 900 } else { 100 }
-    });
-    write(&format!("{memory}{{pod='old'}}"), 0..ROLLOUT, &|_| 5_000);
+fn series() -> OpenMetrics {
+    let mut all = OpenMetrics::default();
+    let cpu = "container_cpu_usage_seconds_total";
+    let memory = "container_memory_working_set_bytes";
+    let old = "{namespace='shop',pod='old',container='app'}";
+    let busy_at_times = each_minute(0..ROLLOUT, |n| 6 * n + 24 * (n / 10));
+    all.add(&format!("{cpu}{old}"), busy_at_times);
+    let spike = each_minute(0..ROLLOUT, |n| if n == 77 { 900 } else { 100 });
+    all.add(&format!("{memory}{old}"), spike);
     for replica in ["a", "b"] {
-        let new = format!("{{pod='new',container='app',replica='{replica}'}}");
-        write(&format!("{cpu}{new}"), ROLLOUT..MINUTES, &|n| {
-            6 * (n - ROLLOUT) + 114 * (n - ROLLOUT).min(4)
-        });
-        write(&format!("{memory}{new}"), ROLLOUT..MINUTES, &|_| 200);
+        let new = format!("{{namespace='shop',pod='new',container='app',replica='{replica}'}}");
+        let busy_at_first = |n: i64| 6 * (n - ROLLOUT) + 114 * (n - ROLLOUT).min(4);
+        for (name, value) in [(cpu, busy_at_first as fn(i64) -> i64), (memory, |_| 200)] {
+            all.add(
+                &format!("{name}{new}"),
+                each_minute(ROLLOUT..MINUTES, value),
+            );
+        }
     }
-    write(
-        "kube_pod_owner{pod='old',owner_kind='ReplicaSet',owner_name='cart-1'}",
-        0..ROLLOUT,
-        &|_| 1,
-    );
-    write(
-        "kube_pod_container_resource_requests{pod='old',container='app',resource='cpu'}",
-        0..ROLLOUT,
-        &|_| 8,
-    );
-    for (series, value) in [
-        (
-            "kube_pod_owner{pod='new',owner_kind='ReplicaSet',owner_name='two'}",
-            1,
-        ),
-        (
-            "kube_replicaset_owner{replicaset='two',owner_kind='Deployment',owner_name='cart'}",
-            1,
-        ),
-        (
-            "kube_pod_container_resource_requests{pod='new',container='app',resource='cpu'}",
-            4,
-        ),
-        (
-            "kube_pod_container_resource_limits{pod='new',container='app',resource='memory'}",
-            1_000,
-        ),
-        (
-            "kube_pod_container_status_last_terminated_reason{pod='new',container='app',reason='OOMKilled'}",
-            1,
-        ),
-        (
-            "jvm_memory_max_bytes{pod='new',container='app',area='heap',id='old'}",
-            700,
-        ),
-        (
-            "jvm_memory_max_bytes{pod='new',container='app',area='heap',id='eden'}",
-            -1,
-        ),
-        (
-            "kube_horizontalpodautoscaler_info{horizontalpodautoscaler='h',scaletargetref_kind='Deployment',scaletargetref_name='cart'}",
-            1,
-        ),
-        (
-            "kube_horizontalpodautoscaler_spec_target_metric{horizontalpodautoscaler='h',metric_name='cpu',metric_target_type='utilization'}",
-            60,
-        ),
-    ] {
-        write(series, ROLLOUT..MINUTES, &|_| value);
-    }
-    text + "# EOF\n"
+    let before_rollout = [
+        "container_memory_working_set_bytes{namespace='shop',pod='old'} 5000",
+        "kube_pod_owner{namespace='shop',pod='old',owner_kind='ReplicaSet',owner_name='cart-1'} 1",
+        "kube_pod_container_resource_requests{namespace='shop',pod='old',container='app',\
+         resource='cpu'} 8",
+    ];
+    add_steady(&mut all, 0..ROLLOUT, &before_rollout);
+    let after_rollout = [
+        "kube_pod_owner{namespace='shop',pod='new',owner_kind='ReplicaSet',owner_name='two'} 1",
+        "kube_replicaset_owner{namespace='shop',replicaset='two',owner_kind='Deployment',\
+         owner_name='cart'} 1",
+        "kube_pod_container_resource_requests{namespace='shop',pod='new',container='app',\
+         resource='cpu'} 4",
+        "kube_pod_container_resource_limits{namespace='shop',pod='new',container='app',\
+         resource='memory'} 1000",
+        "kube_pod_container_status_last_terminated_reason{namespace='shop',pod='new',\
+         container='app',reason='OOMKilled'} 1",
+        "jvm_memory_max_bytes{namespace='shop',pod='new',container='app',area='heap',id='old'} 700",
+        "jvm_memory_max_bytes{namespace='shop',pod='new',container='app',area='heap',id='eden'} -1",
+        "kube_horizontalpodautoscaler_info{namespace='shop',horizontalpodautoscaler='h',\
+         scaletargetref_kind='Deployment',scaletargetref_name='cart'} 1",
+        "kube_horizontalpodautoscaler_spec_target_metric{namespace='shop',\
+         horizontalpodautoscaler='h',metric_name='cpu',metric_target_type='utilization'} 60",
+    ];
+    add_steady(&mut all, ROLLOUT..MINUTES, &after_rollout);
+    all
 }
 
 #[tokio::test]
 #[ignore = "needs prometheus"]
 async fn imports_a_history_and_keeps_it_current() {
-    let (_server, transport) = start_prometheus(&series()).await;
-    let (mut reader, bus) = (
-        UsageReader::new(transport, &east(), START),
-        InMemoryBus::default(),
-    );
+    let (_server, transport) = start_prometheus(series()).await;
+    let mut reader = UsageReader::new(transport, &east(), START);
+    let bus = InMemoryBus::default();
     let cart = ServiceId::new("east", "shop", "cart");
     let published = async || {
         let values = bus.latest(&WorkloadHistory::topic(&cart), 0).await.unwrap();
@@ -193,39 +171,25 @@ async fn imports_a_history_and_keeps_it_current() {
 async fn finds_usage_without_container_names_and_owners() {
     let name = "e".repeat(54);
     let (gone, present) = (format!("{name}-7d9x2k9q"), format!("{name}-5b6bbbbb"));
-    let mut text = String::new();
+    let mut all = OpenMetrics::default();
     for (pod, labels, minutes, amount) in [
         (gone.as_str(), "", 0..ROLLOUT, 300),
         (present.as_str(), "", ROLLOUT..MINUTES, 200),
         ("db-0", "", 0..MINUTES, 900),
         ("db-0", r#",container="sql",image="sql""#, 0..MINUTES, 100),
     ] {
-        for metric in ["cpu_usage_seconds_total", "memory_working_set_bytes"] {
-            for minute in minutes.clone() {
-                let value = if metric.starts_with("cpu") {
-                    minute
-                } else {
-                    amount
-                };
-                let at_s = START.0 / 1_000 + 60 * minute + 1;
-                let series =
-                    format!(r#"container_{metric}{{namespace="shop",pod="{pod}"{labels}}}"#);
-                writeln!(text, "{series} {value} {at_s}").unwrap();
-            }
-        }
+        let labels = format!("{{namespace='shop',pod='{pod}'{labels}}}");
+        let cpu = format!("container_cpu_usage_seconds_total{labels}");
+        all.add(&cpu, each_minute(minutes.clone(), |minute| minute));
+        let memory = format!("container_memory_working_set_bytes{labels}");
+        all.add(&memory, each_minute(minutes, |_| amount));
     }
-    let requests = format!(r#"namespace="shop",pod="{present}",container="app",resource="cpu""#);
-    let at_s = END.0 / 1_000 - 600;
-    writeln!(
-        text,
-        "kube_pod_container_resource_requests{{{requests}}} 1 {at_s}"
-    )
-    .unwrap();
-    let (_server, transport) = start_prometheus(&(text + "# EOF\n")).await;
-    let (bus, id) = (
-        InMemoryBus::default(),
-        ServiceId::new("east", "shop", &name),
-    );
+    let labels = format!("namespace='shop',pod='{present}',container='app',resource='cpu'");
+    let requests = format!("kube_pod_container_resource_requests{{{labels}}}");
+    all.add(&requests, [(END.0 / 1_000 - 600, 1)]);
+    let (_server, transport) = start_prometheus(all).await;
+    let bus = InMemoryBus::default();
+    let id = ServiceId::new("east", "shop", &name);
     let names = WorkloadNames {
         workload: id.clone(),
         pods: [(present, Default::default())].into(),
@@ -259,50 +223,20 @@ async fn finds_usage_without_container_names_and_owners() {
 #[tokio::test]
 #[ignore = "needs prometheus"]
 async fn reads_what_pods_requested_on_a_node_that_is_gone() {
-    let mut text = String::new();
-    for (series, minutes, value) in [
-        (
-            "kube_node_info{node='a',provider_id='aws:///z/i-1'}",
-            0..MINUTES / 2,
-            1,
-        ),
-        (
-            "kube_node_info{node='b',provider_id='aws:///z/i-2'}",
-            0..MINUTES,
-            1,
-        ),
-        (
-            "kube_node_status_capacity{node='a',resource='cpu'}",
-            0..MINUTES / 2,
-            8,
-        ),
-        (
-            "kube_pod_container_resource_requests{node='a',namespace='shop',pod='p',container='c',resource='cpu'}",
-            0..MINUTES / 2,
-            4,
-        ),
-        (
-            "kube_pod_owner{namespace='shop',pod='p',owner_kind='Job',owner_name='load'}",
-            0..MINUTES / 2,
-            1,
-        ),
-        (
-            "kube_pod_status_phase{namespace='shop',pod='p',phase='Succeeded'}",
-            MINUTES / 4..MINUTES / 2,
-            1,
-        ),
-    ] {
-        for minute in minutes {
-            writeln!(
-                text,
-                "{} {value} {}",
-                series.replace('\'', "\""),
-                START.0 / 1_000 + 60 * minute + 1
-            )
-            .unwrap();
-        }
-    }
-    let (_server, transport) = start_prometheus(&(text + "# EOF\n")).await;
+    let mut all = OpenMetrics::default();
+    let on_first_day = [
+        "kube_node_info{node='a',provider_id='aws:///z/i-1'} 1",
+        "kube_node_status_capacity{node='a',resource='cpu'} 8",
+        "kube_pod_container_resource_requests{node='a',namespace='shop',pod='p',container='c',\
+         resource='cpu'} 4",
+        "kube_pod_owner{namespace='shop',pod='p',owner_kind='Job',owner_name='load'} 1",
+    ];
+    add_steady(&mut all, 0..MINUTES / 2, &on_first_day);
+    let other_node = "kube_node_info{node='b',provider_id='aws:///z/i-2'} 1";
+    add_steady(&mut all, 0..MINUTES, &[other_node]);
+    let has_ended = "kube_pod_status_phase{namespace='shop',pod='p',phase='Succeeded'} 1";
+    add_steady(&mut all, MINUTES / 4..MINUTES / 2, &[has_ended]);
+    let (_server, transport) = start_prometheus(all).await;
     let nodes = crate::read_past_nodes(transport, "", (START, END), |id| id.ends_with('1'))
         .await
         .unwrap();
@@ -339,14 +273,8 @@ async fn asks_for_fewer_hours_until_the_server_answers_and_reads_each_once() {
 async fn a_partial_answer_is_never_history() {
     let server = ScriptedTransport(|path: &str, _: &[(&str, String)]| -> PortResult<_> {
         let partial = r#"{"data":{"result":[]},"warnings":["a store is down"]}"#;
-        Ok(reply(
-            200,
-            if path.ends_with("range") {
-                partial
-            } else {
-                EMPTY_RESPONSE
-            },
-        ))
+        let is_range = path.ends_with("range");
+        Ok(reply(200, if is_range { partial } else { EMPTY_RESPONSE }))
     });
     let mut reader = UsageReader::new(server, &east(), START);
     let read = reader.read_next(END).await;
