@@ -29,6 +29,8 @@ mod problems;
 mod published;
 mod rest;
 mod revision_health;
+#[cfg(test)]
+mod samples;
 mod security_rules;
 mod settings;
 mod suffering;

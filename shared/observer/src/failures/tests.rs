@@ -1,39 +1,23 @@
 use super::*;
-use picket_core::anomaly::{DetectorKind, Direction};
-use picket_core::change::{ChangeType, ChangedObject, ObjectChange, Suspect};
+use crate::samples::{self, id};
+use picket_core::change::Suspect;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{PortResult, Readings};
 
 const CHANGED_AT: Timestamp = Timestamp(1_000_000);
 
-fn id(name: &str) -> ServiceId {
-    ServiceId::new("east", "shop", name)
-}
-
 /// Returns an edit of the Service of `workload`, which Picket can revert.
 pub fn edited_service(workload: &str) -> Suspect {
-    let object = ChangedObject {
-        kind: "Service".into(),
-        namespace: "shop".into(),
-        name: workload.into(),
-        uid: "1".into(),
-    };
+    let change = samples::edit("Service", workload, None, CHANGED_AT);
     Suspect {
         way_back: WayBack::Revert(Revert {
-            object: object.clone(),
+            object: change.object.clone(),
             state: "after".into(),
             fields: Vec::new(),
             needs_restart: false,
         }),
-        change: ObjectChange {
-            object,
-            change_type: ChangeType::Edited,
-            at: CHANGED_AT,
-            manager: None,
-            tool: None,
-            fields: Vec::new(),
-        },
+        change,
         workload: id(workload),
         why: String::new(),
         is_certain: true,
@@ -68,22 +52,8 @@ impl ClusterReader for OneChange {
 
 fn anomaly_of_front(symptom: Symptom, later_ms: i64, peer: Option<&str>) -> Anomaly {
     Anomaly {
-        service: id("front"),
-        pod: None,
-        symptom,
-        detector: DetectorKind::Baseline,
-        series: String::new(),
-        score: 9.0,
-        direction: Direction::Up,
-        value: 1.0,
-        expected: 0.0,
-        onset: CHANGED_AT.plus_ms(later_ms),
-        last_seen: CHANGED_AT.plus_ms(later_ms),
         peer: peer.map(id),
-        object: None,
-        alert: None,
-        fault: None,
-        harm: None,
+        ..samples::anomaly(id("front"), symptom, CHANGED_AT.plus_ms(later_ms))
     }
 }
 
@@ -154,20 +124,8 @@ async fn ignores_the_callees_that_work() {
 #[tokio::test]
 async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_revert() {
     let mut failures = SuspectedFailures::default();
-    let problems = [ClusterProblem {
-        affected: Vec::new(),
-        workload: id("Ingress/shop"),
-        reason: "MissingBackend".into(),
-        symptom: None,
-        impact: Impact::Down,
-        summary: String::new(),
-        evidence: Vec::new(),
-        next_step: String::new(),
-        since: CHANGED_AT,
-        was_there_before: false,
-        has_ended: false,
-        facts: None,
-    }];
+    let ingress = id("Ingress/shop");
+    let problems = [samples::problem(ingress, "MissingBackend", CHANGED_AT)];
     for (repeated_by, offers) in [(None, 1), (Some("CronJob sync".to_owned()), 0)] {
         let suspect = Suspect {
             repeated_by,

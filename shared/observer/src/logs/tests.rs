@@ -1,5 +1,6 @@
 use super::LogSchedule;
 use super::wanted::{Interest, Rank, Sufferer, wanted_workloads};
+use crate::samples::{at, id};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::log_patterns::NewLogPatterns;
@@ -10,15 +11,6 @@ use picket_core::wiring::Wiring;
 use picket_knowledge::logs::join_messages;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
-
-/// The harm begins at second 0.
-fn at(second: i64) -> Timestamp {
-    Timestamp(1_800_000_000_000 + second * 1000)
-}
-
-fn id(name: &str) -> ServiceId {
-    ServiceId::new("east", "shop", name)
-}
 
 /// Only the pod `0`, which is not ready, writes anything.
 #[derive(Default)]
@@ -82,6 +74,7 @@ impl PodLogSource for Kubelet {
     }
 }
 
+/// The harm has begun at second 0.
 fn read(schedule: &mut LogSchedule, second: i64) -> Option<NewLogPatterns> {
     let (rank, onset) = (Rank::Sufferer, at(0));
     schedule.start_due(

@@ -4,6 +4,7 @@ mod page_settings;
 
 use super::*;
 use crate::failures::tests::edited_service;
+use crate::samples;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -18,18 +19,12 @@ const REPAIR_MS_MAX: i64 = 15 * 60_000 + 15_000;
 
 fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
     ClusterProblem {
-        affected: Vec::new(),
-        workload: ServiceId::new("east", "shop", workload),
-        reason: "CrashLoopBackOff".into(),
         symptom: Some(Symptom::CrashLoop),
-        impact: Impact::Down,
         summary: "app ends with exit code 1".into(),
         evidence: vec!["last output: no such table: orders".into()],
         next_step: "read its log".into(),
-        since: NOW,
         was_there_before,
-        has_ended: false,
-        facts: None,
+        ..samples::problem(samples::id(workload), "CrashLoopBackOff", NOW)
     }
 }
 

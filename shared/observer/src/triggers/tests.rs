@@ -1,10 +1,10 @@
 use super::*;
-use crate::ObserverSettings;
+use crate::samples::{self, at};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::alert::{FINGERPRINT_ATTRIBUTE, Level, STATUS_ATTRIBUTE};
 use picket_core::alert_signature::sign;
-use picket_core::anomaly::{DetectorKind, Direction, Symptom};
+use picket_core::anomaly::{DetectorKind, Symptom};
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::EntryId;
 use picket_core::log_patterns::LogPattern;
@@ -21,10 +21,6 @@ const TOKEN: &str = "token";
 
 fn id(name: &str) -> ServiceId {
     ServiceId::new("east", "mail", name)
-}
-
-fn at(second: i64) -> Timestamp {
-    Timestamp(1_800_000_000_000 + second * 1000)
 }
 
 fn three_releases() -> Readings {
@@ -68,26 +64,13 @@ fn observer(problems: Vec<ClusterProblem>) -> Watcher {
         Command::Register => Ok(Answer::Epoch { epoch: 1 }),
         _ => Ok(Answer::Done),
     });
+    let alert = |name: &str| Trigger::Alert { name: name.into() };
+    let error = Some("pool * exhausted".into());
     let triggers = [
-        (
-            "stalled",
-            Trigger::Alert {
-                name: "Stalled".into(),
-            },
-        ),
-        (
-            "slow",
-            Trigger::Alert {
-                name: "Slow".into(),
-            },
-        ),
+        ("stalled", alert("Stalled")),
+        ("slow", alert("Slow")),
         ("harm", Trigger::Harm { error: None }),
-        (
-            "pool",
-            Trigger::Harm {
-                error: Some("pool * exhausted".into()),
-            },
-        ),
+        ("pool", Trigger::Harm { error }),
     ];
     let listed = triggers.map(|(name, trigger)| {
         ListedPlaybook::from(Playbook {
@@ -104,21 +87,8 @@ fn observer(problems: Vec<ClusterProblem>) -> Watcher {
         })
     });
     coordinator.lock().status.playbooks.listed = listed.into();
-    let settings = ObserverSettings {
-        cluster: "east".into(),
-        name: "observer".into(),
-        facts_period_ms: 1000,
-        graph_refresh_ms: 60_000,
-        tick_ms: 5000,
-        monitor_window_ms: 600_000,
-        detection: Default::default(),
-    };
-    let mut observer = Observer::new(
-        settings,
-        InMemoryBus::default(),
-        coordinator,
-        Cluster(problems),
-    );
+    let bus = InMemoryBus::default();
+    let mut observer = Observer::new(samples::settings(), bus, coordinator, Cluster(problems));
     observer.set_tokens(Some(TOKEN), Some("ingest"));
     observer
 }
@@ -166,22 +136,10 @@ fn signed_alert(workload: &str, status: &str, second: i64) -> LogRecord {
 
 fn crash_loop() -> Anomaly {
     Anomaly {
-        service: id("worker"),
-        pod: None,
-        symptom: Symptom::CrashLoop,
         detector: DetectorKind::Direct,
-        series: String::new(),
         score: 10.0,
-        direction: Direction::Up,
-        value: 1.0,
-        expected: 0.0,
-        onset: at(0),
         last_seen: at(60),
-        peer: None,
-        object: None,
-        alert: None,
-        fault: None,
-        harm: None,
+        ..samples::anomaly(id("worker"), Symptom::CrashLoop, at(0))
     }
 }
 
@@ -308,18 +266,8 @@ async fn history_on_the_bus_is_no_proof_of_a_revision() {
 #[tokio::test]
 async fn attests_an_error_pattern_only_with_harm_and_a_recent_line_of_that_workload() {
     let mut observer = observer(vec![ClusterProblem {
-        affected: Vec::new(),
-        workload: id("worker"),
-        reason: "CrashLoopBackOff".into(),
         symptom: Some(Symptom::CrashLoop),
-        impact: Impact::Down,
-        summary: String::new(),
-        evidence: Vec::new(),
-        next_step: String::new(),
-        since: at(0),
-        was_there_before: false,
-        has_ended: false,
-        facts: None,
+        ..samples::problem(id("worker"), "CrashLoopBackOff", at(0))
     }]);
     assert_eq!(attested(&mut observer, 0).await, "");
     for (second, workload, text, logged, expected) in [
@@ -364,18 +312,8 @@ async fn new_observer_reads_the_page_settings_before_it_pages() {
         "rule": { "signs": [{ "problem": "JobFailed" }], "stake": "fault", "pages": "never" },
     });
     let failing = |name: &str| ClusterProblem {
-        affected: Vec::new(),
-        workload: id(name),
-        reason: "JobFailed".into(),
-        symptom: None,
         impact: Impact::Degraded,
-        summary: String::new(),
-        evidence: Vec::new(),
-        next_step: String::new(),
-        since: at(-600),
-        was_there_before: false,
-        has_ended: false,
-        facts: None,
+        ..samples::problem(id(name), "JobFailed", at(-600))
     };
     let mut observer = observer(vec![failing("worker"), failing("web")]);
     let settings = vec![serde_json::from_value(setting).unwrap()];

@@ -78,7 +78,6 @@ fn recovery_before_the_action_or_after_another_change_is_not_its_own() {
 
 #[test]
 fn own_write_and_the_cause_are_no_changes_by_others() {
-    use picket_core::change::{ChangeType, ChangedObject, ObjectChange};
     let changes = [
         (-50, "front", "helm"),
         (-20, "front", "helm"),
@@ -86,18 +85,8 @@ fn own_write_and_the_cause_are_no_changes_by_others() {
         (10, "db", "kube-controller-manager"),
         (30, "db", "kubectl"),
     ];
-    let changes = changes.map(|(at_s, name, manager)| ObjectChange {
-        object: ChangedObject {
-            kind: "Deployment".into(),
-            namespace: "shop".into(),
-            name: name.into(),
-            uid: name.into(),
-        },
-        change_type: ChangeType::Edited,
-        at: Timestamp(at_s * 1000),
-        manager: Some(manager.into()),
-        tool: None,
-        fields: Vec::new(),
+    let changes = changes.map(|(at_s, name, manager)| {
+        crate::samples::edit("Deployment", name, Some(manager), Timestamp(at_s * 1000))
     });
     let (target, onset) = (ServiceId::new("east", "shop", "db"), Timestamp(-40_000));
     for (kind, expected_s) in [

@@ -1,8 +1,7 @@
 use super::*;
-use crate::ObserverSettings;
 use crate::grading::{HealthSample, ServiceHealth};
+use crate::samples::{self, at, id};
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::change::ChangeType;
 use picket_core::coordination::Answer;
 use picket_core::facts::ServiceFacts;
 use picket_core::ids::EntryId;
@@ -15,14 +14,6 @@ use picket_inventory::activity::{ActivitySource, Occurrence};
 use picket_test_kit::ScriptedCoordinator;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-fn id(name: &str) -> ServiceId {
-    ServiceId::new("east", "shop", name)
-}
-
-fn at(second: i64) -> Timestamp {
-    Timestamp(1_800_000_000_000 + second * 1000)
-}
 
 /// A cluster with at most one change, in which `web` reads the ConfigMap `settings`.
 struct Cluster(Option<ObjectChange>);
@@ -57,19 +48,7 @@ impl ActivitySource for Cluster {
 }
 
 fn change(kind: &str, name: &str, manager: &str, second: i64) -> Option<ObjectChange> {
-    Some(ObjectChange {
-        object: ChangedObject {
-            kind: kind.into(),
-            namespace: "shop".into(),
-            name: name.into(),
-            uid: String::new(),
-        },
-        change_type: ChangeType::Edited,
-        at: at(second),
-        manager: Some(manager.into()),
-        tool: None,
-        fields: Vec::new(),
-    })
+    Some(samples::edit(kind, name, Some(manager), at(second)))
 }
 
 /// An action on `web`, whose requests fail from two minutes after it. `front` calls `web`, which
@@ -81,15 +60,7 @@ struct Scene {
 
 impl Scene {
     fn new(kind: RemediationKind, change: Option<ObjectChange>) -> Self {
-        let settings = ObserverSettings {
-            cluster: "east".into(),
-            name: "observer".into(),
-            facts_period_ms: 1000,
-            graph_refresh_ms: 60_000,
-            tick_ms: 5000,
-            monitor_window_ms: 600_000,
-            detection: Default::default(),
-        };
+        let settings = samples::settings();
         let coordinator = ScriptedCoordinator::answering(|_, _| Ok(Answer::Done));
         let mut observer =
             Observer::new(settings, InMemoryBus::default(), coordinator, Cluster(None))
@@ -224,12 +195,11 @@ async fn later_harm_does_not_count_after_a_rotated_secret_or_an_outage_of_a_depe
 async fn slow_dependency_explains_harm_only_if_it_was_well_before_the_action() {
     for (onset_s, expected) in [(100, "none"), (-3_600, "regressed")] {
         let mut scene = Scene::new(RemediationKind::SetRequests, None);
-        let anomaly = serde_json::json!({
-            "service": id("db"), "symptom": Symptom::LatencyHigh, "detector": "baseline",
-            "series": "", "score": 9.0, "direction": "up", "value": 1.0, "expected": 0.1,
-            "onset": at(onset_s), "last_seen": at(140),
-        });
-        scene.observer.active = vec![serde_json::from_value(anomaly).unwrap()];
+        scene.observer.active = vec![picket_core::anomaly::Anomaly {
+            expected: 0.1,
+            last_seen: at(140),
+            ..samples::anomaly(id("db"), Symptom::LatencyHigh, at(onset_s))
+        }];
         assert_eq!(scene.grade(true).await, expected, "{onset_s}");
     }
 }
