@@ -18,13 +18,13 @@ impl TempTokenFile {
 
     /// Writes the file with a modification time `age_s` seconds ago.
     fn write(&self, content: &str, age_s: u64) {
+        self.write_at(content, SystemTime::now() - Duration::from_secs(age_s));
+    }
+
+    fn write_at(&self, content: &str, modified: SystemTime) {
         std::fs::write(&self.path, content).unwrap();
-        File::options()
-            .write(true)
-            .open(&self.path)
-            .unwrap()
-            .set_modified(SystemTime::now() - Duration::from_secs(age_s))
-            .unwrap();
+        let file = File::options().write(true).open(&self.path).unwrap();
+        file.set_modified(modified).unwrap();
     }
 }
 
@@ -48,13 +48,7 @@ fn rereads_only_changed_file() {
     // Change the content without changing the version. The new token must only appear if the file
     // is read again.
     let version = FileVersion::from_metadata(&std::fs::metadata(&fixture.path).unwrap()).unwrap();
-    std::fs::write(&fixture.path, "thirds").unwrap();
-    File::options()
-        .write(true)
-        .open(&fixture.path)
-        .unwrap()
-        .set_modified(version.modified)
-        .unwrap();
+    fixture.write_at("thirds", version.modified);
     assert_eq!(&*token_after_refresh(&file, 0), "second");
     assert_eq!(
         file.replacement_for_refused_token("second").as_deref(),
@@ -102,13 +96,8 @@ fn keeps_last_token_if_file_is_invalid() {
         );
     }
     std::fs::remove_file(&fixture.path).unwrap();
-    assert_eq!(
-        (
-            &*token_after_refresh(&file, 0),
-            file.replacement_for_refused_token("first")
-        ),
-        ("first", None)
-    );
+    assert_eq!(&*token_after_refresh(&file, 0), "first");
+    assert_eq!(file.replacement_for_refused_token("first"), None);
     let missing = TokenFile::open(&fixture.path).unwrap_err().to_string();
     assert!(missing.contains("token: cannot be read"), "{missing}");
 }

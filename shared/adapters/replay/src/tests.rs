@@ -45,18 +45,14 @@ fn cell_without_a_measurement_is_a_gap() {
 #[test]
 fn finds_and_reads_nab_and_petshop_files() {
     let dir = tempfile::tempdir().unwrap();
-    write_file(dir.path(), "data/realTraffic/occupancy.csv", NAB_CSV);
-    write_file(
-        dir.path(),
-        "dataset/low/train/issue_1/metrics.csv",
-        PETSHOP_CSV,
-    );
-    write_file(
-        dir.path(),
-        "dataset/low/zz_noissue/metrics.csv",
-        PETSHOP_CSV,
-    );
-    write_file(dir.path(), "graph.csv", "a,b\n1,0\n");
+    for (name, text) in [
+        ("data/realTraffic/occupancy.csv", NAB_CSV),
+        ("dataset/low/train/issue_1/metrics.csv", PETSHOP_CSV),
+        ("dataset/low/zz_noissue/metrics.csv", PETSHOP_CSV),
+        ("graph.csv", "a,b\n1,0\n"),
+    ] {
+        write_file(dir.path(), name, text);
+    }
     let recordings = open_recordings(dir.path(), dir.path()).unwrap();
     assert_eq!(
         recordings
@@ -65,16 +61,10 @@ fn finds_and_reads_nab_and_petshop_files() {
             .collect::<Vec<_>>(),
         ["nab", "dataset/low/zz_noissue", "dataset/low/train/issue_1"]
     );
-    let nab = &recordings[0].points;
-    assert_eq!(
-        (
-            nab[1].offset_ms,
-            nab[1].value,
-            nab[1].service.as_str(),
-            nab[1].namespace.as_str()
-        ),
-        (300_000, 6.44, "occupancy", "realTraffic")
-    );
+    let nab = &recordings[0].points[1];
+    assert_eq!((nab.offset_ms, nab.value), (300_000, 6.44));
+    assert_eq!(nab.service, "occupancy");
+    assert_eq!(nab.namespace, "realTraffic");
     assert_eq!(
         recordings[1].points.len(),
         4,
@@ -152,46 +142,23 @@ fn reads_all_spreadsheet_formats() {
 fn unpacks_archive_and_reports_invalid_input() {
     let dir = tempfile::tempdir().unwrap();
     write_file(dir.path(), "in/data/a/s.csv", NAB_CSV);
-    let archive = dir.path().join("nab.tar");
-    assert!(
-        std::process::Command::new("tar")
-            .arg("-cf")
-            .arg(&archive)
-            .arg("-C")
-            .arg(dir.path().join("in"))
-            .arg("data")
-            .status()
-            .unwrap()
-            .success()
-    );
-    assert_eq!(
-        open_recordings(&archive, &dir.path().join("scratch")).unwrap()[0]
-            .points
-            .len(),
-        2
-    );
+    let mut tar = std::process::Command::new("tar");
+    tar.args(["-cf", "nab.tar", "-C", "in", "data"]);
+    assert!(tar.current_dir(dir.path()).status().unwrap().success());
+    let open = |name: &str| {
+        let scratch = tempfile::tempdir_in(dir.path()).unwrap().keep();
+        open_recordings(&dir.path().join(name), &scratch.join("scratch"))
+    };
+    assert_eq!(open("nab.tar").unwrap()[0].points.len(), 2);
     write_file(dir.path(), "broken.tar.xz", "no archive");
-    assert!(matches!(
-        open_recordings(
-            &dir.path().join("broken.tar.xz"),
-            &dir.path().join("scratch2")
-        ),
-        Err(ReplayError::Unpack { .. })
-    ));
-    write_file(
-        dir.path(),
-        "bad/a/s.csv",
-        "timestamp,value\n2015-09-01 13:45:00,x\n",
-    );
-    match open_recordings(&dir.path().join("bad"), dir.path()) {
-        Err(ReplayError::Malformed { line, .. }) => assert_eq!(line, 2),
-        other => panic!("{other:?}"),
-    }
+    let broken = open("broken.tar.xz");
+    assert!(matches!(broken, Err(ReplayError::Unpack { .. })));
+    let no_number = "timestamp,value\n2015-09-01 13:45:00,x\n";
+    write_file(dir.path(), "bad/a/s.csv", no_number);
+    let bad = open("bad");
+    assert!(matches!(bad, Err(ReplayError::Malformed { line: 2, .. })));
     write_file(dir.path(), "empty/readme.md", "x");
-    assert!(matches!(
-        open_recordings(&dir.path().join("empty"), dir.path()),
-        Err(ReplayError::Unknown { .. })
-    ));
+    assert!(matches!(open("empty"), Err(ReplayError::Unknown { .. })));
 }
 
 /// Returns a request in the format of the Collector's file exporter. It contains one gauge,

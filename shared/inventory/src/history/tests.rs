@@ -14,6 +14,10 @@ fn object(name: &str, manager: &str, second: i64, mut content: Value) -> Value {
     content
 }
 
+fn settings(second: i64, data: Value) -> Value {
+    object("settings", "helm", second, json!({"data": data}))
+}
+
 fn service(manager: &str, second: i64, port: u16) -> Value {
     let ports = json!([{"port": 80, "targetPort": port}]);
     object("api", manager, second, json!({"spec": {"ports": ports}}))
@@ -111,7 +115,7 @@ fn ignores_status_defaults_and_routine_writes() {
 fn confidential_values_are_hashed_or_never_kept() {
     let map = |namespace: &str, second, word: &str| {
         let data = json!({"mode": format!("{namespace}-{second}"), "DB_PASSWORD": word, "app.yaml": format!("a: 1\npassword: {word}\n")});
-        let mut map = object("settings", "helm", second, json!({"data": data}));
+        let mut map = settings(second, data);
         map["metadata"]["namespace"] = json!(namespace);
         map
     };
@@ -152,10 +156,7 @@ fn confidential_values_are_hashed_or_never_kept() {
 
 #[test]
 fn generated_values_of_a_config_map_are_hashed_also_in_an_older_history() {
-    let map = |second, seed: &str| {
-        let data = json!({"data": {"seed": seed, "note": "plain-note"}});
-        object("settings", "helm", second, data)
-    };
+    let map = |second, seed: &str| settings(second, json!({"seed": seed, "note": "plain-note"}));
     let mut history = started_with(&[(Kind::ConfigMap, map(0, "plain-old"))]);
     history.put(Kind::ConfigMap, &map(1, "plain-new"));
     let (old, new) = ("9f86d081884c7d659a2f", "q7Zk2LxV9wRb4TnY");
@@ -176,17 +177,12 @@ fn generated_values_of_a_config_map_are_hashed_also_in_an_older_history() {
 
 #[test]
 fn restored_history_finds_what_changed_meanwhile() {
+    let role = object("reader", "helm", 0, json!({"rules": []}));
     let mut history = started_with(&[
         (Kind::Service, service("helm", 0, 1)),
         (Kind::Deployment, deployment(0, 1, "a")),
-        (
-            Kind::ConfigMap,
-            object("settings", "helm", 0, json!({"data": {"mode": "fast"}})),
-        ),
-        (
-            Kind::Role,
-            object("reader", "helm", 0, json!({"rules": []})),
-        ),
+        (Kind::ConfigMap, settings(0, json!({"mode": "fast"}))),
+        (Kind::Role, role),
     ]);
     history.put(Kind::Service, &service("one", 1, 2));
     let text = saved(&history);
@@ -210,14 +206,7 @@ fn restored_history_finds_what_changed_meanwhile() {
 
 #[test]
 fn noise_does_not_displace_other_changes() {
-    let map = |second: i64| {
-        object(
-            "settings",
-            "helm",
-            second,
-            json!({"data": {"n": second.to_string()}}),
-        )
-    };
+    let map = |second: i64| settings(second, json!({"n": second.to_string()}));
     let mut history = started_with(&[(Kind::ConfigMap, map(0))]);
     history.put(Kind::ConfigMap, &map(1));
     for port in 2..100 {

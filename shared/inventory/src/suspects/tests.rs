@@ -39,6 +39,16 @@ fn policy(caller: &str) -> Value {
     json!({"spec": {"podSelector": {"matchLabels": {"app": "api"}}, "ingress": [{"from": from}]}})
 }
 
+/// The status of a pod.
+fn ready() -> Value {
+    json!({"conditions": [{"type": "Ready", "status": "True"}]})
+}
+
+/// The status of a pod.
+fn unschedulable(message: &str) -> Value {
+    json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": message}]})
+}
+
 impl Shop {
     fn new() -> Self {
         let mut shop = Self {
@@ -55,10 +65,7 @@ impl Shop {
         shop.settings("low", "a");
         for name in ["front", "api"] {
             shop.put(Kind::Deployment, name, deployment(name));
-            shop.start_pod(
-                name,
-                json!({"conditions": [{"type": "Ready", "status": "True"}]}),
-            );
+            shop.start_pod(name, ready());
         }
         shop.wait(48 * 60);
         shop
@@ -111,6 +118,16 @@ impl Shop {
         self.start_pod("api", status);
     }
 
+    /// Gives the service account `api` a role that may list pods, and then takes that right away.
+    fn narrow_role(&mut self, name: &str) {
+        let role = |verb: &str| json!({"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]});
+        let binding = json!({"roleRef": {"kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": "api"}]});
+        self.put(Kind::Role, name, role("list"));
+        self.put(Kind::RoleBinding, "reader", binding);
+        self.put(Kind::Role, name, role("get"));
+    }
+
     fn refuse_pods(&mut self, message: &str) {
         let mut api = deployment("api");
         api["status"] = json!({"conditions": [{"type": "ReplicaFailure", "status": "True", "message": message}]});
@@ -154,8 +171,7 @@ fn command(text: &str) -> WayBack {
 fn wrong_port_is_the_only_suspect_until_it_is_taken_back() {
     let mut shop = Shop::new();
     shop.put(Kind::Service, "api", service(json!(8081)));
-    let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
-    shop.roll_out("/spec/containers/0/image", json!("app:2"), ready);
+    shop.roll_out("/spec/containers/0/image", json!("app:2"), ready());
     let suspect = only(shop.of_failing_calls(), Kind::Service);
     assert!(suspect.is_certain && suspect.workload == id("api"));
     let WayBack::Revert(revert) = suspect.way_back else {
@@ -191,8 +207,7 @@ fn harmless_changes_on_the_path_are_no_suspects() {
     );
     shop.settings("low", "b");
     let metadata = json!({"labels": {"app": "api", "team": "a"}, "annotations": {"note": "x"}});
-    let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
-    shop.roll_out("/metadata", metadata, ready);
+    shop.roll_out("/metadata", metadata, ready());
     assert_eq!(shop.of_failing_calls(), []);
 }
 
@@ -237,17 +252,9 @@ fn deleted_service_gets_a_manifest_without_its_address() {
 #[test]
 fn policy_and_role_that_take_something_away_are_suspects() {
     let mut shop = Shop::new();
-    let role = |verb: &str| json!({"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]});
-    let binding = json!({"roleRef": {"kind": "Role", "name": "reader"},
-        "subjects": [{"kind": "ServiceAccount", "name": "api"}]});
-    shop.put(Kind::Role, "reader", role("list"));
-    shop.put(Kind::RoleBinding, "reader", binding);
-    shop.put(Kind::Role, "reader", role("get"));
-    assert!(
-        only(shop.of_failing_calls(), Kind::Role)
-            .why
-            .ends_with("may no longer list pods")
-    );
+    shop.narrow_role("reader");
+    let why = only(shop.of_failing_calls(), Kind::Role).why;
+    assert!(why.ends_with("may no longer list pods"), "{why}");
     shop.put(Kind::NetworkPolicy, "closed", policy("other"));
     assert_eq!(
         only(shop.of_failing_calls(), Kind::NetworkPolicy).way_back,
@@ -267,13 +274,8 @@ fn route_to_a_missing_backend_is_certain() {
     shop.put(Kind::Ingress, "shop", ingress(json!({"number": 80})));
     assert_eq!(shop.of_problem(ProblemReason::MissingBackend), []);
     shop.put(Kind::Ingress, "shop", ingress(json!({"number": 81})));
-    assert!(
-        only(
-            shop.of_problem(ProblemReason::MissingBackend),
-            Kind::Ingress
-        )
-        .is_certain
-    );
+    let suspects = shop.of_problem(ProblemReason::MissingBackend);
+    assert!(only(suspects, Kind::Ingress).is_certain);
 }
 
 #[test]
@@ -297,47 +299,25 @@ fn old_edit_of_a_config_map_counts_once_a_pod_reads_it() {
 #[test]
 fn refusal_points_to_the_guard_that_it_names_however_old() {
     let mut shop = Shop::new();
-    shop.put(
-        Kind::ResourceQuota,
-        "few",
-        json!({"spec": {"hard": {"pods": "1"}}}),
-    );
-    let labels = json!({"pod-security.kubernetes.io/enforce": "restricted"});
-    shop.put(
-        Kind::Namespace,
-        "shop",
-        json!({"metadata": {"labels": labels}}),
-    );
-    let limits = json!([{"type": "Container", "max": {"memory": "1Mi"}}]);
-    shop.put(
-        Kind::LimitRange,
-        "small",
-        json!({"spec": {"limits": limits}}),
-    );
-    let webhooks = Kind::ValidatingWebhookConfiguration;
-    shop.put(
-        webhooks,
-        "guard",
-        json!({"webhooks": [{"name": "a.example.com"}]}),
-    );
+    let quota = json!({"spec": {"hard": {"pods": "1"}}});
+    shop.put(Kind::ResourceQuota, "few", quota);
+    let labels =
+        json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}});
+    shop.put(Kind::Namespace, "shop", labels);
+    let limits = json!({"spec": {"limits": [{"type": "Container", "max": {"memory": "1Mi"}}]}});
+    shop.put(Kind::LimitRange, "small", limits);
+    let webhooks = json!({"webhooks": [{"name": "a.example.com"}]});
+    shop.put(Kind::ValidatingWebhookConfiguration, "guard", webhooks);
     shop.wait(24 * 60);
+    let of_quota = "exceeded quota: few, requested: pods=1, used: pods=2";
+    let of_labels = "violates PodSecurity \"restricted:latest\"";
+    let of_limits = "maximum memory usage per Container is 1Mi";
+    let of_webhook = "failed calling webhook \"a.example.com\": refused";
     for (message, kind) in [
-        (
-            "exceeded quota: few, requested: pods=1, used: pods=2",
-            Kind::ResourceQuota,
-        ),
-        (
-            "violates PodSecurity \"restricted:latest\"",
-            Kind::Namespace,
-        ),
-        (
-            "maximum memory usage per Container is 1Mi",
-            Kind::LimitRange,
-        ),
-        (
-            "failed calling webhook \"a.example.com\": refused",
-            webhooks,
-        ),
+        (of_quota, Kind::ResourceQuota),
+        (of_labels, Kind::Namespace),
+        (of_limits, Kind::LimitRange),
+        (of_webhook, Kind::ValidatingWebhookConfiguration),
     ] {
         shop.refuse_pods(message);
         assert!(only(shop.of_problem(ProblemReason::FailedCreate), kind).is_certain);
@@ -349,13 +329,8 @@ fn taint_is_blamed_instead_of_the_rollout_that_meets_it() {
     let mut shop = Shop::new();
     let taints = json!([{"key": "gpu", "effect": "NoSchedule"}]);
     shop.put(Kind::Node, "one", json!({"spec": {"taints": taints}}));
-    let waiting =
-        json!({"type": "PodScheduled", "status": "False", "message": "untolerated taint"});
-    shop.roll_out(
-        "/spec/containers/0/image",
-        json!("app:2"),
-        json!({"conditions": [waiting]}),
-    );
+    let waiting = unschedulable("untolerated taint");
+    shop.roll_out("/spec/containers/0/image", json!("app:2"), waiting);
     assert_eq!(
         only(shop.of_problem(ProblemReason::FailedScheduling), Kind::Node).way_back,
         command("kubectl taint node one gpu:NoSchedule-")
@@ -371,8 +346,7 @@ fn new_volume_is_blamed_only_if_the_scheduler_names_storage() {
         let mut shop = Shop::new();
         let mut spec = deployment("api")["spec"]["template"]["spec"].clone();
         spec["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
-        let waiting = json!({"type": "PodScheduled", "status": "False", "message": message});
-        shop.roll_out("/spec", spec, json!({"conditions": [waiting]}));
+        shop.roll_out("/spec", spec, unschedulable(message));
         let suspects = shop.of_problem(ProblemReason::FailedScheduling);
         assert_eq!(suspects.len(), count, "{message}");
     }
@@ -426,10 +400,7 @@ fn after_releases(releases: &[(&str, &str)]) -> Vec<Suspect> {
         let mut api = deployment("api");
         api["spec"]["template"]["spec"]["containers"][0]["image"] = (*image).into();
         shop.put_as(manager, Kind::Deployment, "api", api);
-        shop.start_pod(
-            "api",
-            json!({"conditions": [{"type": "Ready", "status": "True"}]}),
-        );
+        shop.start_pod("api", ready());
         shop.wait(1);
     }
     shop.of_failing_calls()
@@ -490,12 +461,7 @@ fn object_with_a_redacted_annotation_gets_no_manifest() {
 #[test]
 fn name_of_a_role_never_becomes_a_flag() {
     let mut shop = Shop::new();
-    let role = |verb: &str| json!({"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]});
-    let binding = json!({"roleRef": {"kind": "Role", "name": "--server=x"},
-        "subjects": [{"kind": "ServiceAccount", "name": "api"}]});
-    shop.put(Kind::Role, "--server=x", role("list"));
-    shop.put(Kind::RoleBinding, "reader", binding);
-    shop.put(Kind::Role, "--server=x", role("get"));
+    shop.narrow_role("--server=x");
     let way_back = only(shop.of_failing_calls(), Kind::Role).way_back;
     assert!(
         matches!(&way_back, WayBack::Command(text) if text.contains(" patch 'role/--server=x' ")),

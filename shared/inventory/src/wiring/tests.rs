@@ -22,6 +22,12 @@ fn object(name: &str, spec: Value) -> Value {
     json!({"metadata": metadata, "spec": spec})
 }
 
+fn controlled_by(kind: &str, name: &str, mut object: Value) -> Value {
+    object["metadata"]["ownerReferences"] =
+        json!([{"kind": kind, "name": name, "controller": true}]);
+    object
+}
+
 fn workload(name: &str, container: Value) -> Value {
     let pod = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [container]}});
     object(name, json!({"template": pod}))
@@ -98,25 +104,15 @@ fn variables_come_from_others_and_from_config_maps_that_may_be_read() {
     let key = json!({"configMapKeyRef": {"name": "settings", "key": "DB_HOST"}});
     let all = json!([{"configMapRef": {"name": "settings"}}]);
     let own = json!({"name": "NS", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}});
+    let all_but_empty = json!({"envFrom": all, "env": [{"name": "DB_HOST"}]});
+    let key_as = |name: &str| json!({"env": [{"name": name, "valueFrom": key}]});
     for (container, may_read, count) in [
         (json!({"env": [own], "args": ["db.$(NS).svc"]}), false, 1),
         (json!({"envFrom": all}), true, 1),
         (json!({"envFrom": all}), false, 0),
-        (
-            json!({"envFrom": all, "env": [{"name": "DB_HOST"}]}),
-            true,
-            0,
-        ),
-        (
-            json!({"env": [{"name": "PGHOST", "valueFrom": key}]}),
-            true,
-            1,
-        ),
-        (
-            json!({"env": [{"name": "TITLE", "valueFrom": key}]}),
-            true,
-            0,
-        ),
+        (all_but_empty, true, 0),
+        (key_as("PGHOST"), true, 1),
+        (key_as("TITLE"), true, 0),
     ] {
         let (mut shop, mut map) = (shop(), object("settings", Value::Null));
         shop.history
@@ -173,9 +169,8 @@ fn only_written_volumes_hold_data() {
 fn a_workload_runs_since_its_oldest_main_container_started() {
     let mut shop = shop();
     for (name, second) in [("proxy", 2), ("main", 5), ("main", 9)] {
-        let mut pod = object(&format!("api-{second}"), Value::Null);
-        pod["metadata"]["ownerReferences"] =
-            json!([{"kind": "ReplicaSet", "name": "api-1", "controller": true}]);
+        let pod = object(&format!("api-{second}"), Value::Null);
+        let mut pod = controlled_by("ReplicaSet", "api-1", pod);
         let state = json!({"running": {"startedAt": at(second)}});
         pod["status"] = json!({"containerStatuses": [{"name": name, "state": state}]});
         shop.put(Kind::Pod, &pod);

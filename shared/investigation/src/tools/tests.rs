@@ -145,26 +145,15 @@ async fn hidden_names_get_the_same_answer_as_unknown_ones() {
             .to_string()
             .replace("ledger", "nobody")
             .replace("inc-2", "inc-9");
-        let unknown = text(
-            &sources,
-            &shop,
-            tool,
-            serde_json::from_str(&unknown).unwrap(),
-        )
-        .await;
+        let unknown = serde_json::from_str(&unknown).unwrap();
+        let unknown = text(&sources, &shop, tool, unknown).await;
         assert_eq!(text(&sources, &shop, tool, hidden).await, unknown);
     }
-    assert!(
-        !text(&sources, &shop, "graph", Value::Null)
-            .await
-            .contains("bank")
-    );
+    let graph = text(&sources, &shop, "graph", Value::Null).await;
+    assert!(!graph.contains("bank"), "{graph}");
     let blind = shop.blind_to("inc-1".into());
-    assert!(
-        !text(&sources, &blind, "incidents", Value::Null)
-            .await
-            .contains("inc-1")
-    );
+    let incidents = text(&sources, &blind, "incidents", Value::Null).await;
+    assert!(!incidents.contains("inc-1"), "{incidents}");
 }
 
 #[tokio::test]

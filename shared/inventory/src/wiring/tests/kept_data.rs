@@ -89,35 +89,28 @@ fn store_is_volatile_unless_its_own_container_has_a_lasting_volume() {
 #[test]
 fn clients_of_databases_may_migrate_and_those_of_caches_do_not() {
     let variable = |name: &str, value: &str| json!({"env": [{"name": name, "value": value}]});
-    for (container, init, may_migrate) in [
-        (variable("UPSTREAM", "db:5432"), json!({}), true),
-        (variable("DATABASE_URL", ""), json!({}), true),
-        (variable("PGHOST", "pg.example.com"), json!({}), true),
-        (
-            variable("X", "jdbc:mysql://sql.example.com/a"),
-            json!({}),
-            true,
-        ),
-        (json!({}), json!({"name": "run-migrations"}), true),
+    let may_migrate = |container: &Value, init: Value| {
+        let found = data_of_pod(json!({"containers": [container], "initContainers": [init]}));
+        found["may_migrate"] == true
+    };
+    for (container, expected) in [
+        (variable("UPSTREAM", "db:5432"), true),
+        (variable("DATABASE_URL", ""), true),
+        (variable("PGHOST", "pg.example.com"), true),
+        (variable("X", "jdbc:mysql://sql.example.com/a"), true),
         (
             json!({"args": ["sh", "-c", "alembic upgrade head; serve"]}),
-            json!({}),
             true,
         ),
-        (variable("REDIS_DB", "0"), json!({"name": "wait"}), false),
-        (
-            variable("CACHE", "redis://cache.example.com"),
-            json!({}),
-            false,
-        ),
+        (variable("CACHE", "redis://cache.example.com"), false),
     ] {
-        let found = data_of_pod(json!({"containers": [container], "initContainers": [init]}));
-        assert_eq!(
-            found["may_migrate"] == true,
-            may_migrate,
-            "{container} {init}"
-        );
+        assert_eq!(may_migrate(&container, json!({})), expected, "{container}");
     }
+    assert!(may_migrate(&json!({}), json!({"name": "run-migrations"})));
+    assert!(!may_migrate(
+        &variable("REDIS_DB", "0"),
+        json!({"name": "wait"})
+    ));
 }
 
 #[test]
@@ -132,14 +125,11 @@ fn rollback_is_harmless_if_no_other_image_has_run() {
             let mut set = workload(&name, container(image));
             set["metadata"]["annotations"] =
                 json!({"deployment.kubernetes.io/revision": revision.to_string()});
-            set["metadata"]["ownerReferences"] =
-                json!([{"kind": "Deployment", "name": "api", "controller": true}]);
-            shop.put(Kind::ReplicaSet, &set);
+            shop.put(Kind::ReplicaSet, &controlled_by("Deployment", "api", set));
         }
         for (set, state) in [("api-2", json!({"running": {}})), ("api-3", state)] {
-            let mut pod = object(&format!("{set}-a"), Value::Null);
-            pod["metadata"]["ownerReferences"] =
-                json!([{"kind": "ReplicaSet", "name": set, "controller": true}]);
+            let pod = object(&format!("{set}-a"), Value::Null);
+            let mut pod = controlled_by("ReplicaSet", set, pod);
             pod["status"] = json!({"containerStatuses": [{"name": "main", "state": state}]});
             shop.put(Kind::Pod, &pod);
         }
@@ -165,10 +155,8 @@ fn chart_declares_its_own_claims_and_not_those_of_a_stateful_set() {
         shop.put(Kind::PersistentVolumeClaim, &claim);
         volumes.push(json!({"name": name, "persistentVolumeClaim": {"claimName": name}}));
     }
-    let mut pod = object("api-1-a", json!({ "volumes": volumes }));
-    pod["metadata"]["ownerReferences"] =
-        json!([{"kind": "ReplicaSet", "name": "api-1", "controller": true}]);
-    shop.put(Kind::Pod, &pod);
+    let pod = object("api-1-a", json!({ "volumes": volumes }));
+    shop.put(Kind::Pod, &controlled_by("ReplicaSet", "api-1", pod));
     assert_eq!(
         data(&shop, "api")["chart_claims"],
         json!(["by-argo", "by-helm"])
