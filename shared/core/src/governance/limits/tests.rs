@@ -26,6 +26,29 @@ fn restart_action(name: &str) -> Action {
     }
 }
 
+fn target_rules(facts: &ClusterFacts, action: &Action, counted: RolloutCost) -> Vec<LimitRule> {
+    let broken = check_target(
+        &LimitRules::default(),
+        facts,
+        action,
+        counted,
+        Wording::Current,
+    );
+    broken.into_iter().map(|violation| violation.rule).collect()
+}
+
+/// Returns the rules about its target that an action breaks.
+fn broken_rules(facts: &ClusterFacts, action: &Action) -> Vec<LimitRule> {
+    target_rules(facts, action, RolloutCost::Strategy)
+}
+
+/// Checks the budget for a restart that costs one pod.
+fn check_restart(facts: &ClusterFacts, name: &str, reserved: &ReservedBudget) -> Vec<Violation> {
+    let (rules, action) = (LimitRules::default(), restart_action(name));
+    let totals = facts.fleet_totals();
+    check_budget(&rules, totals, &action, 1, reserved, Wording::Current)
+}
+
 #[test]
 fn limits_scale_up_factor() {
     let facts = cluster_facts(20, 3);
@@ -34,21 +57,10 @@ fn limits_scale_up_factor() {
             service: ServiceId::new("c", "n", "s0"),
             remediation: Remediation::Scale { replicas, from: 3 },
         };
-        check_target(
-            &LimitRules::default(),
-            &facts,
-            &action,
-            RolloutCost::Strategy,
-            Wording::Current,
-        )
-        .into_iter()
-        .map(|v| v.rule)
-        .collect::<Vec<_>>()
+        broken_rules(&facts, &action)
     };
-    assert_eq!(
-        (scaled(12), scaled(13)),
-        (vec![], vec![LimitRule::ReplicaCeiling])
-    );
+    assert_eq!(scaled(12), []);
+    assert_eq!(scaled(13), [LimitRule::ReplicaCeiling]);
     assert_eq!(scaled(u32::MAX), [LimitRule::ReplicaCeiling]);
 }
 
@@ -64,146 +76,58 @@ fn budget_rounds_down_and_rejects_invalid_ratios() {
 
 #[test]
 fn budget_counts_pods_that_are_unavailable_for_other_reasons() {
-    let rules = LimitRules::default();
     let mut facts = cluster_facts(20, 3); // 60 pods: budget 6, services 2
     let action = restart_action("s0");
-    let cost = cost_pods(
-        RolloutCost::Strategy,
-        &action,
-        &facts.services[&action.service],
-    );
-    assert_eq!(cost, 1);
-    assert!(
-        check_budget(
-            &rules,
-            facts.fleet_totals(),
-            &action,
-            cost,
-            &ReservedBudget {
-                pods: 5,
-                ..ReservedBudget::default()
-            },
-            Wording::Current
-        )
-        .is_empty()
-    );
-    facts
-        .services
-        .values_mut()
-        .next()
-        .unwrap()
-        .disrupted_by_others = 1;
-    let broken = check_budget(
-        &rules,
-        facts.fleet_totals(),
-        &action,
-        cost,
-        &ReservedBudget {
-            pods: 5,
-            ..ReservedBudget::default()
-        },
-        Wording::Current,
-    );
+    let known = facts.services.get_mut(&action.service).unwrap();
+    assert_eq!(cost_pods(RolloutCost::Strategy, &action, known), 1);
+    let reserved = ReservedBudget {
+        pods: 5,
+        ..ReservedBudget::default()
+    };
+    assert!(check_restart(&facts, "s0", &reserved).is_empty());
+    let known = facts.services.get_mut(&action.service).unwrap();
+    known.disrupted_by_others = 1;
+    let broken = check_restart(&facts, "s0", &reserved);
     assert_eq!(broken[0].invariant, Some(Invariant::I4));
 }
 
 #[test]
 fn tiny_cluster_requires_manual_change() {
-    let facts = cluster_facts(3, 1);
-    let broken = check_budget(
-        &LimitRules::default(),
-        facts.fleet_totals(),
-        &restart_action("s0"),
-        1,
-        &ReservedBudget::default(),
-        Wording::Current,
-    );
+    let broken = check_restart(&cluster_facts(3, 1), "s0", &ReservedBudget::default());
     assert!(broken[0].reason.contains("make the change manually"));
 }
 
 #[test]
 fn budget_limits_share_of_disrupted_services() {
     let facts = cluster_facts(20, 10);
-    let busy = ReservedBudget {
-        services: vec![
-            ServiceId::new("c", "n", "s1"),
-            ServiceId::new("c", "n", "s2"),
-        ],
+    let busy = |names: &[&str]| ReservedBudget {
+        services: names
+            .iter()
+            .map(|name| ServiceId::new("c", "n", name))
+            .collect(),
         ..ReservedBudget::default()
     };
-    assert_eq!(
-        check_budget(
-            &LimitRules::default(),
-            facts.fleet_totals(),
-            &restart_action("s0"),
-            1,
-            &busy,
-            Wording::Current
-        )[0]
-        .rule,
-        LimitRule::ServiceShare
-    );
-    assert!(
-        check_budget(
-            &LimitRules::default(),
-            facts.fleet_totals(),
-            &restart_action("s1"),
-            1,
-            &ReservedBudget {
-                services: vec![ServiceId::new("c", "n", "s1")],
-                ..ReservedBudget::default()
-            },
-            Wording::Current
-        )
-        .is_empty()
-    );
+    let broken = check_restart(&facts, "s0", &busy(&["s1", "s2"]));
+    assert_eq!(broken[0].rule, LimitRule::ServiceShare);
+    assert!(check_restart(&facts, "s1", &busy(&["s1"])).is_empty());
 }
 
 #[test]
 fn rejects_protected_or_unknown_service_and_large_blast_radius() {
-    let rules = LimitRules::default();
     let mut facts = cluster_facts(20, 3);
     let action = restart_action("s0");
-    assert!(
-        check_target(
-            &rules,
-            &facts,
-            &action,
-            RolloutCost::Strategy,
-            Wording::Current
-        )
-        .is_empty()
-    );
+    assert_eq!(broken_rules(&facts, &action), []);
     let one = facts.services.get_mut(&action.service).unwrap();
     one.protected = true;
     one.namespaces_touched = vec!["n".into(), "payments".into()];
-    let rules_broken: Vec<_> = check_target(
-        &rules,
-        &facts,
-        &action,
-        RolloutCost::Strategy,
-        Wording::Current,
-    )
-    .into_iter()
-    .map(|v| v.rule)
-    .collect();
-    assert_eq!(rules_broken, [LimitRule::Protected, LimitRule::BlastRadius]);
-    assert_eq!(
-        check_target(
-            &rules,
-            &facts,
-            &restart_action("nobody"),
-            RolloutCost::Strategy,
-            Wording::Current
-        )[0]
-        .rule,
-        LimitRule::UnknownService
-    );
+    let broken = broken_rules(&facts, &action);
+    assert_eq!(broken, [LimitRule::Protected, LimitRule::BlastRadius]);
+    let broken = broken_rules(&facts, &restart_action("nobody"));
+    assert_eq!(broken[0], LimitRule::UnknownService);
 }
 
 #[test]
 fn respects_pod_disruption_budget() {
-    let rules = LimitRules::default();
     let mut facts = cluster_facts(20, 8);
     let action = restart_action("s0");
     for (allowed, broken) in [
@@ -212,26 +136,10 @@ fn respects_pod_disruption_budget() {
         (Some(1), true),
         (Some(0), true),
     ] {
-        facts
-            .services
-            .get_mut(&action.service)
-            .unwrap()
-            .disruptions_allowed = allowed;
-        let said: Vec<_> = check_target(
-            &rules,
-            &facts,
-            &action,
-            RolloutCost::Strategy,
-            Wording::Current,
-        )
-        .into_iter()
-        .map(|v| v.rule)
-        .collect();
-        assert_eq!(
-            said.contains(&LimitRule::DisruptionBudget),
-            broken,
-            "{allowed:?}"
-        );
+        let known = facts.services.get_mut(&action.service).unwrap();
+        known.disruptions_allowed = allowed;
+        let is_broken = broken_rules(&facts, &action).contains(&LimitRule::DisruptionBudget);
+        assert_eq!(is_broken, broken, "{allowed:?}");
     }
     let raise = Remediation::ExpandVolume {
         claim: "data".into(),
@@ -242,17 +150,7 @@ fn respects_pod_disruption_budget() {
             remediation,
             ..action.clone()
         };
-        assert!(
-            check_target(
-                &rules,
-                &facts,
-                &free,
-                RolloutCost::Strategy,
-                Wording::Current
-            )
-            .is_empty(),
-            "a PodDisruptionBudget must not block {free:?}"
-        );
+        assert_eq!(broken_rules(&facts, &free), [], "{free:?}");
     }
 }
 
@@ -285,13 +183,8 @@ fn rollout_reserves_the_pods_that_its_strategy_makes_unavailable() {
             "wrong cost with {ready} ready pods, of which {kept_ready:?} stay ready"
         );
         assert_eq!(cost(RolloutCost::Quarter, &restart), 2);
-        assert_eq!(
-            (
-                cost(RolloutCost::Strategy, &scale(5)),
-                cost(RolloutCost::Quarter, &scale(5))
-            ),
-            (3, 3)
-        );
+        assert_eq!(cost(RolloutCost::Strategy, &scale(5)), 3);
+        assert_eq!(cost(RolloutCost::Quarter, &scale(5)), 3);
     }
 }
 
@@ -307,15 +200,7 @@ fn blast_radius_does_not_apply_if_enough_pods_stay_ready() {
         let one = facts.services.get_mut(&action.service).unwrap();
         (one.ready, one.kept_ready, one.namespaces_touched) =
             (ready, kept_ready, vec!["n".into(), "payments".into()]);
-        check_target(
-            &LimitRules::default(),
-            &facts,
-            action,
-            counted,
-            Wording::Current,
-        )
-        .iter()
-        .any(|v| v.rule == LimitRule::BlastRadius)
+        target_rules(&facts, action, counted).contains(&LimitRule::BlastRadius)
     };
     for (ready, kept, action, is_refused) in [
         (8, Some(6), restart_action("s0"), false),
@@ -378,20 +263,11 @@ fn rejects_future_and_stale_timestamps() {
 #[test]
 fn irreversible_actions_need_higher_confidence() {
     let rules = LimitRules::default();
-    assert!(check_confidence(&rules, RemediationKind::Scale, 0.86, Wording::Current).is_none());
-    assert!(
-        check_confidence(
-            &rules,
-            RemediationKind::RolloutRestart,
-            0.86,
-            Wording::Current
-        )
-        .is_some()
-    );
-    assert_eq!(
-        check_confidence(&rules, RemediationKind::Scale, f64::NAN, Wording::Current)
-            .unwrap()
-            .rule,
-        LimitRule::Malformed
-    );
+    let broken = |kind, confidence| {
+        check_confidence(&rules, kind, confidence, Wording::Current).map(|violation| violation.rule)
+    };
+    assert_eq!(broken(RemediationKind::Scale, 0.86), None);
+    assert!(broken(RemediationKind::RolloutRestart, 0.86).is_some());
+    let malformed = broken(RemediationKind::Scale, f64::NAN);
+    assert_eq!(malformed, Some(LimitRule::Malformed));
 }
