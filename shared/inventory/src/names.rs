@@ -219,28 +219,14 @@ mod tests {
         let [agent, db] = names.as_slice() else {
             panic!("{names:?}")
         };
-        assert_eq!(
-            (
-                agent.workload.to_string().as_str(),
-                db.workload.to_string().as_str()
-            ),
-            ("east/shop/DaemonSet/agent", "east/shop/StatefulSet/db")
-        );
-        assert_eq!(
-            db.aliases,
-            ["ledger", "ledger-proxy", "postgresql", "sql"]
-                .map(str::to_owned)
-                .into()
-        );
+        assert_eq!(agent.workload.to_string(), "east/shop/DaemonSet/agent");
+        assert_eq!(db.workload.to_string(), "east/shop/StatefulSet/db");
+        let aliases = ["ledger", "ledger-proxy", "postgresql", "sql"];
+        assert_eq!(db.aliases, aliases.map(str::to_owned).into());
         let known = &db.pods["db-0"];
-        assert_eq!(
-            (known.uid.as_str(), &known.ips, &known.containers),
-            (
-                "uid-db-0",
-                &vec!["10.0.0.7".to_owned()],
-                &vec!["ab12".to_owned()]
-            )
-        );
+        assert_eq!(known.uid, "uid-db-0");
+        assert_eq!(known.ips, ["10.0.0.7"]);
+        assert_eq!(known.containers, ["ab12"]);
         assert!(
             agent.pods["agent-x"].ips.is_empty(),
             "a pod on the host network must not get its node's IP address"

@@ -98,13 +98,32 @@ fn had_no_requests(detector: &Detector, workload: &ServiceId, until: Timestamp) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::samples::{self, id};
     use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, Temporality};
     use picket_detection::DetectionSettings;
 
     const BROKE_AT: Timestamp = Timestamp(1_800_000_000_000);
 
-    pub(super) fn id(name: &str) -> ServiceId {
-        ServiceId::new("east", "shop", name)
+    /// The total of the requests that `cart` has served.
+    pub(super) fn requests_of_cart(at: Timestamp, status: Option<&str>, total: f64) -> Signal {
+        let status = status.map(|code| ("http.response.status_code".to_owned(), code.to_owned()));
+        Signal::Metric(MetricPoint {
+            resource: Resource {
+                service: id("cart"),
+                pod: Some("cart-0".into()),
+                ..Resource::default()
+            },
+            name: "http.server.request.duration".to_owned(),
+            unit: "s".to_owned(),
+            attributes: status.into_iter().collect(),
+            at,
+            value: MetricValue::Sum {
+                value: total,
+                monotonic: true,
+                temporality: Temporality::Cumulative,
+                start: Timestamp(1),
+            },
+        })
     }
 
     /// Returns a detector to which `cart` has reported this many requests twice a minute.
@@ -112,23 +131,7 @@ mod tests {
         let mut detector = Detector::new(DetectionSettings::default());
         for report in 0..=2 * minutes {
             let at = BROKE_AT.plus_ms((report - 2 * minutes) * 30_000);
-            detector.observe(&Signal::Metric(MetricPoint {
-                resource: Resource {
-                    service: id("cart"),
-                    pod: Some("cart-0".into()),
-                    ..Resource::default()
-                },
-                name: "http.server.request.duration".to_owned(),
-                unit: "s".to_owned(),
-                attributes: Default::default(),
-                at,
-                value: MetricValue::Sum {
-                    value: 7.0 + requests * report as f64,
-                    monotonic: true,
-                    temporality: Temporality::Cumulative,
-                    start: Timestamp(1),
-                },
-            }));
+            detector.observe(&requests_of_cart(at, None, 7.0 + requests * report as f64));
             for tick in 0..6 {
                 detector.tick(at.plus_ms(tick * 5_000));
             }
@@ -137,19 +140,10 @@ mod tests {
     }
 
     pub(super) fn broken_gateway(affected: &[&str]) -> Vec<ClusterProblem> {
+        let reason = ProblemReason::GatewayNotServing.to_string();
         vec![ClusterProblem {
-            workload: id("Gateway/public"),
             affected: affected.iter().map(|name| id(name)).collect(),
-            reason: ProblemReason::GatewayNotServing.to_string(),
-            symptom: None,
-            impact: Impact::Down,
-            summary: String::new(),
-            evidence: Vec::new(),
-            next_step: String::new(),
-            since: BROKE_AT,
-            was_there_before: false,
-            has_ended: false,
-            facts: None,
+            ..samples::problem(id("Gateway/public"), &reason, BROKE_AT)
         }]
     }
 

@@ -221,14 +221,9 @@ mod tests {
             assert_eq!(batch, expected);
             journal.remove_oldest(bytes).unwrap();
         }
-        assert_eq!(
-            (
-                journal.peek_oldest().unwrap(),
-                journal.pending_bytes(),
-                std::fs::metadata(&path).unwrap().len()
-            ),
-            (None, 0, 0)
-        );
+        assert_eq!(journal.peek_oldest().unwrap(), None);
+        assert_eq!(journal.pending_bytes(), 0);
+        assert_eq!(std::fs::metadata(&path).unwrap().len(), 0);
     }
 
     #[test]
@@ -270,12 +265,7 @@ mod tests {
         let mut first = BatchJournal::new(folder.path().join("journal"), 1 << 20);
         first.append(&decision_batch(0..1)).unwrap();
         let mut second = BatchJournal::new(folder.path().join("journal"), 1 << 20);
-        assert!(
-            second
-                .append(&decision_batch(1..2))
-                .unwrap_err()
-                .to_string()
-                .contains("another process uses it")
-        );
+        let error = second.append(&decision_batch(1..2)).unwrap_err();
+        assert!(error.to_string().contains("another process uses it"));
     }
 }

@@ -267,21 +267,14 @@ mod tests {
         let (newest, reports) = watch::channel(sample_report());
         newest.send_modify(|report| report.record_step_result(Ok(()), Timestamp(1)));
         let mut tries = 0;
+        let timeout = |what: &str| PortError::Timeout { what: what.into() };
         let connect = || {
             tries += 1;
             if tries == 1 {
                 // The component finishes further steps while the bus is unavailable.
-                newest.send_modify(|report| {
-                    report.record_step_result(
-                        Err(&PortError::Timeout {
-                            what: "a publish".into(),
-                        }),
-                        Timestamp(2),
-                    )
-                });
-                return std::future::ready(Err(PortError::Timeout {
-                    what: "the bus".into(),
-                }));
+                let failure = timeout("a publish");
+                newest.send_modify(|report| report.record_step_result(Err(&failure), Timestamp(2)));
+                return std::future::ready(Err(timeout("the bus")));
             }
             std::future::ready(Ok(bus.clone()))
         };

@@ -233,16 +233,9 @@ mod tests {
                 "{controller}"
             );
         }
-        assert_eq!(
-            detect_manual_changes(
-                &before,
-                &Readings {
-                    last_writes: LastWrites::default(),
-                    ..readings(9, "v1", "v2", 9.0, "x")
-                }
-            ),
-            []
-        );
+        let mut unattributed = readings(9, "v1", "v2", 9.0, "x");
+        unattributed.last_writes = LastWrites::default();
+        assert_eq!(found(unattributed), []);
     }
 
     #[test]
@@ -283,51 +276,32 @@ mod tests {
 
     #[test]
     fn the_same_remedy_agrees_and_its_opposite_does_not() {
+        use ForeignChange::{MemoryLimit, RolledBack, Scaled};
         let up = Remediation::Scale {
             replicas: 5,
             from: 3,
         };
-        assert_eq!(
-            change_agrees_with_proposal(&up, &ForeignChange::Scaled { from: 3, to: 4 }),
-            Some(true)
-        );
-        assert_eq!(
-            change_agrees_with_proposal(&up, &ForeignChange::Scaled { from: 3, to: 1 }),
-            Some(false)
-        );
-        assert_eq!(
-            change_agrees_with_proposal(&up, &ForeignChange::RolledBack),
-            Some(false),
-            "a manual rollback must contradict a proposal to scale up"
-        );
         let back = Remediation::Rollback { to_revision: 1 };
-        assert_eq!(
-            change_agrees_with_proposal(&back, &ForeignChange::RolledBack),
-            Some(true)
-        );
-        assert_eq!(
-            change_agrees_with_proposal(&back, &ForeignChange::Scaled { from: 3, to: 5 }),
-            None,
-            "a manual scale-up must neither confirm nor contradict a proposed rollback"
-        );
         let limit = Remediation::SetMemoryLimit {
             container: "cart".into(),
             limit_bytes: 1 << 30,
         };
-        assert_eq!(
-            change_agrees_with_proposal(&limit, &ForeignChange::MemoryLimit { from: 1.0, to: 2.0 }),
-            Some(true)
-        );
-        assert_eq!(
-            change_agrees_with_proposal(&limit, &ForeignChange::MemoryLimit { from: 2.0, to: 1.0 }),
-            Some(false)
-        );
-        assert_eq!(
-            change_agrees_with_proposal(
+        for (proposal, change, agrees) in [
+            (&up, Scaled { from: 3, to: 4 }, Some(true)),
+            (&up, Scaled { from: 3, to: 1 }, Some(false)),
+            (&up, RolledBack, Some(false)),
+            (&back, RolledBack, Some(true)),
+            (&back, Scaled { from: 3, to: 5 }, None),
+            (&limit, MemoryLimit { from: 1.0, to: 2.0 }, Some(true)),
+            (&limit, MemoryLimit { from: 2.0, to: 1.0 }, Some(false)),
+            (
                 &Remediation::RolloutRestart,
-                &ForeignChange::Scaled { from: 3, to: 5 }
+                Scaled { from: 3, to: 5 },
+                None,
             ),
-            None
-        );
+        ] {
+            let verdict = change_agrees_with_proposal(proposal, &change);
+            assert_eq!(verdict, agrees, "{proposal:?} {change:?}");
+        }
     }
 }

@@ -198,44 +198,36 @@ mod tests {
 
     #[test]
     fn removing_last_ready_pod_needs_approval() {
-        for remediation in [
-            Remediation::RolloutRestart,
-            Remediation::Rollback { to_revision: 3 },
-            Remediation::SetMemoryLimit {
-                container: "c".into(),
-                limit_bytes: 1,
-            },
-        ] {
+        let restart = Remediation::RolloutRestart;
+        let rollback = Remediation::Rollback { to_revision: 3 };
+        let limit = Remediation::SetMemoryLimit {
+            container: "c".into(),
+            limit_bytes: 1,
+        };
+        let mut cases = vec![
+            (scale(1), 3, Some(0), false),
+            (scale(0), 3, Some(2), true),
+            (Remediation::Quarantine, 3, Some(0), false),
+        ];
+        for rollout in [restart, rollback, limit] {
+            cases.extend([
+                (rollout.clone(), 3, Some(2), false),
+                (rollout.clone(), 1, Some(0), true),
+                // The update strategy is unknown.
+                (rollout.clone(), 1, None, true),
+                (rollout, 0, Some(0), false),
+            ]);
+        }
+        for (remediation, ready, kept_ready, needs_approval) in cases {
+            let reasons =
+                approval_reasons(remediation.clone(), &unguarded_service(ready, kept_ready));
+            let expected = needs_approval.then_some(LimitRule::LastReadyPod);
             assert_eq!(
-                approval_reasons(remediation.clone(), &unguarded_service(3, Some(2))),
-                []
-            );
-            assert_eq!(
-                approval_reasons(remediation.clone(), &unguarded_service(1, Some(0))),
-                [LimitRule::LastReadyPod]
-            );
-            assert_eq!(
-                approval_reasons(remediation.clone(), &unguarded_service(1, None)),
-                [LimitRule::LastReadyPod],
-                "a rollout must need approval if the update strategy is unknown"
-            );
-            assert_eq!(
-                approval_reasons(remediation, &unguarded_service(0, Some(0))),
-                [],
-                "a workload without ready pods must not need approval for a rollout"
+                reasons,
+                expected.as_slice(),
+                "{remediation:?} {ready} {kept_ready:?}"
             );
         }
-        assert_eq!(
-            (
-                approval_reasons(scale(1), &unguarded_service(3, Some(0))),
-                approval_reasons(scale(0), &unguarded_service(3, Some(2)))
-            ),
-            (vec![], vec![LimitRule::LastReadyPod])
-        );
-        assert_eq!(
-            approval_reasons(Remediation::Quarantine, &unguarded_service(3, Some(0))),
-            []
-        );
     }
 
     #[test]
@@ -267,39 +259,30 @@ mod tests {
                 );
             }
         }
-        assert_eq!(
-            approval_reasons(
-                scale(0),
-                &ServiceFacts {
-                    ready: 2,
-                    ..ServiceFacts::default()
-                }
-            )
-            .len(),
-            2,
-            "both reasons for approval must apply if the observer did not check the workload"
-        );
+        let unchecked = ServiceFacts {
+            ready: 2,
+            ..ServiceFacts::default()
+        };
+        assert_eq!(approval_reasons(scale(0), &unchecked).len(), 2);
     }
 
     #[test]
     fn scale_to_zero_label_exempts_only_scaling() {
-        let mut known = unguarded_service(3, Some(0));
-        known
-            .labels
-            .insert(SCALE_TO_ZERO_LABEL.to_owned(), "true".to_owned());
-        assert_eq!(
+        for (label, remediation, expected) in [
+            ("true", scale(0), None),
             (
-                approval_reasons(scale(0), &known),
-                approval_reasons(Remediation::RolloutRestart, &known)
+                "true",
+                Remediation::RolloutRestart,
+                Some(LimitRule::LastReadyPod),
             ),
-            (vec![], vec![LimitRule::LastReadyPod])
-        );
-        known
-            .labels
-            .insert(SCALE_TO_ZERO_LABEL.to_owned(), "false".to_owned());
-        assert_eq!(
-            approval_reasons(scale(0), &known),
-            [LimitRule::LastReadyPod]
-        );
+            ("false", scale(0), Some(LimitRule::LastReadyPod)),
+        ] {
+            let mut known = unguarded_service(3, Some(0));
+            known
+                .labels
+                .insert(SCALE_TO_ZERO_LABEL.into(), label.into());
+            let reasons = approval_reasons(remediation, &known);
+            assert_eq!(reasons, expected.as_slice(), "{label}");
+        }
     }
 }

@@ -227,36 +227,26 @@ fn strip_scheme<'a>(url: &'a str, schemes: &[&str]) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn invalid_keys(locks: &DistributedLocks) -> Vec<String> {
-        let mut problems = Vec::new();
+    /// Returns the invalid keys after a change of the defaults.
+    fn with(change: impl FnOnce(&mut DistributedLocks)) -> Vec<String> {
+        let (mut locks, mut problems) = (DistributedLocks::default(), Vec::new());
+        change(&mut locks);
         locks.check(&mut problems);
+        let section = "orchestration.distributed_locks.";
         problems
-            .into_iter()
-            .map(|p| {
-                p.key
-                    .trim_start_matches("orchestration.distributed_locks.")
-                    .to_owned()
-            })
+            .iter()
+            .map(|problem| problem.key.replace(section, ""))
             .collect()
     }
 
     #[test]
     fn reports_invalid_values_by_key() {
-        let good = DistributedLocks::default();
-        assert_eq!(invalid_keys(&good), Vec::<String>::new());
-        let with = |change: fn(&mut DistributedLocks)| {
-            let mut locks = good.clone();
-            change(&mut locks);
-            invalid_keys(&locks)
-        };
+        assert_eq!(with(|_| ()), Vec::<String>::new());
         assert_eq!(with(|l| l.ttl_seconds = 0), ["ttl_seconds"]);
         assert_eq!(with(|l| l.ttl_seconds = 3601), ["ttl_seconds"]);
         for prefix in ["", "locks/", "lo cks", "l\u{f6}cks", "a\nb", "{tag}"] {
-            let locks = DistributedLocks {
-                key_prefix: prefix.into(),
-                ..good.clone()
-            };
-            assert_eq!(invalid_keys(&locks), ["key_prefix"], "{prefix:?}");
+            let invalid = with(|l| l.key_prefix = prefix.into());
+            assert_eq!(invalid, ["key_prefix"], "{prefix:?}");
         }
         assert_eq!(
             with(|l| l.call_timeout = Span::from_ms(99)),
@@ -270,14 +260,8 @@ mod tests {
             "http://host:2379/v3",
             "redis://host:6379",
         ] {
-            let locks = DistributedLocks {
-                etcd: EtcdServers {
-                    endpoints: vec![url.into()],
-                    ..good.etcd.clone()
-                },
-                ..good.clone()
-            };
-            assert_eq!(invalid_keys(&locks), ["etcd.endpoints"], "{url}");
+            let invalid = with(|l| l.etcd.endpoints = vec![url.into()]);
+            assert_eq!(invalid, ["etcd.endpoints"], "{url}");
         }
         for url in [
             "127.0.0.1:6379",
@@ -286,14 +270,7 @@ mod tests {
             "redis://:secret@host:6379",
             "http://host:6379",
         ] {
-            let locks = DistributedLocks {
-                redis: RedisServer {
-                    url: url.into(),
-                    ..good.redis.clone()
-                },
-                ..good.clone()
-            };
-            assert_eq!(invalid_keys(&locks), ["redis.url"], "{url}");
+            assert_eq!(with(|l| l.redis.url = url.into()), ["redis.url"], "{url}");
         }
         assert_eq!(
             with(|l| l.etcd.access.username = "picket".into()),

@@ -314,61 +314,31 @@ mod tests {
         };
         let restart = action_for(Remediation::RolloutRestart);
         let all = freeze_during(when);
-        let said = check_freezes(
-            std::slice::from_ref(&all),
-            AgentKind::Sre,
-            &restart,
-            FRIDAY_EVENING,
-        )
-        .unwrap();
-        assert_eq!(
-            (said.rule, said.reason.as_str()),
-            (LimitRule::ChangeFreeze, "changes are frozen: release night")
-        );
-        assert!(
-            check_freezes(
-                std::slice::from_ref(&all),
-                AgentKind::Sre,
-                &restart,
-                FRIDAY_EVENING.plus_ms(1000)
-            )
-            .is_none()
-        );
-        for other in [
-            Freeze {
-                agent: Some(AgentKind::FinOps),
-                ..all.clone()
-            },
-            Freeze {
-                cluster: Some("west".into()),
-                ..all.clone()
-            },
-            Freeze {
-                namespace: Some("pay".into()),
-                ..all.clone()
-            },
-            Freeze {
-                except: vec![RemediationKind::RolloutRestart],
-                ..all.clone()
-            },
-        ] {
-            assert!(
-                !other.covers(AgentKind::Sre, &restart, FRIDAY_EVENING),
-                "{other:?}"
-            );
+        let check = |at| check_freezes(std::slice::from_ref(&all), AgentKind::Sre, &restart, at);
+        let said = check(FRIDAY_EVENING).unwrap();
+        assert_eq!(said.rule, LimitRule::ChangeFreeze);
+        assert_eq!(said.reason, "changes are frozen: release night");
+        assert!(check(FRIDAY_EVENING.plus_ms(1000)).is_none());
+        let covers = |freeze: &Freeze, action: &Action| {
+            freeze.covers(AgentKind::Sre, action, FRIDAY_EVENING)
+        };
+        let narrowings: [fn(&mut Freeze); 4] = [
+            |freeze| freeze.agent = Some(AgentKind::FinOps),
+            |freeze| freeze.cluster = Some("west".into()),
+            |freeze| freeze.namespace = Some("pay".into()),
+            |freeze| freeze.except = vec![RemediationKind::RolloutRestart],
+        ];
+        for narrow in narrowings {
+            let mut other = all.clone();
+            narrow(&mut other);
+            assert!(!covers(&other, &restart), "{other:?}");
         }
         let shop = Freeze {
             namespace: Some("shop".into()),
             except: vec![RemediationKind::Quarantine],
-            ..all
+            ..all.clone()
         };
-        assert!(
-            shop.covers(AgentKind::Sre, &restart, FRIDAY_EVENING)
-                && !shop.covers(
-                    AgentKind::Sre,
-                    &action_for(Remediation::Quarantine),
-                    FRIDAY_EVENING
-                )
-        );
+        assert!(covers(&shop, &restart));
+        assert!(!covers(&shop, &action_for(Remediation::Quarantine)));
     }
 }

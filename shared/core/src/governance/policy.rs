@@ -214,39 +214,34 @@ mod tests {
     use crate::action::Remediation;
     use crate::ids::ServiceId;
 
+    fn cap(agent: Option<AgentKind>, namespace: Option<&str>, at_most: Phase) -> PhaseCap {
+        PhaseCap {
+            agent,
+            kind: None,
+            cluster: None,
+            namespace: namespace.map(str::to_owned),
+            selector: Default::default(),
+            at_most,
+        }
+    }
+
     #[test]
     fn autonomy_limit_covers_only_matching_actions() {
         let restart = Action {
             service: ServiceId::new("east", "shop", "cart"),
             remediation: Remediation::RolloutRestart,
         };
-        let all = PhaseCap {
-            agent: None,
-            kind: None,
-            cluster: None,
-            namespace: None,
-            selector: Default::default(),
-            at_most: Phase::Assist,
-        };
+        let all = cap(None, None, Phase::Assist);
         assert!(all.covers(AgentKind::Sre, &restart));
-        for other in [
-            PhaseCap {
-                agent: Some(AgentKind::FinOps),
-                ..all.clone()
-            },
-            PhaseCap {
-                kind: Some(RemediationKind::Quarantine),
-                ..all.clone()
-            },
-            PhaseCap {
-                cluster: Some("west".into()),
-                ..all.clone()
-            },
-            PhaseCap {
-                namespace: Some("pay".into()),
-                ..all.clone()
-            },
-        ] {
+        let narrowings: [fn(&mut PhaseCap); 4] = [
+            |cap| cap.agent = Some(AgentKind::FinOps),
+            |cap| cap.kind = Some(RemediationKind::Quarantine),
+            |cap| cap.cluster = Some("west".into()),
+            |cap| cap.namespace = Some("pay".into()),
+        ];
+        for narrow in narrowings {
+            let mut other = all.clone();
+            narrow(&mut other);
             assert!(!other.covers(AgentKind::Sre, &restart), "{other:?}");
         }
         let exact = PhaseCap {
@@ -259,15 +254,7 @@ mod tests {
 
     #[test]
     fn highest_autonomy_phase_ignores_limits_on_specific_actions() {
-        let cap = |agent, namespace: Option<&str>, at_most| PhaseCap {
-            agent,
-            kind: None,
-            cluster: None,
-            namespace: namespace.map(str::to_owned),
-            selector: Default::default(),
-            at_most,
-        };
-        let policy = Policy {
+        let mut policy = Policy {
             caps: vec![
                 cap(None, None, Phase::Assist),
                 cap(Some(AgentKind::FinOps), None, Phase::Observe),
@@ -279,13 +266,7 @@ mod tests {
             [AgentKind::Sre, AgentKind::FinOps].map(|agent| policy.highest_phase(agent)),
             [Phase::Assist, Phase::Observe]
         );
-        assert_eq!(
-            Policy {
-                caps: vec![],
-                ..policy
-            }
-            .highest_phase(AgentKind::Sre),
-            Phase::Autonomous
-        );
+        policy.caps.clear();
+        assert_eq!(policy.highest_phase(AgentKind::Sre), Phase::Autonomous);
     }
 }

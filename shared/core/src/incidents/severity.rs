@@ -139,36 +139,25 @@ mod tests {
 
     #[test]
     fn severity_depends_on_tier_impact_and_spread() {
-        let latency = [Symptom::LatencyHigh];
-        assert_eq!(
-            assess_severity(&latency, 1, Some(&service_facts(1, 0, 0.0))),
-            Severity::One
-        );
-        assert_eq!(
-            assess_severity(&latency, 1, Some(&service_facts(1, 3, 20.0))),
-            Severity::One
-        );
-        assert_eq!(
-            assess_severity(&latency, 1, Some(&service_facts(1, 3, 1.0))),
-            Severity::Two
-        );
-        assert_eq!(
-            assess_severity(&latency, 3, Some(&service_facts(2, 3, 1.0))),
-            Severity::Two
-        );
-        assert_eq!(
-            assess_severity(&latency, 1, Some(&service_facts(2, 3, 1.0))),
-            Severity::Three
-        );
-        assert_eq!(
-            assess_severity(&[Symptom::DiskFilling], 1, Some(&service_facts(1, 3, 0.0))),
-            Severity::Four
-        );
-        assert_eq!(assess_severity(&latency, 1, None), Severity::Two);
-        assert_eq!(
-            assess_severity(&latency, 1, Some(&service_facts(2, 3, f64::NAN))),
-            Severity::Three
-        );
+        use Symptom::{DiskFilling, LatencyHigh};
+        for (symptom, services, facts, severity) in [
+            (LatencyHigh, 1, service_facts(1, 0, 0.0), Severity::One),
+            (LatencyHigh, 1, service_facts(1, 3, 20.0), Severity::One),
+            (LatencyHigh, 1, service_facts(1, 3, 1.0), Severity::Two),
+            (LatencyHigh, 3, service_facts(2, 3, 1.0), Severity::Two),
+            (LatencyHigh, 1, service_facts(2, 3, 1.0), Severity::Three),
+            (
+                LatencyHigh,
+                1,
+                service_facts(2, 3, f64::NAN),
+                Severity::Three,
+            ),
+            (DiskFilling, 1, service_facts(1, 3, 0.0), Severity::Four),
+        ] {
+            let found = assess_severity(&[symptom], services, Some(&facts));
+            assert_eq!(found, severity, "{symptom:?} {services} {facts:?}");
+        }
+        assert_eq!(assess_severity(&[LatencyHigh], 1, None), Severity::Two);
     }
 
     #[test]

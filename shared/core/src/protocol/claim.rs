@@ -196,26 +196,16 @@ mod tests {
         let other = SigningKey::from_bytes(&[8; 32]);
         let permit = signed_permit(&key);
         let good = signed_confirmation(&permit, &key);
-        assert!(ClaimedAction::confirm(&permit, &good, 2, &key.verifying_key()).is_ok());
-        assert!(
-            ClaimedAction::confirm(&permit, &good, 3, &key.verifying_key()).is_err(),
-            "a confirmation for another actuator epoch must be rejected"
-        );
-        assert!(
-            ClaimedAction::confirm(
-                &permit,
-                &signed_confirmation(&permit, &other),
-                2,
-                &key.verifying_key()
-            )
-            .is_err()
-        );
+        let is_confirmed = |permit: &Permit, confirmation: &ClaimConfirmation, epoch| {
+            ClaimedAction::confirm(permit, confirmation, epoch, &key.verifying_key()).is_ok()
+        };
+        assert!(is_confirmed(&permit, &good, 2));
+        assert!(!is_confirmed(&permit, &good, 3), "another actuator epoch");
+        let foreign = signed_confirmation(&permit, &other);
+        assert!(!is_confirmed(&permit, &foreign, 2), "another key");
         let mut changed = permit.clone();
         changed.body.reserved_pods = 0;
-        assert!(
-            ClaimedAction::confirm(&changed, &good, 2, &key.verifying_key()).is_err(),
-            "a permit that was changed after signing must be rejected"
-        );
+        assert!(!is_confirmed(&changed, &good, 2), "changed after signing");
         let mut swapped = permit.body.clone();
         swapped.work = Work::Do {
             action: Action {

@@ -239,55 +239,30 @@ mod tests {
 
     #[test]
     fn detects_gaps_from_usual_interval() {
-        assert_eq!(
-            reports_at_minutes([0, 1, 2, 5, 6]).from,
-            at_minute(0),
-            "two lost reports must not count as a gap"
-        );
-        assert_eq!(
-            reports_at_minutes([0, 1, 2, 6, 7]).from,
-            at_minute(6),
-            "three lost reports must count as a gap"
-        );
-        assert_eq!(
-            reports_at_minutes((0..100).map(|n| 5 * n)).from,
-            at_minute(5),
-            "reports every five minutes must have no gaps once the interval is learned"
-        );
-        assert_eq!(
-            reports_at_minutes([0, 1, 2, 32, 33, 63, 64]).from,
-            at_minute(63),
-            "a second outage must count as a gap too"
-        );
-        assert_eq!(
-            reports_at_minutes((0..100).map(|n| 90 * n)).from,
-            at_minute(99 * 90),
-            "a pause of 90 minutes must always count as a gap"
-        );
+        for (minutes, from, case) in [
+            (vec![0, 1, 2, 5, 6], 0, "two lost reports are no gap"),
+            (vec![0, 1, 2, 6, 7], 6, "three lost reports are a gap"),
+            (vec![0, 1, 2, 32, 33, 63, 64], 63, "a second outage"),
+            ((0..500).step_by(5).collect(), 5, "a learned interval"),
+            ((0..9_000).step_by(90).collect(), 99 * 90, "always too long"),
+        ] {
+            assert_eq!(reports_at_minutes(minutes).from, at_minute(from), "{case}");
+        }
     }
 
     #[test]
     fn short_gap_pauses_and_long_gap_resets() {
         let mut watch = IdleTracker::default();
         watch.add_idle_period(reports_at_minutes(0..=100), at_minute(100));
-        watch.add_idle_period(reports_at_minutes(108..=120), at_minute(120));
-        assert_eq!(
-            watch.idleness(0, true).quiet_ms,
-            112 * MINUTE_MS,
-            "a gap of eight minutes must pause the idle time"
-        );
-        watch.add_idle_period(reports_at_minutes(120..=130), at_minute(125));
-        assert_eq!(
-            watch.idleness(0, true).quiet_ms,
-            117 * MINUTE_MS,
-            "future timestamps do not count"
-        );
-        watch.add_idle_period(reports_at_minutes(136..=146), at_minute(146));
-        assert_eq!(
-            watch.idleness(0, true).quiet_ms,
-            10 * MINUTE_MS,
-            "a gap of eleven minutes must reset the idle time"
-        );
+        for (reports, now, idle_minutes, case) in [
+            (108..=120, 120, 112, "a gap of eight minutes pauses"),
+            (120..=130, 125, 117, "future timestamps do not count"),
+            (136..=146, 146, 10, "a gap of eleven minutes resets"),
+        ] {
+            watch.add_idle_period(reports_at_minutes(reports), at_minute(now));
+            let quiet_ms = watch.idleness(0, true).quiet_ms;
+            assert_eq!(quiet_ms, idle_minutes * MINUTE_MS, "{case}");
+        }
     }
 
     #[test]
@@ -300,13 +275,8 @@ mod tests {
         watch.add_idle_period(reports_at_minutes(60..=90), at_minute(90));
         let minutes = |ms: i64| ms / MINUTE_MS;
         let of = |window| watch.idleness(window * MINUTE_MS, true);
-        assert_eq!(
-            (
-                minutes(of(100).quiet_ms),
-                minutes(of(100).needed_ms),
-                minutes(of(500).needed_ms)
-            ),
-            (30, 120, 500)
-        );
+        assert_eq!(minutes(of(100).quiet_ms), 30);
+        assert_eq!(minutes(of(100).needed_ms), 120);
+        assert_eq!(minutes(of(500).needed_ms), 500);
     }
 }

@@ -266,91 +266,52 @@ impl<'a> WorkloadIdentity<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::ids::ServiceId;
-    use picket_core::signal::Resource;
-    use picket_core::time::Timestamp;
+    use crate::tests::emitter::{resource, security_event};
+    use SecurityEventClass::{Expected, Unknown, Unusual};
+
+    const IMAGE: &str = "container.image.repository";
+    const READS: &str = "Read sensitive file untrusted";
 
     fn classify_event(namespace: &str, rule: &str, fields: &[(&str, &str)]) -> SecurityEventClass {
-        classify_security_event(&SecurityEvent {
-            resource: Resource {
-                service: ServiceId::new("east", namespace, "cert-manager"),
-                ..Resource::default()
-            },
-            at: Timestamp(0),
-            rule: rule.to_owned(),
-            priority: "Warning".to_owned(),
-            output: String::new(),
-            fields: fields
-                .iter()
-                .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))
-                .collect(),
-        })
+        let mut event = security_event(resource("cert-manager", ""), 0, "Warning", rule);
+        event.resource.service.namespace = namespace.to_owned();
+        event.resource.pod = None;
+        event.fields = fields.iter().map(|&(k, v)| (k.into(), v.into())).collect();
+        classify_security_event(&event)
     }
 
     #[test]
     fn controller_must_match_two_of_namespace_image_and_account() {
-        let image = (
-            "container.image.repository",
-            "registry.corp:5000/jetstack/cert-manager-controller",
-        );
-        let reads = "Read sensitive file untrusted";
-        assert_eq!(
-            classify_event("cert-manager", reads, &[image]),
-            SecurityEventClass::Expected
-        );
-        assert_eq!(
-            classify_event(
-                "shop",
-                "K8s Secret Get Successfully",
-                &[(
-                    "ka.user.name",
-                    "system:serviceaccount:cert-manager:cert-manager"
-                )]
-            ),
-            SecurityEventClass::Expected
-        );
-        assert_eq!(
-            classify_event("cert-manager", reads, &[("k8s.sa.name", "cert-manager")]),
-            SecurityEventClass::Expected
-        );
-        assert_eq!(
-            classify_event("cert-manager", reads, &[]),
-            SecurityEventClass::Unknown,
-            "the namespace alone is not enough"
-        );
-        assert_eq!(
-            classify_event("shop", reads, &[image]),
-            SecurityEventClass::Unknown,
-            "the image alone must not identify a controller"
-        );
-        assert_eq!(
-            classify_event(
-                "cert-manager",
-                reads,
-                &[("container.image.repository", "evil/cert-manager-controller")]
-            ),
-            SecurityEventClass::Unknown
-        );
-        assert_eq!(
-            classify_event("cert-manager", "Launch Privileged Container", &[image]),
-            SecurityEventClass::Unusual,
-            "a privileged container must be unusual for cert-manager"
-        );
+        let image = Some((IMAGE, "registry.corp:5000/jetstack/cert-manager-controller"));
+        let foreign_image = Some((IMAGE, "evil/cert-manager-controller"));
+        let account = Some(("k8s.sa.name", "cert-manager"));
+        let user = Some((
+            "ka.user.name",
+            "system:serviceaccount:cert-manager:cert-manager",
+        ));
+        let privileged = "Launch Privileged Container";
+        for (namespace, rule, field, class) in [
+            ("cert-manager", READS, image, Expected),
+            ("shop", "K8s Secret Get Successfully", user, Expected),
+            ("cert-manager", READS, account, Expected),
+            ("cert-manager", READS, None, Unknown),
+            ("shop", READS, image, Unknown),
+            ("cert-manager", READS, foreign_image, Unknown),
+            ("cert-manager", privileged, image, Unusual),
+        ] {
+            let found = classify_event(namespace, rule, field.as_slice());
+            assert_eq!(found, class, "{namespace} {rule} {field:?}");
+        }
     }
 
     #[test]
     fn only_api_calls_are_expected_of_an_operator() {
         let fields = [
-            ("container.image.repository", "quay.io/strimzi/operator"),
+            (IMAGE, "quay.io/strimzi/operator"),
             ("k8s.sa.name", "strimzi-cluster-operator"),
         ];
-        assert_eq!(
-            classify_event("kafka", "Contact K8S API Server From Container", &fields),
-            SecurityEventClass::Expected
-        );
-        assert_eq!(
-            classify_event("kafka", "Read sensitive file untrusted", &fields),
-            SecurityEventClass::Unusual
-        );
+        let calls_api = "Contact K8S API Server From Container";
+        assert_eq!(classify_event("kafka", calls_api, &fields), Expected);
+        assert_eq!(classify_event("kafka", READS, &fields), Unusual);
     }
 }

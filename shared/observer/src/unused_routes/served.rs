@@ -94,10 +94,10 @@ fn mean(points: &[(Timestamp, f64)]) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{broken_gateway, id};
+    use super::super::tests::{broken_gateway, requests_of_cart};
     use super::*;
+    use crate::samples::id;
     use picket_core::cluster_problem::ApiFacts;
-    use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, Temporality};
     use picket_detection::DetectionSettings;
 
     struct Cart {
@@ -125,24 +125,9 @@ mod tests {
             for _ in 0..2 * minutes {
                 for (index, count) in requests.into_iter().flatten().enumerate() {
                     self.totals[index] += count;
-                    let status = ["200", "503"][index];
-                    self.detector.observe(&Signal::Metric(MetricPoint {
-                        resource: Resource {
-                            service: id("cart"),
-                            pod: Some("cart-0".into()),
-                            ..Resource::default()
-                        },
-                        name: "http.server.request.duration".to_owned(),
-                        unit: "s".to_owned(),
-                        attributes: [("http.response.status_code".into(), status.into())].into(),
-                        at: self.now,
-                        value: MetricValue::Sum {
-                            value: self.totals[index],
-                            monotonic: true,
-                            temporality: Temporality::Cumulative,
-                            start: Timestamp(1),
-                        },
-                    }));
+                    let status = Some(["200", "503"][index]);
+                    self.detector
+                        .observe(&requests_of_cart(self.now, status, self.totals[index]));
                 }
                 for _ in 0..6 {
                     self.now = self.now.plus_ms(5_000);
