@@ -103,41 +103,19 @@ mod tests {
                 .await
                 .unwrap()
         };
+        let both =
+            [("cart", "a"), ("pay", "b")].map(|(name, pod)| sample_workload_names(name, pod));
         let mut first = PublishedNames::default();
-        first
-            .update(
-                &bus,
-                &east,
-                &[
-                    sample_workload_names("cart", "a"),
-                    sample_workload_names("pay", "b"),
-                ],
-                now,
-            )
-            .await
-            .unwrap();
+        first.update(&bus, &east, &both, now).await.unwrap();
         let written = read(0).await;
         assert_eq!(written.len(), 2);
         let newest = written.iter().map(|value| value.revision).max().unwrap();
         let mut second = PublishedNames::default();
-        let news = second
-            .update(&bus, &east, &[sample_workload_names("cart", "a")], now)
-            .await
-            .unwrap();
-        assert_eq!(
-            news.iter()
-                .map(|names| names.pods.len())
-                .collect::<Vec<_>>(),
-            [1, 0],
-            "the first call returns all names"
-        );
-        assert!(
-            second
-                .update(&bus, &east, &[sample_workload_names("cart", "a")], now)
-                .await
-                .unwrap()
-                .is_empty()
-        );
+        let news = second.update(&bus, &east, &both[..1], now).await.unwrap();
+        let pods: Vec<_> = news.iter().map(|names| names.pods.len()).collect();
+        assert_eq!(pods, [1, 0], "the first call returns all names");
+        let news = second.update(&bus, &east, &both[..1], now).await.unwrap();
+        assert!(news.is_empty());
         let changed = read(newest).await;
         let [gone] = changed.as_slice() else {
             panic!("{changed:?}")

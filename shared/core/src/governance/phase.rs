@@ -428,7 +428,7 @@ mod tests {
 
     #[test]
     fn abstaining_too_often_blocks_promotion() {
-        let state = PhaseState {
+        let mut state = PhaseState {
             episodes: 200,
             correct: 200,
             groups: EpisodeGroups::from_independent_episodes(200, 0),
@@ -440,16 +440,8 @@ mod tests {
         let reading = evaluate_promotion_gate(&state, &GateRule::default());
         assert_eq!(reading.missing.len(), 1);
         assert!(reading.missing[0].contains("50 % of incidents (now 33 %)"));
-        assert!(
-            evaluate_promotion_gate(
-                &PhaseState {
-                    abstained: 0,
-                    ..state
-                },
-                &GateRule::default()
-            )
-            .missing
-            .is_empty()
-        );
+        state.abstained = 0;
+        let reading = evaluate_promotion_gate(&state, &GateRule::default());
+        assert!(reading.missing.is_empty());
     }
 }

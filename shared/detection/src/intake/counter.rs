@@ -358,15 +358,19 @@ fn growth_from_increase(added: f64) -> CounterGrowth {
 mod tests {
     use super::*;
 
-    fn histogram(counts: [u64; 3], start: i64) -> MetricValue {
+    fn histogram_with(bounds: &[f64], counts: &[u64], start: i64) -> MetricValue {
         MetricValue::Histogram {
-            bounds: vec![0.1, 1.0],
+            bounds: bounds.to_vec(),
             counts: counts.to_vec(),
             sum: 0.0,
             count: counts.iter().sum(),
             temporality: Temporality::Cumulative,
             start: Timestamp(start),
         }
+    }
+
+    fn histogram(counts: [u64; 3], start: i64) -> MetricValue {
+        histogram_with(&[0.1, 1.0], &counts, start)
     }
 
     fn cumulative_sum(value: f64, start: i64) -> MetricValue {
@@ -378,40 +382,40 @@ mod tests {
         }
     }
 
+    /// Passes points, each with its second, to a new counter. Returns the increment of the last.
+    fn last_increment(points: &[(i64, MetricValue)]) -> Option<CounterIncrement> {
+        let (mut counter, mut last) = (Counter::default(), None);
+        for (at_s, value) in points {
+            last = counter.advance(Timestamp(at_s * 1_000), value, None);
+        }
+        last
+    }
+
     #[test]
     fn computes_increments_and_handles_resets() {
-        let mut counter = Counter::default();
-        assert!(
-            counter
-                .advance(Timestamp(100_000), &histogram([5, 5, 5], 1), None)
-                .is_none(),
-            "the first point of an old counter must yield no increment"
-        );
-        let step = counter
-            .advance(Timestamp(105_000), &histogram([7, 6, 5], 1), None)
-            .unwrap();
-        assert_eq!(
-            (step.count, step.distribution.count(), step.dt_ms),
-            (3.0, 3, 5_000)
-        );
-        let reset = counter
-            .advance(Timestamp(110_000), &histogram([2, 0, 0], 107_000), None)
-            .unwrap();
+        let points = [
+            (100, histogram([5, 5, 5], 1)),
+            (105, histogram([7, 6, 5], 1)),
+            (110, histogram([2, 0, 0], 107_000)),
+            (115, histogram([1, 0, 0], 107_000)),
+        ];
+        assert!(last_increment(&points[..1]).is_none(), "an old counter");
+        let step = last_increment(&points[..2]).unwrap();
+        assert_eq!((step.count, step.dt_ms), (3.0, 5_000));
+        assert_eq!(step.distribution.count(), 3);
+        let reset = last_increment(&points[..3]).unwrap();
         assert_eq!((reset.count, reset.dt_ms), (2.0, 3_000));
-        let silent_reset = counter
-            .advance(Timestamp(115_000), &histogram([1, 0, 0], 107_000), None)
-            .unwrap();
+        let silent_reset = last_increment(&points).unwrap();
         assert_eq!((silent_reset.count, silent_reset.dt_ms), (1.0, 5_000));
     }
 
     #[test]
     fn a_reset_hidden_by_a_higher_total_is_seen_in_the_buckets() {
-        let mut counter = Counter::default();
-        counter.advance(Timestamp(100_000), &histogram([9, 1, 0], 0), None);
-        let step = counter
-            .advance(Timestamp(105_000), &histogram([3, 8, 0], 0), None)
-            .unwrap();
-        assert_eq!(step.count, 11.0);
+        let points = [
+            (100, histogram([9, 1, 0], 0)),
+            (105, histogram([3, 8, 0], 0)),
+        ];
+        assert_eq!(last_increment(&points).unwrap().count, 11.0);
     }
 
     #[test]
@@ -434,96 +438,42 @@ mod tests {
 
     #[test]
     fn start_equal_to_timestamp_is_not_a_reset() {
-        let mut counter = Counter::default();
-        counter.advance(Timestamp(100_000), &cumulative_sum(500.0, 100_000), None);
-        assert_eq!(
-            counter
-                .advance(Timestamp(105_000), &cumulative_sum(503.0, 105_000), None)
-                .unwrap()
-                .count,
-            3.0
-        );
         // A scraper may use the time of its first point as the start time, which is not a reset
         // either.
-        let mut scraped = Counter::default();
-        scraped.advance(Timestamp(100_000), &cumulative_sum(500.0, 100_000), None);
-        assert_eq!(
-            scraped
-                .advance(Timestamp(105_000), &cumulative_sum(503.0, 100_000), None)
-                .unwrap()
-                .count,
-            3.0
-        );
-    }
-
-    fn exponential_histogram(bounds: &[f64], counts: &[u64]) -> MetricValue {
-        MetricValue::Histogram {
-            bounds: bounds.to_vec(),
-            counts: counts.to_vec(),
-            sum: 0.0,
-            count: counts.iter().sum(),
-            temporality: Temporality::Cumulative,
-            start: Timestamp(1),
+        for start in [105_000, 100_000] {
+            let first = (100, cumulative_sum(500.0, 100_000));
+            let step = last_increment(&[first, (105, cumulative_sum(503.0, start))]);
+            assert_eq!(step.unwrap().count, 3.0, "{start}");
         }
     }
 
     #[test]
     fn handles_histogram_rescaling() {
-        let mut counter = Counter::default();
-        counter.advance(
-            Timestamp(100_000),
-            &exponential_histogram(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0]),
-            None,
-        );
+        let first = histogram_with(&[0.0, 1.0, 2.0, 4.0], &[0, 0, 5, 5, 0], 1);
         // As many buckets at half the resolution, and one observation of 10.
-        let step = counter
-            .advance(
-                Timestamp(105_000),
-                &exponential_histogram(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0]),
-                None,
-            )
-            .unwrap();
-        assert_eq!(
-            (
-                step.count,
-                step.distribution.count(),
-                step.distribution.quantile(1.0)
-            ),
-            (1.0, 1, Some(16.0))
-        );
+        let coarser = histogram_with(&[0.0, 1.0, 4.0, 16.0], &[0, 0, 10, 1, 0], 1);
         // A new maximum adds a bucket.
-        let step = counter
-            .advance(
-                Timestamp(110_000),
-                &exponential_histogram(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0]),
-                None,
-            )
-            .unwrap();
+        let wider = histogram_with(&[0.0, 1.0, 4.0, 16.0, 64.0], &[0, 0, 12, 1, 1, 0], 1);
+        let points = [(100, first), (105, coarser), (110, wider)];
+        let step = last_increment(&points[..2]).unwrap();
+        assert_eq!((step.count, step.distribution.count()), (1.0, 1));
+        assert_eq!(step.distribution.quantile(1.0), Some(16.0));
+        let step = last_increment(&points).unwrap();
         assert_eq!((step.count, step.distribution.count()), (3.0, 3));
         assert!(step.distribution.quantile(0.5).unwrap() <= 4.0);
     }
 
     #[test]
     fn first_point_of_new_pod_yields_an_increment() {
-        let mut counter = Counter::default();
-        assert_eq!(
-            counter
-                .advance(Timestamp(105_000), &cumulative_sum(8.0, 100_000), None)
-                .unwrap()
-                .count,
-            8.0
-        );
+        let step = last_increment(&[(105, cumulative_sum(8.0, 100_000))]);
+        assert_eq!(step.unwrap().count, 8.0);
     }
 
     #[test]
     fn new_counter_of_known_sender_counts_in_full() {
-        let mut failures = Counter::default();
-        let step = failures
-            .advance(
-                Timestamp(105_000),
-                &cumulative_sum(4.0, 1),
-                Some(Timestamp(100_000)),
-            )
+        let (failures, sibling) = (cumulative_sum(4.0, 1), Some(Timestamp(100_000)));
+        let step = Counter::default()
+            .advance(Timestamp(105_000), &failures, sibling)
             .unwrap();
         assert_eq!((step.count, step.dt_ms), (4.0, 5_000));
     }
@@ -532,38 +482,6 @@ mod tests {
     fn ignores_disorder_gaps_and_invalid_points() {
         let mut counter = Counter::default();
         counter.advance(Timestamp(100_000), &cumulative_sum(1.0, 1), None);
-        assert!(
-            counter
-                .advance(Timestamp(95_000), &cumulative_sum(2.0, 1), None)
-                .is_none()
-        );
-        assert!(
-            counter
-                .advance(Timestamp(105_000), &cumulative_sum(f64::NAN, 1), None)
-                .is_none()
-        );
-        assert!(
-            counter
-                .advance(Timestamp(1_000_000), &cumulative_sum(90.0, 1), None)
-                .is_none(),
-            "a point after a long gap must yield no increment"
-        );
-        assert_eq!(
-            counter
-                .advance(Timestamp(1_005_000), &cumulative_sum(95.0, 1), None)
-                .unwrap()
-                .count,
-            5.0
-        );
-        assert!(
-            counter
-                .advance(
-                    Timestamp(1_010_000),
-                    &MetricValue::Gauge { value: 3.0 },
-                    None
-                )
-                .is_none()
-        );
         let torn = MetricValue::Histogram {
             bounds: vec![1.0],
             counts: vec![1, 2, 3],
@@ -572,6 +490,17 @@ mod tests {
             temporality: Temporality::Delta,
             start: Timestamp(0),
         };
-        assert!(counter.advance(Timestamp(1_015_000), &torn, None).is_none());
+        for (at_s, value, count) in [
+            (95, cumulative_sum(2.0, 1), None),
+            (105, cumulative_sum(f64::NAN, 1), None),
+            // This one follows a long gap.
+            (1_000, cumulative_sum(90.0, 1), None),
+            (1_005, cumulative_sum(95.0, 1), Some(5.0)),
+            (1_010, MetricValue::Gauge { value: 3.0 }, None),
+            (1_015, torn, None),
+        ] {
+            let step = counter.advance(Timestamp(at_s * 1_000), &value, None);
+            assert_eq!(step.map(|step| step.count), count, "at {at_s} s");
+        }
     }
 }

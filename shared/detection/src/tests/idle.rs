@@ -51,6 +51,11 @@ impl WatchedService {
         })
     }
 
+    #[track_caller]
+    fn assert_idle_after(&mut self, minutes: i64, pods: &[PodReport<'_>], expected: Option<i64>) {
+        assert_eq!(self.report_for_minutes(minutes, pods), expected);
+    }
+
     fn tick_idle_minutes(&mut self, now: Timestamp) -> Option<i64> {
         self.detector.tick(now);
         self.detector
@@ -65,23 +70,14 @@ const BOTH_PODS: [PodReport<'static>; 2] = [("a", -500, 7), ("b", -500, 0)];
 #[test]
 fn only_measured_time_counts() {
     let mut cart = WatchedService::new(2);
-    assert_eq!(cart.report_for_minutes(101, &BOTH_PODS), Some(100));
-    assert_eq!(
-        cart.report_for_minutes(8, &[]),
-        None,
-        "idle time must not be measured while no reports arrive"
-    );
-    assert_eq!(
-        cart.report_for_minutes(11, &BOTH_PODS),
-        Some(110),
-        "a gap of nine minutes must pause the idle time"
-    );
-    assert_eq!(cart.report_for_minutes(30, &[]), None);
-    assert_eq!(
-        cart.report_for_minutes(11, &BOTH_PODS),
-        Some(10),
-        "a gap of half an hour must reset the idle time"
-    );
+    cart.assert_idle_after(101, &BOTH_PODS, Some(100));
+    // Idle time must not be measured while no reports arrive.
+    cart.assert_idle_after(8, &[], None);
+    // A gap of nine minutes must pause the idle time.
+    cart.assert_idle_after(11, &BOTH_PODS, Some(110));
+    cart.assert_idle_after(30, &[], None);
+    // A gap of half an hour must reset the idle time.
+    cart.assert_idle_after(11, &BOTH_PODS, Some(10));
 }
 
 #[test]
@@ -95,7 +91,7 @@ fn ended_series_does_not_count_as_idle() {
         cart.report_for_minutes(1, &BOTH_PODS[..1]);
     }
     assert_eq!(cart.tick_idle_minutes(at_minute(cart.minute)), None);
-    assert_eq!(cart.report_for_minutes(11, &BOTH_PODS), Some(10));
+    cart.assert_idle_after(11, &BOTH_PODS, Some(10));
 }
 
 #[test]
@@ -106,76 +102,49 @@ fn new_nonzero_counter_resets_idle_time() {
     let probe = served("a", 102, -9_000, 40, Temporality::Cumulative);
     cart.detector
         .observe(&with_attribute(probe, "http.route", "/"));
-    assert_eq!(cart.report_for_minutes(1, &[]), Some(0));
+    cart.assert_idle_after(1, &[], Some(0));
 }
 
 #[test]
 fn handles_replaced_and_scaled_pods() {
     let mut cart = WatchedService::new(2);
     cart.report_for_minutes(101, &BOTH_PODS);
-    assert_eq!(
-        cart.report_for_minutes(20, &[BOTH_PODS[0], ("c", 101, 0)]),
-        Some(119),
-        "replacing a pod must not reset the idle time"
-    );
+    // Replacing a pod must not reset the idle time.
+    cart.assert_idle_after(20, &[BOTH_PODS[0], ("c", 101, 0)], Some(119));
     cart.replicas = 1;
-    assert_eq!(
-        cart.report_for_minutes(20, &[("c", 101, 0)]),
-        Some(139),
-        "scaling down must not reset the idle time"
-    );
+    // Scaling down must not reset the idle time.
+    cart.assert_idle_after(20, &[("c", 101, 0)], Some(139));
     cart.replicas = 0;
-    assert_eq!(
-        cart.report_for_minutes(5, &[]),
-        None,
-        "idle time must not be measured without pods"
-    );
+    // Idle time must not be measured without pods.
+    cart.assert_idle_after(5, &[], None);
     cart.replicas = 2;
-    assert_eq!(
-        cart.report_for_minutes(5, &[("d", 146, 0)]),
-        None,
-        "idle time must not be measured until all pods report"
-    );
-    assert_eq!(
-        cart.report_for_minutes(10, &[("d", 146, 0), ("e", 151, 2)]),
-        Some(9),
-        "requests to a new pod must reset the idle time"
-    );
+    // Idle time must not be measured until all pods report.
+    cart.assert_idle_after(5, &[("d", 146, 0)], None);
+    // Requests to a new pod must reset the idle time.
+    cart.assert_idle_after(10, &[("d", 146, 0), ("e", 151, 2)], Some(9));
 }
 
 #[test]
 fn handles_counter_resets() {
     let mut cart = WatchedService::new(1);
     cart.report_for_minutes(101, &[("a", -500, 7)]);
-    assert_eq!(
-        cart.report_for_minutes(20, &[("a", 101, 0)]),
-        Some(120),
-        "a new process without requests must not reset the idle time"
-    );
-    assert_eq!(
-        cart.report_for_minutes(20, &[("a", 121, 3)]),
-        Some(19),
-        "a new process with requests must reset the idle time"
-    );
+    // A new process without requests must not reset the idle time.
+    cart.assert_idle_after(20, &[("a", 101, 0)], Some(120));
+    // A new process with requests must reset the idle time.
+    cart.assert_idle_after(20, &[("a", 121, 3)], Some(19));
     let restarts = |count: f64| gauge("cart", "a", RESTARTS, at_minute(141 + count as i64), count);
     cart.detector.observe(&restarts(0.0));
     cart.report_for_minutes(2, &[("a", 121, 3)]);
     cart.detector.observe(&restarts(1.0));
-    assert_eq!(
-        cart.report_for_minutes(10, &[("a", 141, 0)]),
-        Some(9),
-        "a container restart must reset the idle time, because requests may be unreported"
-    );
+    // A container restart must reset the idle time, because requests may be unreported.
+    cart.assert_idle_after(10, &[("a", 141, 0)], Some(9));
 }
 
 #[test]
 fn request_to_any_pod_resets_idle_time() {
     let mut cart = WatchedService::new(2);
     cart.report_for_minutes(101, &BOTH_PODS);
-    assert_eq!(
-        cart.report_for_minutes(31, &[BOTH_PODS[0], ("b", -500, 1)]),
-        Some(30)
-    );
+    cart.assert_idle_after(31, &[BOTH_PODS[0], ("b", -500, 1)], Some(30));
     let idle = cart.detector.idleness(&service_id_for("cart"), 2).unwrap();
     assert_eq!(idle.longest_pause_ms / STEP_MS, 101);
 }
@@ -222,7 +191,7 @@ fn detector_restart_resets_idle_time() {
     let mut cart = WatchedService::new(2);
     cart.report_for_minutes(500, &BOTH_PODS);
     cart.detector = Detector::new(DetectionSettings::default());
-    assert_eq!(cart.report_for_minutes(21, &BOTH_PODS), Some(20));
+    cart.assert_idle_after(21, &BOTH_PODS, Some(20));
 }
 
 /// Returns a service that was idle until minute 500 and whose detector was then restarted from
@@ -236,16 +205,10 @@ fn restored_idle_service(minute: i64) -> WatchedService {
 
 #[test]
 fn stored_idle_time_continues_where_telemetry_confirms_it() {
-    assert_eq!(
-        restored_idle_service(460).report_for_minutes(61, &BOTH_PODS),
-        Some(520)
-    );
-    assert_eq!(restored_idle_service(460).report_for_minutes(61, &[]), None);
-    assert_eq!(
-        restored_idle_service(501).report_for_minutes(21, &BOTH_PODS),
-        Some(20),
-        "the stored idle time must be discarded after two minutes without telemetry"
-    );
+    restored_idle_service(460).assert_idle_after(61, &BOTH_PODS, Some(520));
+    restored_idle_service(460).assert_idle_after(61, &[], None);
+    // The stored idle time must be discarded after two minutes without telemetry.
+    restored_idle_service(501).assert_idle_after(21, &BOTH_PODS, Some(20));
 }
 
 #[test]
@@ -253,7 +216,7 @@ fn a_second_restart_keeps_idle_time_that_is_not_confirmed_yet() {
     let mut cart = restored_idle_service(460);
     cart.report_for_minutes(10, &BOTH_PODS);
     cart.detector = restarted_detector(&cart.detector);
-    assert_eq!(cart.report_for_minutes(51, &BOTH_PODS), Some(520));
+    cart.assert_idle_after(51, &BOTH_PODS, Some(520));
 }
 
 #[test]
@@ -261,10 +224,7 @@ fn a_request_that_the_store_missed_ends_the_stored_idle_time() {
     for quiet in [35, 45] {
         let mut cart = restored_idle_service(460);
         cart.report_for_minutes(quiet, &BOTH_PODS);
-        assert_eq!(
-            cart.report_for_minutes(21, &[BOTH_PODS[0], ("b", -500, 1)]),
-            Some(20)
-        );
+        cart.assert_idle_after(21, &[BOTH_PODS[0], ("b", -500, 1)], Some(20));
         let idle = cart.detector.idleness(&service_id_for("cart"), 2).unwrap();
         assert!(idle.longest_pause_ms >= 495 * STEP_MS, "{idle:?}");
     }

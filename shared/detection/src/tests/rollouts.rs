@@ -7,8 +7,6 @@ use picket_core::incident::ChangeKind;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 
-const NO_ROLLOUTS: [i64; 0] = [];
-
 fn at_second(second: i64) -> Timestamp {
     Timestamp(START_MS + second * 1_000)
 }
@@ -36,50 +34,28 @@ fn detected_rollout_seconds(pods: &[(&str, std::ops::Range<i64>)]) -> Vec<i64> {
 
 #[test]
 fn a_pod_of_another_template_is_a_rollout() {
-    let (old, same, new) = (
-        "cart-7d4b9c6f5-x2x9k",
-        "cart-7d4b9c6f5-9kdzm",
-        "cart-5c8d4f7b9-h4tqs",
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..600), (new, 600..2_000)]),
-        [600]
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)]),
-        [600, 1_000],
-        "a return to the old template must count as a second rollout"
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..600), (new, 600..2_000), (old, 1_000..1_100)]),
-        [600],
-        "late samples of a pod that has gone must not count as a rollout"
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..600), (same, 600..2_000)]),
-        NO_ROLLOUTS,
-        "a new pod with the same template must not count as a rollout"
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..600), (same, 900..2_000)]),
-        NO_ROLLOUTS,
-        "pods that return after an outage must not count as a rollout"
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..2_000), (new, 20..2_000)]),
-        NO_ROLLOUTS,
-        "templates that existed when detection started must not count as a rollout"
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)]),
-        [600],
-        "two revisions that run side by side must count as one rollout"
-    );
-    assert_eq!(
-        detected_rollout_seconds(&[("cart-0", 0..600), ("cart-1", 600..2_000)]),
-        NO_ROLLOUTS,
-        "StatefulSet pod names contain no template hash, so they must show no rollout"
-    );
+    let old = "cart-7d4b9c6f5-x2x9k";
+    let same = "cart-7d4b9c6f5-9kdzm";
+    let new = "cart-5c8d4f7b9-h4tqs";
+    let check = |pods: &[(&str, std::ops::Range<i64>)], seconds: &[i64]| {
+        assert_eq!(detected_rollout_seconds(pods), seconds, "{pods:?}");
+    };
+    check(&[(old, 0..600), (new, 600..2_000)], &[600]);
+    // A return to the old template is a second rollout.
+    let back = [(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)];
+    check(&back, &[600, 1_000]);
+    // Late samples of a pod that has gone are none.
+    let late = [(old, 0..600), (new, 600..2_000), (old, 1_000..1_100)];
+    check(&late, &[600]);
+    // Nor is a new pod with the same template, even after an outage.
+    check(&[(old, 0..600), (same, 600..2_000)], &[]);
+    check(&[(old, 0..600), (same, 900..2_000)], &[]);
+    // Both templates existed when detection started.
+    check(&[(old, 0..2_000), (new, 20..2_000)], &[]);
+    let side_by_side = [(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)];
+    check(&side_by_side, &[600]);
+    // The names of a StatefulSet's pods contain no template hash.
+    check(&[("cart-0", 0..600), ("cart-1", 600..2_000)], &[]);
 }
 
 #[test]
@@ -146,34 +122,18 @@ fn first_replica_shortage_second(
 }
 
 #[test]
-fn rolling_update_of_stateful_set_is_no_shortage() {
-    assert_eq!(
-        first_replica_shortage_second(&[300, 390, 480, 570], 300..660, 3.0),
-        None
-    );
-}
-
-#[test]
 fn reports_missing_replicas_unless_a_healthy_rollout_explains_them() {
-    let short = || 300..1_200;
-    assert_eq!(
-        first_replica_shortage_second(&[], short(), 3.0),
-        Some(320),
-        "without a rolling update, missing replicas must be reported after 20 s"
-    );
-    assert_eq!(
-        first_replica_shortage_second(&[300], short(), 3.0),
-        Some(420),
-        "a stuck update must be reported once its new pod should have started"
-    );
-    assert_eq!(
-        first_replica_shortage_second(&[300], short(), 1.0),
-        Some(320),
-        "a rolling update must not excuse the loss of most replicas"
-    );
-    let endless: Vec<_> = short().step_by(60).collect();
-    assert_eq!(
-        first_replica_shortage_second(&endless, short(), 3.0),
-        Some(780)
-    );
+    let endless: Vec<_> = (300..1_200).step_by(60).collect();
+    for (replaced, until_s, ready, reported_s) in [
+        (&[300, 390, 480, 570][..], 660, 3.0, None),
+        (&[], 1_200, 3.0, Some(320)),
+        // A stuck update is reported once its new pod should have started.
+        (&[300], 1_200, 3.0, Some(420)),
+        // A rolling update does not excuse the loss of most replicas.
+        (&[300], 1_200, 1.0, Some(320)),
+        (&endless[..], 1_200, 3.0, Some(780)),
+    ] {
+        let found = first_replica_shortage_second(replaced, 300..until_s, ready);
+        assert_eq!(found, reported_s, "{replaced:?} with {ready} ready");
+    }
 }

@@ -124,22 +124,17 @@ fn recent_rollout_can_give_caller_its_own_incident() {
         }
         roots
     };
-    assert_eq!(
-        incidents(0.33, None),
-        ["db"],
-        "without a rollout, the caller's errors must be attributed to the callee"
-    );
-    assert_eq!(incidents(0.33, Some(98)), ["db", "cart"]);
-    assert_eq!(
-        incidents(0.05, Some(98)),
-        ["db"],
-        "a caller with far fewer errors than its callee must not get its own incident"
-    );
-    assert_eq!(
-        incidents(0.33, Some(-60)),
-        ["db"],
-        "an old rollout must not give the caller its own incident"
-    );
+    for (own_ratio, changed_at_s, roots) in [
+        (0.33, None, &["db"][..]),
+        (0.33, Some(98), &["db", "cart"]),
+        // The caller has far fewer errors than its callee.
+        (0.05, Some(98), &["db"]),
+        // The rollout is old.
+        (0.33, Some(-60), &["db"]),
+    ] {
+        let found = incidents(own_ratio, changed_at_s);
+        assert_eq!(found, roots, "{own_ratio} {changed_at_s:?}");
+    }
 }
 
 #[test]
@@ -159,41 +154,23 @@ fn caller_worse_than_callee_gets_own_incident() {
         symptom: Symptom::DependencyErrorsHigh,
         ..value(ratio, 0.0, slow_calls_anomaly("cart", "db", s))
     };
-    let incidents = |later: Vec<Anomaly>| {
+    let errors = || failing("cart", 0.3, 40);
+    let restart = anomaly("db", Symptom::Restarts, 40);
+    for (later, roots) in [
+        (vec![slow("cart", 60.0, 40)], &["db"][..]),
+        // A slightly slow callee does not explain errors, but its own errors do.
+        (vec![errors()], &["db", "cart"]),
+        (vec![failing("db", 0.2, 35), errors()], &["db"]),
+        // Failed calls that the callee does not report are the caller's, unless it has restarted.
+        (vec![calls_fail(0.5, 40), errors()], &["db", "cart"]),
+        (vec![restart, calls_fail(0.5, 40), errors()], &["db"]),
+    ] {
         let mut bench = CorrelatorFixture::new();
-        let first = vec![slow("db", 45.0, 0), waits(45.0, 0)];
-        bench.ingest_as_seen_at(10, &first);
-        bench.roots_at(45, &[first, later].concat())
-    };
-    assert_eq!(
-        incidents(vec![slow("cart", 60.0, 40)]),
-        ["db"],
-        "the caller's latency must be attributed to the slow callee"
-    );
-    assert_eq!(
-        incidents(vec![failing("cart", 0.3, 40)]),
-        ["db", "cart"],
-        "a slightly slow callee must not explain the caller's errors"
-    );
-    assert_eq!(
-        incidents(vec![failing("db", 0.2, 35), failing("cart", 0.3, 40)]),
-        ["db"],
-        "the callee's errors must explain a similar error ratio in the caller"
-    );
-    assert_eq!(
-        incidents(vec![calls_fail(0.5, 40), failing("cart", 0.3, 40)]),
-        ["db", "cart"],
-        "failed calls that the callee does not report must be blamed on the caller"
-    );
-    assert_eq!(
-        incidents(vec![
-            anomaly("db", Symptom::Restarts, 40),
-            calls_fail(0.5, 40),
-            failing("cart", 0.3, 40)
-        ]),
-        ["db"],
-        "a callee that restarted must explain failed calls to it"
-    );
+        let mut all = vec![slow("db", 45.0, 0), waits(45.0, 0)];
+        bench.ingest_as_seen_at(10, &all);
+        all.extend(later);
+        assert_eq!(bench.roots_at(45, &all), roots, "{all:?}");
+    }
     // The callee is so slow that calls to it time out.
     let all = [
         slow("db", 900.0, 0),
