@@ -6,6 +6,7 @@
 
 mod command;
 mod coordinator;
+pub mod http;
 mod launcher;
 mod ledger;
 mod users;
