@@ -6,7 +6,7 @@
 mod scripted;
 
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::config::{InvestigationSettings, ModelPrice, Models, ReasonerProvider, Span};
+use picket_core::config::{InvestigationSettings, ModelPrice, Models, Span};
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::investigation::{Investigation, InvestigationEnd};
 use picket_core::opinion::UnusableReason;
@@ -86,7 +86,8 @@ impl LlamaServer {
                 output_usd_per_million: 1.0,
             },
             budget: Budget::new(bus.clone(), &caps, || 0.0),
-            ..scripted::model_settings(ReasonerProvider::Openai, &self.address, "smollm2", deadline)
+            deadline,
+            ..scripted::model_settings(&self.address, "smollm2")
         };
         Investigator {
             model: HttpModel::new(settings).unwrap(),

@@ -1,34 +1,21 @@
-//! A model server for tests. It records requests and responds according to a script. The tests of
-//! the built-in agents include this file too.
+//! A scripted model server and its clients. The tests of the built-in agents include this file too.
 
 use super::{ApiKey, Budget, HttpModel, ModelSettings};
-use axum::body::{Body, Bytes};
-use axum::extract::State;
-use axum::http::{HeaderMap, Response, Uri};
-use axum::routing::post;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::config::{ModelPrice, Models, ReasonerProvider};
+use picket_core::config::{ModelPrice, Models, provider_of};
+use picket_test_kit::http::{HttpMock, Received, ResponseTemplate, response};
 use serde_json::{Value, json};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::watch;
 
-/// A timeout that only a stalled test server reaches.
-pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const CLAUDE_MODEL: &str = "claude-sonnet-5-6";
+pub(super) const GPT_MODEL: &str = "gpt-4o";
 
-pub(super) fn model_settings(
-    provider: ReasonerProvider,
-    address: &str,
-    model: &str,
-    deadline: Duration,
-) -> ModelSettings {
-    let key = ApiKey::from_text("sk-planted-key");
+pub(super) fn model_settings(address: &str, model: &str) -> ModelSettings {
     ModelSettings {
-        provider,
+        provider: provider_of(model),
         address: address.to_owned(),
         model: model.to_owned(),
-        key,
+        key: ApiKey::from_text("sk-planted-key"),
         ca_pem: None,
         own: false,
         token_limit_parameter: String::new(),
@@ -40,135 +27,29 @@ pub(super) fn model_settings(
         },
         budget: Budget::new(InMemoryBus::default(), &Models::default(), || 0.0),
         redact: |text| text.replace("hunter2", "[redacted]"),
-        deadline,
+        // Only a stalled server reaches it.
+        deadline: Duration::from_secs(30),
         draw: || 0.0,
     }
 }
 
-pub(super) fn claude_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
-    HttpModel::new(model_settings(
-        ReasonerProvider::Anthropic,
-        &server.address,
-        CLAUDE_MODEL,
-        deadline,
-    ))
-    .unwrap()
+pub(super) fn settings_for(server: &HttpMock, model: &str) -> ModelSettings {
+    model_settings(&server.url("/v1"), model)
 }
 
-pub(super) fn gpt_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
-    HttpModel::new(model_settings(
-        ReasonerProvider::Openai,
-        &server.address,
-        "gpt-4o",
-        deadline,
-    ))
-    .unwrap()
+pub(super) fn client_of(server: &HttpMock, model: &str) -> HttpModel {
+    HttpModel::new(settings_for(server, model)).unwrap()
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct RecordedRequest {
-    pub path: String,
-    pub headers: HeaderMap,
-    pub body: Value,
-}
-
-pub(super) enum ScriptedResponse {
-    /// Responds with this status, these headers and this body.
-    Answer(u16, Vec<(&'static str, &'static str)>, String),
-    /// Accepts the request and never responds.
-    Stall,
-}
-
-pub(super) fn ok_response(body: &Value) -> ScriptedResponse {
-    ScriptedResponse::Answer(200, Vec::new(), body.to_string())
-}
-
-type ResponseScript = dyn Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync;
-
-#[derive(Clone)]
-struct ServerState {
-    seen: Arc<Mutex<Vec<RecordedRequest>>>,
-    count: watch::Sender<usize>,
-    script: Arc<ResponseScript>,
-}
-
-/// An in-process model server. It stops when the Tokio runtime shuts down.
-pub(super) struct ScriptedServer {
-    /// The base URL, including the API version.
-    pub address: String,
-    seen: Arc<Mutex<Vec<RecordedRequest>>>,
-    count: watch::Receiver<usize>,
-}
-
-impl ScriptedServer {
-    /// Starts the server. The script receives each request and the number of earlier requests.
-    pub(super) async fn start(
-        script: impl Fn(&RecordedRequest, usize) -> ScriptedResponse + Send + Sync + 'static,
-    ) -> Self {
-        picket_tls::install();
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = format!("http://{}/v1", listener.local_addr().unwrap());
-        let state = ServerState {
-            seen: Arc::default(),
-            count: watch::Sender::new(0),
-            script: Arc::new(script),
-        };
-        let (seen, count) = (state.seen.clone(), state.count.subscribe());
-        let router = axum::Router::new()
-            .route("/v1/messages", post(handle_request))
-            .route("/v1/chat/completions", post(handle_request))
-            .route("/v1/responses", post(handle_request))
-            .with_state(state);
-        tokio::spawn(async move { axum::serve(listener, router).await });
-        Self {
-            address,
-            seen,
-            count,
-        }
-    }
-
-    /// Waits until this many requests have arrived.
-    pub(super) async fn wait_for_requests(&self, requests: usize) {
-        self.count
-            .clone()
-            .wait_for(|count| *count >= requests)
-            .await
-            .expect("the server is running");
-    }
-
-    pub(super) fn recorded_requests(&self) -> Vec<RecordedRequest> {
-        self.seen.lock().unwrap().clone()
-    }
-}
-
-async fn handle_request(
-    State(state): State<ServerState>,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Bytes,
-) -> Response<Body> {
-    let seen = RecordedRequest {
-        path: uri.path().to_owned(),
-        headers,
-        body: serde_json::from_slice(&body).unwrap_or(Value::Null),
-    };
-    let before = {
-        let mut all = state.seen.lock().unwrap();
-        all.push(seen.clone());
-        state.count.send_replace(all.len());
-        all.len() - 1
-    };
-    match (state.script)(&seen, before) {
-        ScriptedResponse::Stall => std::future::pending().await,
-        ScriptedResponse::Answer(status, headers, body) => {
-            let response = headers
-                .into_iter()
-                .fold(Response::builder().status(status), |r, (name, value)| {
-                    r.header(name, value)
-                });
-            response.body(Body::from(body)).unwrap()
-        }
-    }
+/// Starts a server that has only the providers' paths.
+pub(super) async fn model_server(
+    script: impl Fn(&Received, usize) -> ResponseTemplate + Send + Sync + 'static,
+) -> HttpMock {
+    HttpMock::start(move |request, before| match request.path.as_str() {
+        "/v1/messages" | "/v1/chat/completions" | "/v1/responses" => script(request, before),
+        _ => response(404, ""),
+    })
+    .await
 }
 
 /// Returns a response in Anthropic's format.

@@ -4,14 +4,15 @@ mod conversations;
 mod spending;
 
 use super::scripted::{
-    CLAUDE_MODEL, LONG_TIMEOUT, RecordedRequest, ScriptedResponse, ScriptedServer,
-    anthropic_response, claude_client, gpt_client, model_settings, ok_response, openai_response,
+    CLAUDE_MODEL, GPT_MODEL, anthropic_response, client_of, model_server, model_settings,
+    openai_response, settings_for,
 };
 use super::{ApiKey, HttpModel, ModelSettings, anthropic, openai};
 use picket_core::action::Digest;
 use picket_core::config::{ModelServer, ReasonerProvider};
 use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use picket_core::ports::ModelClient as _;
+use picket_test_kit::http::{HttpMock, ResponseTemplate, response};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 
@@ -30,48 +31,37 @@ async fn call_model(model: &HttpModel) -> ModelReply {
     model.ask(&Digest::of(b"call"), sample_request()).await
 }
 
-fn header_value(seen: &RecordedRequest, name: &str) -> String {
-    seen.headers
-        .get(name)
-        .map(|v| v.to_str().unwrap().to_owned())
-        .unwrap_or_default()
+async fn call_with(settings: ModelSettings) -> ModelReply {
+    call_model(&HttpModel::new(settings).unwrap()).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
+async fn always(answer: ResponseTemplate) -> HttpMock {
+    model_server(move |_, _| answer.clone()).await
+}
+
+fn gpt_answer() -> ResponseTemplate {
+    response(200, openai_response("{}", "stop"))
+}
+
+/// The usage that the sample responses report.
+const USAGE: TokenUsage = TokenUsage {
+    input_tokens: 1000,
+    output_tokens: 50,
+};
+
+#[tokio::test]
 async fn sends_anthropic_request_format() {
-    let server =
-        ScriptedServer::start(|_, _| ok_response(&anthropic_response("{\"a\":1}", "end_turn")))
-            .await;
-    let settings = ModelSettings {
-        workspace_id: "wrkspc_1".into(),
-        ..model_settings(
-            ReasonerProvider::Anthropic,
-            &server.address,
-            CLAUDE_MODEL,
-            LONG_TIMEOUT,
-        )
-    };
-    let reply = call_model(&HttpModel::new(settings).unwrap()).await;
-    assert_eq!(
-        (reply.text, reply.usage),
-        (
-            Ok("{\"a\":1}".into()),
-            Some(TokenUsage {
-                input_tokens: 1000,
-                output_tokens: 50
-            })
-        )
-    );
-    let seen = server.recorded_requests().remove(0);
-    assert_eq!(
-        (
-            seen.path.as_str(),
-            header_value(&seen, "x-api-key").as_str()
-        ),
-        ("/v1/messages", "sk-planted-key")
-    );
-    assert_eq!(header_value(&seen, "anthropic-version"), "2023-06-01");
-    assert_eq!(header_value(&seen, "anthropic-workspace-id"), "wrkspc_1");
+    let server = always(response(200, anthropic_response("{\"a\":1}", "end_turn"))).await;
+    let mut settings = settings_for(&server, CLAUDE_MODEL);
+    settings.workspace_id = "wrkspc_1".into();
+    let reply = call_with(settings).await;
+    assert_eq!(reply.text, Ok("{\"a\":1}".into()));
+    assert_eq!(reply.usage, Some(USAGE));
+    let seen = server.requests("/").await.remove(0);
+    assert_eq!(seen.path, "/v1/messages");
+    assert_eq!(seen.headers["x-api-key"], "sk-planted-key");
+    assert_eq!(seen.headers["anthropic-version"], "2023-06-01");
+    assert_eq!(seen.headers["anthropic-workspace-id"], "wrkspc_1");
     let body = json!({
         "model": CLAUDE_MODEL, "max_tokens": 500, "system": "Say.",
         "messages": [{ "role": "user", "content": "{\"evidence\":[]}" }],
@@ -82,54 +72,29 @@ async fn sends_anthropic_request_format() {
 
 #[test]
 fn older_models_use_tool_call() {
-    let settings = model_settings(
-        ReasonerProvider::Anthropic,
-        "",
-        "claude-3-5-sonnet",
-        LONG_TIMEOUT,
-    );
+    let settings = model_settings("", "claude-3-5-sonnet");
     let body = anthropic::request_body(&settings, &sample_request());
-    assert_eq!(
-        body["tool_choice"],
-        json!({ "type": "tool", "name": "answer" })
-    );
-    assert_eq!(
-        (&body["tools"][0]["input_schema"], &body["output_config"]),
-        (&json!({ "type": "object" }), &Value::Null)
-    );
+    let choice = json!({ "type": "tool", "name": "answer" });
+    assert_eq!(body["tool_choice"], choice);
+    assert_eq!(body["tools"][0]["input_schema"], sample_request().schema);
+    assert_eq!(body["output_config"], Value::Null);
     let said = json!({ "content": [{ "type": "text", "text": "Well:" }, { "type": "tool_use", "name": "answer", "input": { "a": 1 } }], "stop_reason": "tool_use" });
     let reply = anthropic::parse_reply("claude-3-5-sonnet", &said);
     assert_eq!((reply.text, reply.usage), (Ok("{\"a\":1}".into()), None));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn sends_openai_request_format() {
-    let server =
-        ScriptedServer::start(|_, _| ok_response(&openai_response("{\"a\":1}", "stop"))).await;
-    let reply = call_model(&gpt_client(&server, LONG_TIMEOUT)).await;
-    assert_eq!(
-        (reply.text, reply.usage),
-        (
-            Ok("{\"a\":1}".into()),
-            Some(TokenUsage {
-                input_tokens: 1000,
-                output_tokens: 50
-            })
-        )
-    );
-    let seen = server.recorded_requests().remove(0);
-    assert_eq!(
-        (
-            seen.path.as_str(),
-            header_value(&seen, "authorization").as_str()
-        ),
-        ("/v1/chat/completions", "Bearer sk-planted-key")
-    );
+    let server = always(response(200, openai_response("{\"a\":1}", "stop"))).await;
+    let reply = call_with(settings_for(&server, GPT_MODEL)).await;
+    assert_eq!(reply.text, Ok("{\"a\":1}".into()));
+    assert_eq!(reply.usage, Some(USAGE));
+    let seen = server.requests("/").await.remove(0);
+    assert_eq!(seen.path, "/v1/chat/completions");
+    assert_eq!(seen.headers["authorization"], "Bearer sk-planted-key");
     let format = json!({ "type": "json_schema", "json_schema": { "name": "diagnosis", "strict": true, "schema": { "type": "object" } } });
-    assert_eq!(
-        (&seen.body["response_format"], &seen.body["max_tokens"]),
-        (&format, &json!(500))
-    );
+    assert_eq!(seen.body["response_format"], format);
+    assert_eq!(seen.body["max_tokens"], 500);
     for (own, named, model) in [
         (true, "", "gpt-4o"),
         (false, "max_completion_tokens", "gpt-4o"),
@@ -139,24 +104,20 @@ async fn sends_openai_request_format() {
         let settings = ModelSettings {
             own,
             token_limit_parameter: named.into(),
-            ..model_settings(ReasonerProvider::Openai, "", model, LONG_TIMEOUT)
+            ..model_settings("", model)
         };
         let body = openai::request_body(&settings, &sample_request());
-        assert_eq!(
-            (&body["max_completion_tokens"], &body["max_tokens"]),
-            (&json!(500), &Value::Null)
-        );
+        assert_eq!(body["max_completion_tokens"], 500, "{model}");
+        assert_eq!(body["max_tokens"], Value::Null, "{model}");
     }
 }
 
 #[test]
 fn maps_stop_reasons() {
-    let claude = |stop: &str| {
-        anthropic::parse_reply(CLAUDE_MODEL, &anthropic_response("{}", stop))
-            .text
-            .map_err(|why| why.as_str())
-    };
-    assert_eq!(claude("end_turn"), Ok("{}".to_owned()));
+    let outcome = |reply: ModelReply| reply.text.map_err(|why| why.as_str());
+    let claude = |answer: &Value| outcome(anthropic::parse_reply(CLAUDE_MODEL, answer));
+    let answered = anthropic_response("{}", "end_turn");
+    assert_eq!(claude(&answered), Ok("{}".to_owned()));
     for (stop, why) in [
         ("refusal", "refused"),
         ("max_tokens", "truncated"),
@@ -164,9 +125,9 @@ fn maps_stop_reasons() {
         ("pause_turn", "malformed"),
         ("novelty", "malformed"),
     ] {
-        assert_eq!(claude(stop), Err(why), "{stop}");
+        assert_eq!(claude(&anthropic_response("{}", stop)), Err(why), "{stop}");
     }
-    let gpt = |answer: &Value| openai::parse_reply(answer).text.map_err(|why| why.as_str());
+    let gpt = |answer: &Value| outcome(openai::parse_reply(answer));
     assert_eq!(gpt(&openai_response("{}", "stop")), Ok("{}".to_owned()));
     for (stop, why) in [
         ("length", "truncated"),
@@ -185,13 +146,7 @@ fn maps_stop_reasons() {
         openai_response("", "stop"),
     ] {
         assert_eq!(gpt(&nothing), Err("malformed"), "{nothing}");
-        assert_eq!(
-            anthropic::parse_reply(CLAUDE_MODEL, &nothing)
-                .text
-                .map_err(|why| why.as_str()),
-            Err("malformed"),
-            "{nothing}"
-        );
+        assert_eq!(claude(&nothing), Err("malformed"), "{nothing}");
     }
 }
 
@@ -224,76 +179,54 @@ fn a_refusal_names_its_category() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn retry_after_holds_back_other_calls() {
-    for (seconds, expected, requests) in [
-        ("120", Err(UnusableReason::RateLimited), 1),
-        ("1", Ok("{}".to_owned()), 2),
+    // With this error, the first call does not try again.
+    let no_credit = json!({ "error": { "code": "insufficient_quota" } });
+    for (seconds, error, expected, requests) in [
+        ("120", json!({}), Err(UnusableReason::RateLimited), 1),
+        ("1", no_credit, Ok("{}".to_owned()), 2),
     ] {
-        let server = ScriptedServer::start(move |_, before| match before {
-            // The first call does not try again, because the account has no credit.
-            0 if seconds == "1" => {
-                let body = json!({ "error": { "code": "insufficient_quota" } });
-                ScriptedResponse::Answer(429, vec![("retry-after", seconds)], body.to_string())
-            }
-            0 => ScriptedResponse::Answer(429, vec![("retry-after", seconds)], "{}".into()),
-            _ => ok_response(&openai_response("{}", "stop")),
-        })
-        .await;
-        let (model, started) = (gpt_client(&server, LONG_TIMEOUT), std::time::Instant::now());
+        let server = always(gpt_answer()).await;
+        let limited = response(429, error).insert_header("retry-after", seconds);
+        server.answer_once("/v1/chat/completions", limited).await;
+        let (model, started) = (client_of(&server, GPT_MODEL), std::time::Instant::now());
         assert!(call_model(&model).await.text.is_err());
         assert_eq!(call_model(&model.clone()).await.text, expected);
-        assert_eq!(server.recorded_requests().len(), requests);
+        assert_eq!(server.count("/").await, requests);
         assert!(expected.is_err() || started.elapsed() >= Duration::from_secs(1));
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn retries_transient_errors() {
     for status in [429, 500, 503, 529] {
-        let server = ScriptedServer::start(move |_, before| match before {
-            0 => ScriptedResponse::Answer(status, vec![("retry-after-ms", "1")], "{}".into()),
-            _ => ok_response(&anthropic_response("{}", "end_turn")),
-        })
-        .await;
-        assert_eq!(
-            call_model(&claude_client(&server, LONG_TIMEOUT)).await.text,
-            Ok("{}".into()),
-            "{status}"
-        );
-        assert_eq!(server.recorded_requests().len(), 2, "{status}");
+        let server = always(response(200, anthropic_response("{}", "end_turn"))).await;
+        let error = response(status, "{}").insert_header("retry-after-ms", "1");
+        server.answer_once("/v1/messages", error).await;
+        let reply = call_with(settings_for(&server, CLAUDE_MODEL)).await;
+        assert_eq!(reply.text, Ok("{}".into()), "{status}");
+        assert_eq!(server.count("/").await, 2, "{status}");
     }
-    let busy = ScriptedServer::start(|_, _| {
-        ScriptedResponse::Answer(429, vec![("retry-after", "3600")], "{}".into())
-    })
-    .await;
-    assert_eq!(
-        call_model(&gpt_client(&busy, LONG_TIMEOUT)).await.text,
-        Err(UnusableReason::RateLimited)
-    );
-    assert_eq!(
-        busy.recorded_requests().len(),
-        1,
-        "no retry after the deadline"
-    );
-    let down = ScriptedServer::start(|_, _| {
-        ScriptedResponse::Answer(503, vec![("retry-after-ms", "0")], String::new())
-    })
-    .await;
-    assert_eq!(
-        call_model(&gpt_client(&down, LONG_TIMEOUT)).await.text,
-        Err(UnusableReason::Unavailable {
-            why: "status 503".into()
-        })
-    );
-    assert_eq!(
-        down.recorded_requests().len(),
-        4,
-        "should stop after 4 attempts"
-    );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
+async fn retries_end_at_the_deadline_or_after_four_attempts() {
+    let busy = response(429, "{}").insert_header("retry-after", "3600");
+    let down = response(503, "").insert_header("retry-after-ms", "0");
+    let why = "status 503".into();
+    for (answer, expected, requests) in [
+        (busy, UnusableReason::RateLimited, 1),
+        (down, UnusableReason::Unavailable { why }, 4),
+    ] {
+        let server = always(answer).await;
+        let reply = call_with(settings_for(&server, GPT_MODEL)).await;
+        assert_eq!(server.count("/").await, requests, "{expected}");
+        assert_eq!(reply.text, Err(expected));
+    }
+}
+
+#[tokio::test]
 async fn permanent_errors_are_not_retried_and_show_no_secret() {
     for (status, body, expected) in [
         (
@@ -343,27 +276,15 @@ async fn permanent_errors_are_not_retried_and_show_no_secret() {
         ),
         (307, json!({}), "status 307"),
     ] {
-        let text = body.to_string();
-        let server = ScriptedServer::start(move |_, _| {
-            ScriptedResponse::Answer(
-                status,
-                vec![("location", "http://127.0.0.1:1/")],
-                text.clone(),
-            )
-        })
-        .await;
-        let reply = call_model(&gpt_client(&server, LONG_TIMEOUT)).await;
-        assert_eq!(
-            reply.text,
-            Err(UnusableReason::Rejected {
-                why: expected.into()
-            })
-        );
-        assert_eq!(server.recorded_requests().len(), 1, "{status}");
+        let server = always(response(status, body).insert_header("location", "/v1/chat")).await;
+        let reply = call_with(settings_for(&server, GPT_MODEL)).await;
+        let why = expected.into();
+        assert_eq!(reply.text, Err(UnusableReason::Rejected { why }));
+        assert_eq!(server.count("/v1/chat").await, 1, "{status}");
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn retries_with_renewed_key() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("key");
@@ -373,106 +294,58 @@ async fn retries_with_renewed_key() {
         ..ModelServer::default()
     };
     let key = ApiKey::read(&named, ReasonerProvider::Openai, |_| None).unwrap();
-    let server = ScriptedServer::start(move |seen, _| {
-        if header_value(seen, "authorization") == "Bearer sk-new" {
-            return ok_response(&openai_response("{}", "stop"));
+    let server = model_server(move |seen, _| {
+        if seen.headers["authorization"] == "Bearer sk-new" {
+            return gpt_answer();
         }
         // The key is renewed while the request with the old one is in flight.
         std::fs::write(&path, "sk-new").unwrap();
-        std::fs::File::options()
-            .write(true)
-            .open(&path)
-            .unwrap()
-            .set_modified(SystemTime::now() - Duration::from_secs(60))
-            .unwrap();
-        ScriptedResponse::Answer(401, Vec::new(), "{}".into())
+        let file = std::fs::File::options().write(true).open(&path).unwrap();
+        let earlier = SystemTime::now() - Duration::from_secs(60);
+        file.set_modified(earlier).unwrap();
+        response(401, "{}")
     })
     .await;
-    let settings = ModelSettings {
-        key,
-        ..model_settings(
-            ReasonerProvider::Openai,
-            &server.address,
-            "gpt-4o",
-            LONG_TIMEOUT,
-        )
-    };
-    assert_eq!(
-        call_model(&HttpModel::new(settings).unwrap()).await.text,
-        Ok("{}".into())
-    );
-    assert_eq!(server.recorded_requests().len(), 2);
+    let mut settings = settings_for(&server, GPT_MODEL);
+    settings.key = key;
+    assert_eq!(call_with(settings).await.text, Ok("{}".into()));
+    assert_eq!(server.count("/").await, 2);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn reports_unusable_responses() {
-    let long = ScriptedServer::start(|_, _| {
-        ScriptedResponse::Answer(200, Vec::new(), "x".repeat(1 << 20))
-    })
-    .await;
-    assert_eq!(
-        call_model(&claude_client(&long, LONG_TIMEOUT)).await.text,
-        Err(UnusableReason::TooLong)
-    );
-    let page = ScriptedServer::start(|_, _| {
-        ScriptedResponse::Answer(200, Vec::new(), "<html>Sign in</html>".into())
-    })
-    .await;
-    assert!(matches!(
-        call_model(&claude_client(&page, LONG_TIMEOUT)).await.text,
-        Err(UnusableReason::Unavailable { .. })
-    ));
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
-    let settings = model_settings(
-        ReasonerProvider::Openai,
-        &format!("http://{nobody}/v1"),
-        "local",
-        Duration::from_millis(200),
-    );
-    assert!(matches!(
-        call_model(&HttpModel::new(settings).unwrap()).await.text,
-        Err(UnusableReason::Unavailable { .. })
-    ));
+    let long = always(response(200, "x".repeat(1 << 20))).await;
+    let reply = call_with(settings_for(&long, CLAUDE_MODEL)).await;
+    assert_eq!(reply.text, Err(UnusableReason::TooLong));
+
+    let page = always(response(200, "<html>Sign in</html>")).await;
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://{}/v1", closed.local_addr().unwrap());
+    drop(closed);
+    let mut of_nobody = model_settings(&address, "local");
+    of_nobody.deadline = Duration::from_millis(200);
+    for settings in [settings_for(&page, CLAUDE_MODEL), of_nobody] {
+        let text = call_with(settings).await.text;
+        let is_unavailable = matches!(text, Err(UnusableReason::Unavailable { .. }));
+        assert!(is_unavailable, "{text:?}");
+    }
 }
 
 #[tokio::test]
 async fn never_prints_key_or_sends_it_unencrypted() {
-    picket_tls::install();
-    let with = |address: &str| {
-        HttpModel::new(model_settings(
-            ReasonerProvider::Openai,
-            address,
-            "m",
-            LONG_TIMEOUT,
-        ))
-    };
+    let with = |address: &str| HttpModel::new(model_settings(address, "m"));
     let said = with("http://models.example/v1").unwrap_err().to_string();
     assert!(
         said.contains("refusing to send the key unencrypted") && !said.contains("planted"),
         "{said}"
     );
     assert!(with("not a url").is_err());
-    let model = with("https://models.example/v1").unwrap();
-    assert!(!format!("{model:?}").contains("planted"));
-    let settings = model_settings(
-        ReasonerProvider::Openai,
-        "https://models.example/v1",
-        "m",
-        LONG_TIMEOUT,
-    );
-    assert!(!format!("{settings:?}").contains("planted"));
-    assert!(
-        HttpModel::new(ModelSettings {
-            ca_pem: Some(b"nothing".to_vec()),
-            ..settings
-        })
-        .unwrap_err()
-        .to_string()
-        .contains("CA")
-    );
+    let mut settings = model_settings("https://models.example/v1", "m");
+    let model = with(&settings.address).unwrap();
+    assert!(!format!("{model:?} {settings:?}").contains("planted"));
+    settings.ca_pem = Some(b"nothing".to_vec());
+    let error = HttpModel::new(settings).unwrap_err();
+    assert!(error.to_string().contains("CA"), "{error}");
 }
 
 #[test]
@@ -480,19 +353,17 @@ fn recent_openai_models_call_tools_through_the_responses_api() {
     use super::responses::{is_used_by, parse_reply, request_body};
     let settings = |model, own| ModelSettings {
         own,
-        ..model_settings(ReasonerProvider::Openai, "", model, LONG_TIMEOUT)
+        ..model_settings("", model)
     };
-    let models = [
-        ("gpt-6-sol", true),
-        ("gpt-6.1-sol", false),
-        ("gpt-6-sol", false),
-        ("gpt-5.5", true),
-        ("gpt-oss", false),
-    ];
-    assert_eq!(
-        models.map(|(model, own)| is_used_by(&settings(model, own))),
-        [true, true, false, false, false]
-    );
+    for (model, own, expected) in [
+        ("gpt-6-sol", true, true),
+        ("gpt-6.1-sol", false, true),
+        ("gpt-6-sol", false, false),
+        ("gpt-5.5", true, false),
+        ("gpt-oss", false, false),
+    ] {
+        assert_eq!(is_used_by(&settings(model, own)), expected, "{model} {own}");
+    }
     let output = json!([
         {"type": "reasoning", "encrypted_content": "x"},
         {"type": "function_call", "call_id": "c1", "name": "logs", "arguments": "{\"lines\": 3}"},

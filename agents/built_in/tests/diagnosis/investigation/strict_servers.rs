@@ -6,7 +6,8 @@ mod scripted;
 
 use super::*;
 use picket_models::{ApiKey, Budget, HttpModel, ModelSettings};
-use scripted::{LONG_TIMEOUT, ScriptedResponse, ScriptedServer, ok_response, openai_response};
+use picket_test_kit::http::{HttpMock, response};
+use scripted::{CLAUDE_MODEL, GPT_MODEL, client_of, model_server, openai_response};
 
 const SERVERS: &str = include_str!(
     "../../../../../tests/fixtures/cases/73-last-round-on-strict-servers/servers.json"
@@ -31,22 +32,22 @@ fn breaks(rule: &str, body: &Value, first: &Value) -> bool {
 }
 
 /// The model calls tools for as long as it may. With `errs_once`, its first answer is no JSON.
-async fn strict_server(rule: String, refusal: Value, errs_once: bool) -> ScriptedServer {
+async fn strict_server(rule: String, refusal: Value, errs_once: bool) -> HttpMock {
     let state = Mutex::new((Value::Null, errs_once));
-    ScriptedServer::start(move |seen, _| {
+    model_server(move |seen, _| {
         let (body, mut state) = (&seen.body, state.lock().unwrap());
         if state.0["messages"][0] != body["messages"][0] {
             state.0 = body.clone();
         }
         if breaks(&rule, body, &state.0) {
-            return ScriptedResponse::Answer(400, Vec::new(), refusal.to_string());
+            return response(400, &refusal);
         }
         let is_forbidden = body["tool_choice"] == "none" && rule != IGNORES_CHOICE;
         if is_forbidden && rule == CALLS_AS_TEXT {
-            return ok_response(&openai_response(
-                r#"{"tool_call": {"name": "graph"}}"#,
-                "stop",
-            ));
+            return response(
+                200,
+                openai_response(r#"{"tool_call": {"name": "graph"}}"#, "stop"),
+            );
         }
         if body["tools"].is_null() || is_forbidden {
             let text = if std::mem::take(&mut state.1) {
@@ -54,13 +55,13 @@ async fn strict_server(rule: String, refusal: Value, errs_once: bool) -> Scripte
             } else {
                 ANSWER
             };
-            return ok_response(&openai_response(text, "stop"));
+            return response(200, openai_response(text, "stop"));
         }
         let mut calling = openai_response("", "tool_calls");
         let function = json!({ "name": "graph", "arguments": "{}" });
         calling["choices"][0]["message"]["tool_calls"] =
             json!([{ "id": "1", "function": function }]);
-        ok_response(&calling)
+        response(200, calling)
     })
     .await
 }
@@ -96,9 +97,9 @@ async fn every_server_gives_a_conclusion_after_the_last_call() {
         // A call as text uses up the correction.
         for errs_once in [false, rule != CALLS_AS_TEXT] {
             let server = strict_server(rule.to_owned(), refusal.clone(), errs_once).await;
-            let record = ask_over_http(scripted::gpt_client(&server, LONG_TIMEOUT)).await;
+            let record = ask_over_http(client_of(&server, GPT_MODEL)).await;
             assert_eq!(record.end, InvestigationEnd::Answered, "{rule}");
-            let requests = server.recorded_requests();
+            let requests = server.requests("/").await;
             let (first, last) = (&requests[0].body, &requests.last().unwrap().body);
             assert_eq!(last["tools"] == first["tools"], keeps_tools, "{rule}");
             let last_step = r#"\"step\":12"#;
@@ -110,21 +111,21 @@ async fn every_server_gives_a_conclusion_after_the_last_call() {
 #[tokio::test]
 async fn an_answer_that_misses_the_schema_gets_one_more_try() {
     for (misses, has_conclusion) in [(1, true), (2, false)] {
-        let server = ScriptedServer::start(move |_, before| {
+        let server = model_server(move |_, before| {
             let stop = if before < misses {
                 "schema_enforcement_failed"
             } else {
                 "end_turn"
             };
-            ok_response(&scripted::anthropic_response(ANSWER, stop))
+            response(200, scripted::anthropic_response(ANSWER, stop))
         })
         .await;
-        let record = ask_over_http(scripted::claude_client(&server, LONG_TIMEOUT)).await;
+        let record = ask_over_http(client_of(&server, CLAUDE_MODEL)).await;
         assert_eq!(
             (record.conclusion.is_some(), record.rounds),
             (has_conclusion, 2)
         );
-        let requests = server.recorded_requests();
+        let requests = server.requests("/").await;
         assert_eq!(requests[0].body["messages"], requests[1].body["messages"]);
     }
 }

@@ -16,20 +16,14 @@ fn request_with_tool() -> ModelRequest {
 }
 
 /// Lets the model call tools once and then answer. Returns the calls and both request bodies.
-async fn converse(
-    provider: ReasonerProvider,
-    model: &str,
-    own: bool,
-    responses: [Value; 2],
-) -> (Vec<ToolCall>, [Value; 2]) {
-    let server = ScriptedServer::start(move |_, before| ok_response(&responses[before])).await;
-    let settings = model_settings(provider, &server.address, model, LONG_TIMEOUT);
-    let model = HttpModel::new(ModelSettings {
+async fn converse(model: &str, own: bool, responses: [Value; 2]) -> (Vec<ToolCall>, [Value; 2]) {
+    let server = model_server(move |_, before| response(200, &responses[before])).await;
+    let settings = ModelSettings {
         own,
         effort: Some("low".into()),
-        ..settings
-    })
-    .unwrap();
+        ..settings_for(&server, model)
+    };
+    let model = HttpModel::new(settings).unwrap();
     let mut request = request_with_tool();
     let turn = model.ask(&Digest::of(b"1"), request.clone()).await.turn;
     let calls = turn.calls.clone();
@@ -49,7 +43,7 @@ async fn converse(
         model.ask(&Digest::of(b"2"), request).await.text,
         Ok("{}".into())
     );
-    let seen = server.recorded_requests();
+    let seen = server.requests("/").await;
     (calls, [0, 1].map(|index| seen[index].body.clone()))
 }
 
@@ -61,7 +55,7 @@ fn logs_call(id: &str, arguments: Value) -> ToolCall {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn anthropic_gets_its_reasoning_back_after_an_unchanged_beginning() {
     let mut calling = anthropic_response("", "tool_use");
     let blocks = json!([
@@ -72,13 +66,7 @@ async fn anthropic_gets_its_reasoning_back_after_an_unchanged_beginning() {
     calling["content"] = blocks.clone();
     let mut answering = anthropic_response("", "end_turn");
     answering["content"] = json!([blocks[0], { "type": "text", "text": "{}" }]);
-    let (calls, [mut first, mut second]) = converse(
-        ReasonerProvider::Anthropic,
-        CLAUDE_MODEL,
-        true,
-        [calling, answering],
-    )
-    .await;
+    let (calls, [mut first, mut second]) = converse(CLAUDE_MODEL, true, [calling, answering]).await;
     assert_eq!(calls, [logs_call("t1", json!({ "service": "cart" }))]);
     assert_eq!(
         first["tools"],
@@ -103,7 +91,7 @@ async fn anthropic_gets_its_reasoning_back_after_an_unchanged_beginning() {
     assert_eq!((choice, second), (Some(json!({ "type": "none" })), first));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn tools_stay_and_a_compatible_server_gets_no_note_right_after_a_result() {
     let call = |id: &str, arguments: &str| json!({ "id": id, "type": "function", "function": { "name": "logs", "arguments": arguments } });
     let message = json!({
@@ -129,7 +117,7 @@ async fn tools_stay_and_a_compatible_server_gets_no_note_right_after_a_result() 
         let mut calling = openai_response("", finish);
         calling["choices"][0]["message"] = message.clone();
         let responses = [calling, openai_response("{}", "stop")];
-        let (calls, bodies) = converse(ReasonerProvider::Openai, model, own, responses).await;
+        let (calls, bodies) = converse(model, own, responses).await;
         assert_eq!(
             calls,
             [

@@ -13,7 +13,7 @@ const RESERVED: u64 = 500;
 const BILLED: u64 = 50;
 const TOPIC: &str = "model-spend.all";
 
-fn settings_on(bus: &InMemoryBus, server: &ScriptedServer) -> ModelSettings {
+fn settings_on(bus: &InMemoryBus, server: &HttpMock) -> ModelSettings {
     let caps = Models {
         hour_cap_usd: 0.0016,
         incident_cap_usd: 0.0011,
@@ -25,7 +25,7 @@ fn settings_on(bus: &InMemoryBus, server: &ScriptedServer) -> ModelSettings {
             output_usd_per_million: 1.0,
         },
         budget: Budget::new(bus.clone(), &caps, || 0.0),
-        ..model_settings(ReasonerProvider::Openai, &server.address, "m", LONG_TIMEOUT)
+        ..settings_for(server, "m")
     }
 }
 
@@ -35,6 +35,10 @@ fn request_of(account: impl std::fmt::Display, severity: Option<Severity>) -> Mo
         severity,
         ..sample_request()
     }
+}
+
+async fn stalled_server() -> HttpMock {
+    always(gpt_answer().set_delay(Duration::from_secs(3600))).await
 }
 
 async fn recorded_cost(bus: &InMemoryBus) -> u64 {
@@ -81,9 +85,9 @@ async fn counts_what_the_provider_may_have_billed() {
         (vec![error(504); 2], 2 * RESERVED),
     ] {
         let script = responses.clone();
-        let server = ScriptedServer::start(move |_, before| {
+        let server = model_server(move |_, before| {
             let (status, body) = &script[before];
-            ScriptedResponse::Answer(*status, vec![("retry-after-ms", "0")], body.to_string())
+            response(*status, body).insert_header("retry-after-ms", "0")
         })
         .await;
         let bus = InMemoryBus::default();
@@ -91,7 +95,7 @@ async fn counts_what_the_provider_may_have_billed() {
         let request = request_of("incident", Some(Severity::One));
         let reply = model.ask(&Digest::of(b"call"), request).await;
         assert!(reply.usage.is_none_or(|usage| usage.tokens() < 2_000));
-        let requests = server.recorded_requests().len();
+        let requests = server.count("/").await;
         assert_eq!(
             (reply.cost_micro_usd, recorded_cost(&bus).await, requests),
             (cost, cost, responses.len()),
@@ -117,11 +121,8 @@ async fn counts_reads_and_writes_of_the_providers_cache_at_their_prices() {
         ("gpt-6.2-sol", of_responses, 40),
         ("unknown", of_chat, 800),
     ] {
-        let response = json!({ "usage": usage });
-        let server = ScriptedServer::start(move |_, _| ok_response(&response)).await;
-        let provider = picket_core::config::provider_of(model);
-        let settings = model_settings(provider, &server.address, model, LONG_TIMEOUT);
-        let reply = call_model(&HttpModel::new(settings).unwrap()).await;
+        let server = always(response(200, json!({ "usage": usage }))).await;
+        let reply = call_with(settings_for(&server, model)).await;
         assert_eq!(reply.cost_micro_usd, 3 * (100 + read + 125), "{model}");
     }
 }
@@ -132,7 +133,7 @@ async fn running_calls_of_several_clients_cannot_exceed_a_cap_together() {
         (1, 2, UnusableReason::IncidentSpent),
         (8, 3, UnusableReason::HourSpent),
     ] {
-        let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
+        let server = stalled_server().await;
         let bus = InMemoryBus::default();
         let mut calls = tokio::task::JoinSet::new();
         for client in 0..8 {
@@ -147,14 +148,14 @@ async fn running_calls_of_several_clients_cannot_exceed_a_cap_together() {
                 (Err(refusal.clone()), 0)
             );
         }
-        server.wait_for_requests(allowed).await;
+        server.wait_for("/", allowed).await;
         assert_eq!(recorded_cost(&bus).await, allowed as u64 * RESERVED);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_storm_leaves_money_for_more_severe_incidents() {
-    let server = ScriptedServer::start(|_, _| ok_response(&openai_response("{}", "stop"))).await;
+    let server = always(gpt_answer()).await;
     let bus = InMemoryBus::default();
     let model = HttpModel::new(settings_on(&bus, &server)).unwrap();
     let mut accounts = 0..;
@@ -179,13 +180,13 @@ async fn a_storm_leaves_money_for_more_severe_incidents() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn call_that_times_out_keeps_its_reservation() {
-    let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
+    let server = stalled_server().await;
     let bus = InMemoryBus::default();
     let settings = ModelSettings {
         deadline: Duration::from_secs(1),
         ..settings_on(&bus, &server)
     };
-    let reply = call_model(&HttpModel::new(settings).unwrap()).await;
+    let reply = call_with(settings).await;
     assert_eq!(
         (reply.text, reply.cost_micro_usd, recorded_cost(&bus).await),
         (Err(UnusableReason::TimedOut), RESERVED, RESERVED)
@@ -194,24 +195,16 @@ async fn call_that_times_out_keeps_its_reservation() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_free_models_are_called_without_the_record() {
-    let server = ScriptedServer::start(|_, _| ok_response(&openai_response("{}", "stop"))).await;
+    let server = always(gpt_answer()).await;
     let bus = InMemoryBus::default();
     bus.put(TOPIC, b"damaged".to_vec()).await.unwrap();
     let settings = settings_on(&bus, &server);
-    let why = call_model(&HttpModel::new(settings.clone()).unwrap())
-        .await
-        .text
-        .unwrap_err();
-    assert!(
-        why.to_string().contains(TOPIC) && server.recorded_requests().is_empty(),
-        "{why}"
-    );
+    let why = call_with(settings.clone()).await.text.unwrap_err();
+    assert!(why.to_string().contains(TOPIC), "{why}");
+    assert_eq!(server.count("/").await, 0);
     let free = ModelSettings {
         price: ModelPrice::default(),
         ..settings
     };
-    assert_eq!(
-        call_model(&HttpModel::new(free).unwrap()).await.text,
-        Ok("{}".into())
-    );
+    assert_eq!(call_with(free).await.text, Ok("{}".into()));
 }
