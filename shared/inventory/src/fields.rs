@@ -147,35 +147,23 @@ mod tests {
     #[test]
     fn times_are_read_with_and_without_fractions() {
         let object = json!({"a": "2026-01-05T08:00:00Z", "b": "2026-01-05T08:00:00.250000Z", "c": "soon", "d": null});
-        assert_eq!(
-            timestamp_at(&object, "/a"),
-            Some(Timestamp(1_767_600_000_000))
-        );
-        assert_eq!(
-            timestamp_at(&object, "/b"),
-            Some(Timestamp(1_767_600_000_250))
-        );
-        assert_eq!(
-            (
-                timestamp_at(&object, "/c"),
-                timestamp_at(&object, "/d"),
-                timestamp_at(&object, "/e")
-            ),
-            (None, None, None)
-        );
+        for (pointer, expected_ms) in [
+            ("/a", Some(1_767_600_000_000)),
+            ("/b", Some(1_767_600_000_250)),
+            ("/c", None),
+            ("/d", None),
+            ("/e", None),
+        ] {
+            let at = timestamp_at(&object, pointer);
+            assert_eq!(at, expected_ms.map(Timestamp), "{pointer}");
+        }
     }
 
     #[test]
     fn a_condition_without_an_entry_is_unknown() {
         let object = json!({"status": {"conditions": [{"type": "Ready", "status": "False", "reason": "Why"}, {"type": "Other"}]}});
-        assert_eq!(
-            (
-                status_condition(&object, "Ready").holds,
-                status_condition(&object, "Other").holds,
-                status_condition(&object, "Third").holds
-            ),
-            (Some(false), None, None)
-        );
+        let holds = ["Ready", "Other", "Third"].map(|kind| status_condition(&object, kind).holds);
+        assert_eq!(holds, [Some(false), None, None]);
         assert_eq!(
             status_condition(&json!({"status": {"conditions": null}}), "Ready"),
             Condition::default()

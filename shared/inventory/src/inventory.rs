@@ -222,19 +222,10 @@ mod tests {
         for (namespace, name) in [("a", "one"), ("a", "two"), ("b", "one")] {
             inventory.put(Kind::Pod, &pod(namespace, name));
         }
-        inventory.finish_list(
-            Kind::Pod,
-            Some("a"),
-            &BTreeSet::from([("a".into(), "two".into())]),
-        );
+        let key = |namespace: &str, name: &str| (namespace.to_owned(), name.to_owned());
+        inventory.finish_list(Kind::Pod, Some("a"), &[key("a", "two")].into());
         let left: Vec<_> = inventory.pods.keys().cloned().collect();
-        assert_eq!(
-            left,
-            [
-                ("a".to_owned(), "two".to_owned()),
-                ("b".to_owned(), "one".to_owned())
-            ]
-        );
+        assert_eq!(left, [key("a", "two"), key("b", "one")]);
         assert!(inventory.has_read(Kind::Pod));
         inventory.finish_list(Kind::Pod, None, &BTreeSet::new());
         assert!(inventory.pods.is_empty());

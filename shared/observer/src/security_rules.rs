@@ -39,28 +39,13 @@ impl FiredRules {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::anomaly::{DetectorKind, Direction};
 
     #[test]
     fn counts_each_rule_once_for_ten_minutes() {
         let cart = ServiceId::new("east", "shop", "cart");
         let anomaly = |symptom, object: &str, at| Anomaly {
-            service: cart.clone(),
-            pod: None,
-            symptom,
-            detector: DetectorKind::Direct,
-            series: String::new(),
-            score: 10.0,
-            direction: Direction::Up,
-            value: 1.0,
-            expected: 0.0,
-            onset: Timestamp(at),
-            last_seen: Timestamp(at),
-            peer: None,
             object: Some(object.to_owned()),
-            alert: None,
-            fault: None,
-            harm: None,
+            ..crate::samples::anomaly(cart.clone(), symptom, Timestamp(at))
         };
         let event = |rule, at| anomaly(Symptom::SecurityFinding, rule, at);
         let mut fired = FiredRules::default();

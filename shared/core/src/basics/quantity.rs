@@ -97,25 +97,12 @@ mod tests {
             assert_eq!(format_bytes(value), text);
             assert_eq!(parse(text), Some(value as f64));
         }
-        assert_eq!(
-            (format_millicores(1500), format_millicores(2000)),
-            ("1500m".to_owned(), "2".to_owned())
-        );
-        assert_eq!(
-            (parse("250m"), parse("1e3"), parse("1.5Gi")),
-            (Some(0.25), Some(1000.0), Some(1.5 * (1u64 << 30) as f64))
-        );
-        assert_eq!(
-            (
-                parse_json_field(&"250m".into()),
-                parse_json_field(&2.into()),
-                parse_json_field(&Value::Null)
-            ),
-            (Some(0.25), Some(2.0), None)
-        );
-        assert_eq!(
-            (parse("lots"), parse("1e999999999"), parse("")),
-            (None, None, None)
-        );
+        assert_eq!([1500, 2000].map(format_millicores), ["1500m", "2"]);
+        let valid = [0.25, 1000.0, 1.5 * (1u64 << 30) as f64].map(Some);
+        assert_eq!(["250m", "1e3", "1.5Gi"].map(parse), valid);
+        assert_eq!(["lots", "1e999999999", ""].map(parse), [None; 3]);
+        let fields = ["250m".into(), 2.into(), Value::Null];
+        let parsed = fields.map(|field| parse_json_field(&field));
+        assert_eq!(parsed, [Some(0.25), Some(2.0), None]);
     }
 }

@@ -321,31 +321,17 @@ mod tests {
 
     #[test]
     fn requires_tls_only_for_remote_hosts() {
-        for (address, mode) in [
-            ("postgresql://picket@db.example/picket", SslMode::Require),
-            ("postgresql://picket@10.0.0.7/picket", SslMode::Require),
-            (
-                "postgresql://picket@db.example/picket?sslmode=disable",
-                SslMode::Disable,
-            ),
-            ("postgresql://picket@localhost/picket", SslMode::Disable),
-            (
-                "postgresql://picket@127.0.0.1,db.example/picket",
-                SslMode::Require,
-            ),
-            (
-                "postgresql://picket@%2Frun%2Fpostgresql/picket",
-                SslMode::Disable,
-            ),
+        for (rest, mode) in [
+            ("db.example/picket", SslMode::Require),
+            ("10.0.0.7/picket", SslMode::Require),
+            ("db.example/picket?sslmode=disable", SslMode::Disable),
+            ("localhost/picket", SslMode::Disable),
+            ("127.0.0.1,db.example/picket", SslMode::Require),
+            ("%2Frun%2Fpostgresql/picket", SslMode::Disable),
         ] {
-            assert_eq!(
-                PostgresSettings::new(address, None, None)
-                    .unwrap()
-                    .config
-                    .get_ssl_mode(),
-                mode,
-                "{address}"
-            );
+            let address = format!("postgresql://picket@{rest}");
+            let settings = PostgresSettings::new(&address, None, None).unwrap();
+            assert_eq!(settings.config.get_ssl_mode(), mode, "{address}");
         }
         let Err(why) = PostgresSettings::new(
             "postgresql://db.example/picket",

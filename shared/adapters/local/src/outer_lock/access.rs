@@ -91,17 +91,9 @@ mod tests {
             ca_file: "/nonexistent/ca.pem".into(),
             ..named
         };
-        assert!(
-            LockServerAccess::read(&missing)
-                .unwrap_err()
-                .to_string()
-                .contains("/nonexistent/ca.pem")
-        );
-        assert!(
-            LockServerAccess::read(&ServerAccess::default())
-                .unwrap()
-                .account
-                .is_none()
-        );
+        let error = LockServerAccess::read(&missing).unwrap_err();
+        assert!(error.to_string().contains("/nonexistent/ca.pem"));
+        let open = LockServerAccess::read(&ServerAccess::default()).unwrap();
+        assert!(open.account.is_none());
     }
 }
