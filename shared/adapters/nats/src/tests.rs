@@ -2,10 +2,13 @@ mod servers;
 
 use super::server::{NatsChild, spawn};
 use super::{JetStreamBus, StreamSettings};
+use async_nats::jetstream::Context;
+use async_nats::jetstream::stream::Stream;
 use picket_adapters::conformance::{gauge_batch, gauge_value};
 use picket_core::action::Digest;
 use picket_core::config::{NatsSettings, TelemetryPayload};
-use picket_core::ports::{Bus, PortError, Subscription};
+use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription};
+use picket_test_kit::eventually;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -32,6 +35,50 @@ fn dedupe_key(n: u32) -> Digest {
     Digest::of(&n.to_be_bytes())
 }
 
+async fn context(server: &NatsChild) -> Context {
+    async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap())
+}
+
+async fn telemetry_stream(server: &NatsChild) -> Stream {
+    context(server).await.get_stream("TELEMETRY").await.unwrap()
+}
+
+/// Publishes a batch with the value `n`.
+async fn publish(bus: &JetStreamBus, n: u32) -> PortResult<()> {
+    bus.publish(&gauge_batch("east", n), &dedupe_key(n)).await
+}
+
+async fn pull(bus: &JetStreamBus, max: usize, wait_ms: u64) -> Vec<Delivery> {
+    bus.pull(&subscription("sre"), max, wait_ms).await.unwrap()
+}
+
+async fn pull_eventually(bus: &JetStreamBus) -> Vec<Delivery> {
+    eventually("a pull returns batches", async || {
+        let pulled = bus.pull(&subscription("sre"), 9, 1_000).await;
+        pulled.ok().filter(|pulled| !pulled.is_empty())
+    })
+    .await
+}
+
+async fn acknowledge(bus: &JetStreamBus, last: &Delivery) {
+    let from = subscription("sre");
+    bus.acknowledge(&from, last.sequence).await.unwrap();
+}
+
+fn values(pulled: &[Delivery]) -> Vec<u32> {
+    pulled.iter().map(gauge_value).collect()
+}
+
+/// Publishes the values from 1 to `count`, and acknowledges the first two.
+async fn connect_and_read_two_of(count: u32, server: &NatsChild) -> JetStreamBus {
+    let bus = connect(server).await;
+    for n in 1..=count {
+        publish(&bus, n).await.unwrap();
+    }
+    acknowledge(&bus, &pull(&bus, 2, 1_000).await[1]).await;
+    bus
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn passes_conformance_suite() {
@@ -52,35 +99,15 @@ async fn redelivers_in_order_after_process_dies() {
     let (_dir, server) = start_server().await;
     let first = connect(&server).await;
     for n in 1..=6 {
-        first
-            .publish(&gauge_batch("east", n), &dedupe_key(n))
-            .await
-            .unwrap();
+        publish(&first, n).await.unwrap();
     }
-    let pulled = first.pull(&subscription("sre"), 2, 1_000).await.unwrap();
-    first
-        .acknowledge(&subscription("sre"), pulled[0].sequence)
-        .await
-        .unwrap();
-    assert_eq!(
-        first
-            .pull(&subscription("sre"), 4, 1_000)
-            .await
-            .unwrap()
-            .len(),
-        4
-    );
+    let pulled = pull(&first, 2, 1_000).await;
+    acknowledge(&first, &pulled[0]).await;
+    assert_eq!(pull(&first, 4, 1_000).await.len(), 4);
     drop(first);
     for _ in 0..3 {
         let next = connect(&server).await;
-        let values: Vec<_> = next
-            .pull(&subscription("sre"), 9, 1_000)
-            .await
-            .unwrap()
-            .iter()
-            .map(gauge_value)
-            .collect();
-        assert_eq!(values, [2, 3, 4, 5, 6]);
+        assert_eq!(values(&pull(&next, 9, 1_000).await), [2, 3, 4, 5, 6]);
     }
 }
 
@@ -98,14 +125,10 @@ async fn restarts_leave_no_consumers_behind() {
             .await
             .unwrap()
     };
-    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
     let first = connect().await;
-    first
-        .publish(&gauge_batch("east", 1), &dedupe_key(1))
-        .await
-        .unwrap();
+    publish(&first, 1).await.unwrap();
     // Earlier releases created consumers like this one.
-    let stream = context.get_stream("TELEMETRY").await.unwrap();
+    let stream = telemetry_stream(&server).await;
     let config = async_nats::jetstream::consumer::pull::Config {
         durable_name: Some("observer-7-g1".into()),
         ..Default::default()
@@ -126,10 +149,7 @@ async fn restarts_leave_no_consumers_behind() {
     let mut beat = tokio::time::interval(Duration::from_millis(200));
     for n in 2.. {
         beat.tick().await;
-        first
-            .publish(&gauge_batch("east", n), &dedupe_key(n))
-            .await
-            .unwrap();
+        publish(&first, n).await.unwrap();
         // Simulates a restarted process, which uses a new durable name.
         let stays = connect().await;
         stays
@@ -150,60 +170,26 @@ async fn restarts_leave_no_consumers_behind() {
 #[ignore = "needs nats-server"]
 async fn resumes_after_consumer_is_deleted() {
     let (_dir, server) = start_server().await;
-    let bus = connect(&server).await;
-    for n in 1..=3 {
-        bus.publish(&gauge_batch("east", n), &dedupe_key(n))
-            .await
-            .unwrap();
-    }
-    let pulled = bus.pull(&subscription("sre"), 2, 1_000).await.unwrap();
-    bus.acknowledge(&subscription("sre"), pulled[1].sequence)
-        .await
-        .unwrap();
-    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
-    context
-        .get_stream("TELEMETRY")
-        .await
-        .unwrap()
-        .delete_consumer("sre-g1")
-        .await
-        .unwrap();
-    let mut values = Vec::new();
-    for _ in 0..10 {
-        // The first attempts fail, because the consumer no longer exists.
-        let pulled = bus
-            .pull(&subscription("sre"), 9, 500)
-            .await
-            .unwrap_or_default();
-        values = pulled.iter().map(gauge_value).collect();
-        if !values.is_empty() {
-            break;
-        }
-    }
-    assert_eq!(values, [3]);
+    let bus = connect_and_read_two_of(3, &server).await;
+    let stream = telemetry_stream(&server).await;
+    stream.delete_consumer("sre-g1").await.unwrap();
+    // The first attempts fail, because the consumer no longer exists.
+    assert_eq!(values(&pull_eventually(&bus).await), [3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs nats-server"]
 async fn replaces_a_consumer_that_starts_over() {
     let (_dir, server) = start_server().await;
-    let (bus, from) = (connect(&server).await, subscription("sre"));
-    for n in 1..=3 {
-        let batch = gauge_batch("east", n);
-        bus.publish(&batch, &dedupe_key(n)).await.unwrap();
-    }
-    let pulled = bus.pull(&from, 2, 1_000).await.unwrap();
-    bus.acknowledge(&from, pulled[1].sequence).await.unwrap();
+    let bus = connect_and_read_two_of(3, &server).await;
     // A cluster of servers that restarts keeps the consumer, but not what it had in memory.
-    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
-    let stream = context.get_stream("TELEMETRY").await.unwrap();
+    let stream = telemetry_stream(&server).await;
     let config = stream.consumer_info("sre-g1").await.unwrap().config;
     assert!(config.memory_storage);
     stream.delete_consumer("sre-g1").await.unwrap();
     stream.create_consumer(config).await.unwrap();
-    assert!(bus.pull(&from, 1, 1_000).await.is_err());
-    let pulled = bus.pull(&from, 1, 1_000).await.unwrap();
-    assert_eq!(gauge_value(&pulled[0]), 3);
+    assert!(bus.pull(&subscription("sre"), 1, 1_000).await.is_err());
+    assert_eq!(values(&pull(&bus, 1, 1_000).await), [3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -212,20 +198,18 @@ async fn delivers_invalid_payload_as_error() {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
     // The first pull creates the stream.
-    bus.pull(&subscription("sre"), 9, 0).await.unwrap();
-    let client = async_nats::connect(server.url()).await.unwrap();
-    let context = async_nats::jetstream::new(client);
+    pull(&bus, 9, 0).await;
+    let context = context(&server).await;
     context
         .publish("telemetry.east.shop.metrics", "rubbish".into())
         .await
         .unwrap()
         .await
         .unwrap();
-    bus.publish(&gauge_batch("east", 1), &dedupe_key(1))
-        .await
-        .unwrap();
-    let pulled = bus.pull(&subscription("sre"), 9, 1_000).await.unwrap();
+    publish(&bus, 1).await.unwrap();
+    let pulled = pull(&bus, 9, 1_000).await;
     assert!(pulled[0].batch().is_err());
+    assert!(pulled[0].lend_signals(&mut |_| ()).is_err());
     assert_eq!(gauge_value(&pulled[1]), 1);
 }
 
@@ -248,19 +232,24 @@ async fn setting_keeps_the_payload_of_earlier_releases() {
         let header = stored.headers.get("Content-Encoding").unwrap();
         assert_eq!(header.as_str(), encoding);
     }
-    let pulled = json.pull(&subscription("sre"), 9, 1_000).await.unwrap();
-    assert_eq!(pulled.iter().map(gauge_value).collect::<Vec<_>>(), [1, 2]);
+    let pulled = pull(&json, 9, 1_000).await;
+    assert_eq!(values(&pulled), [1, 2]);
+    for delivery in pulled {
+        let mut lent = Vec::new();
+        let lending = delivery.lend_signals(&mut |signal| lent.push(signal.clone()));
+        assert_eq!(
+            (lending, &lent),
+            (Ok(()), &delivery.batch().unwrap().signals)
+        );
+    }
 }
 
 /// Returns the space that one batch takes in the stream.
 async fn stored_batch_bytes() -> i64 {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
-    bus.publish(&gauge_batch("east", 1), &dedupe_key(1))
-        .await
-        .unwrap();
-    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
-    let stream = context.get_stream("TELEMETRY").await.unwrap();
+    publish(&bus, 1).await.unwrap();
+    let stream = telemetry_stream(&server).await;
     stream.cached_info().state.bytes.try_into().unwrap()
 }
 
@@ -280,31 +269,20 @@ async fn full_stream_rejects_new_batches() {
     let mut accepted = Vec::new();
     let refused = loop {
         let n = accepted.len() as u32 + 1;
-        match bus.publish(&gauge_batch("east", n), &dedupe_key(n)).await {
+        match publish(&bus, n).await {
             Ok(()) => accepted.push(n),
             Err(error) => break error,
         }
         assert!(n <= 5, "the stream accepted more batches than it can hold");
     };
     assert!(matches!(refused, PortError::Full { .. }), "{refused:?}");
-    let values: Vec<_> = bus
-        .pull(&subscription("sre"), 1_000, 1_000)
-        .await
-        .unwrap()
-        .iter()
-        .map(gauge_value)
-        .collect();
-    assert_eq!(values, accepted);
+    assert_eq!(values(&pull(&bus, 1_000, 1_000).await), accepted);
 }
 
 /// Publishes 1..=`last`, retries each batch until it is acknowledged, and reports the progress.
 async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch::Sender<u32>) {
     for n in 1..=last {
-        while bus
-            .publish(&gauge_batch("east", n), &dedupe_key(n))
-            .await
-            .is_err()
-        {
+        while publish(&bus, n).await.is_err() {
             tokio::task::yield_now().await;
         }
         progress.send_replace(n);
@@ -328,21 +306,13 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
         .await
         .expect("publishing should finish despite the restarts")
         .unwrap();
-    assert_eq!(
-        bus.pull(&subscription("sre"), 1, 5_000)
-            .await
-            .unwrap()
-            .len(),
-        1
-    );
+    assert_eq!(pull(&bus, 1, 5_000).await.len(), 1);
     let mut values = Vec::new();
     loop {
-        let pulled = bus.pull(&subscription("sre"), 100, 200).await.unwrap();
+        let pulled = pull(&bus, 100, 200).await;
         let Some(last) = pulled.last() else { break };
         values.extend(pulled.iter().map(gauge_value));
-        bus.acknowledge(&subscription("sre"), last.sequence)
-            .await
-            .unwrap();
+        acknowledge(&bus, last).await;
     }
     assert_eq!(
         values.len(),
@@ -359,29 +329,14 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
 #[ignore = "needs nats-server"]
 async fn reader_resumes_after_server_kill() {
     let (dir, mut server) = start_server().await;
-    let bus = connect(&server).await;
-    for n in 1..=4 {
-        bus.publish(&gauge_batch("east", n), &dedupe_key(n))
-            .await
-            .unwrap();
-    }
-    let pulled = bus.pull(&subscription("sre"), 2, 1_000).await.unwrap();
-    bus.acknowledge(&subscription("sre"), pulled[1].sequence)
-        .await
-        .unwrap();
+    let bus = connect_and_read_two_of(4, &server).await;
     server.kill();
     assert!(
         bus.pull(&subscription("sre"), 9, 50).await.is_err(),
         "pulling from a dead server must fail"
     );
     let _server = spawn(dir.path(), server.port()).expect("nats-server should restart");
-    let values: Vec<_> = loop {
-        // Reconnecting takes a moment; each attempt has its own deadline.
-        if let Ok(pulled) = bus.pull(&subscription("sre"), 9, 1_000).await {
-            break pulled.iter().map(gauge_value).collect();
-        }
-    };
-    assert_eq!(values, [3, 4]);
+    assert_eq!(values(&pull_eventually(&bus).await), [3, 4]);
 }
 
 #[tokio::test]
@@ -427,14 +382,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
         .ingest(vec![gauge_batch("east", 3)])
         .await
         .expect("the buffer should accept batches after the restart");
-    let values: Vec<_> = bus
-        .pull(&subscription("sre"), 9, 5_000)
-        .await
-        .unwrap()
-        .iter()
-        .map(gauge_value)
-        .collect();
-    assert_eq!(values, [1, 2, 3]);
+    assert_eq!(values(&pull(&bus, 9, 5_000).await), [1, 2, 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! Tests with servers that are protected, shared, absent, far away, or have lost their storage.
 
-use super::{connect, dedupe_key, start_server, subscription};
+use super::{connect, context, dedupe_key, start_server, subscription};
 use crate::JetStreamBus;
 use crate::server::{spawn, spawn_with};
 use async_nats::jetstream::stream::Config;
@@ -59,7 +59,7 @@ async fn signs_in_over_tls_at_one_of_several_servers() {
 #[ignore = "needs nats-server"]
 async fn changes_no_existing_stream_and_reading_creates_none() {
     let (_dir, server) = start_server().await;
-    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
+    let context = context(&server).await;
     let foreign = Config {
         name: "TELEMETRY".into(),
         subjects: vec!["cars.>".into()],

@@ -1,61 +1,19 @@
 //! Tests Alertmanager and Grafana webhook messages taken from their documentation and from bug
 //! reports.
 
-use super::{CLOCK_START, FailingIngestor, published_signals, start_gateway, start_gateway_on_bus};
-use crate::{GatewayHandle, RejectionReason};
-use picket_core::ports::PortError;
+use super::client::{AUTH, JSON, post, post_with, send};
+use super::{CLOCK_START, published_signals, start_gateway_on_bus, start_gateway_on_full_bus};
+use crate::RejectionReason;
 use picket_core::signal::{LogRecord, Signal};
+use reqwest::Method;
 use serde_json::json;
-
-struct WebhookResponse {
-    status: u16,
-    retry_after: Option<String>,
-    body: String,
-}
-
-async fn send_webhook(
-    gateway: &GatewayHandle,
-    method: &str,
-    path: &str,
-    headers: &[(&str, &str)],
-    body: Vec<u8>,
-) -> WebhookResponse {
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let mut request = client
-        .request(
-            method.parse().unwrap(),
-            format!("http://{}{path}", gateway.http_addr),
-        )
-        .body(body);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    let response = request.send().await.unwrap();
-    let retry_after = response
-        .headers()
-        .get("retry-after")
-        .map(|value| value.to_str().unwrap().to_owned());
-    WebhookResponse {
-        status: response.status().as_u16(),
-        retry_after,
-        body: response.text().await.unwrap(),
-    }
-}
-
-const AUTH_HEADER: (&str, &str) = ("authorization", "Bearer east-token");
 
 /// Sends a message and returns the resulting log records.
 async fn post_and_read_records(path: &str, body: impl Into<Vec<u8>>) -> Vec<LogRecord> {
     let (gateway, bus) = start_gateway_on_bus().await;
-    let answer = send_webhook(
-        &gateway,
-        "POST",
-        path,
-        &[AUTH_HEADER, ("content-type", "application/json")],
-        body.into(),
-    )
-    .await;
-    assert_eq!(answer.status, 200, "{}", answer.body);
+    let body: Vec<u8> = body.into();
+    let answer = post(&gateway, path, JSON, body).await;
+    assert_eq!(answer.status, 200, "{}", answer.text);
     let got = published_signals(&bus, "telemetry.east.>")
         .await
         .into_iter();
@@ -127,30 +85,19 @@ async fn parses_alertmanager_group() {
         got.iter().map(|record| record.severity).collect::<Vec<_>>(),
         [13, 9]
     );
-    let of = |record: &LogRecord, name: &str| record.attributes.get(name).cloned();
-    assert_eq!(
-        of(&got[0], "alert.expression").as_deref(),
-        Some("sum by(pod) (kube_pod_status_ready) < 1")
-    );
-    assert_eq!(
-        of(&got[0], "alert.annotation.runbook_url").as_deref(),
-        Some("https://runbooks.example/kubepodnotready")
-    );
-    assert_eq!(
-        of(&got[0], "alert.starts_at").as_deref(),
-        Some("1699999800123")
-    );
-    assert_eq!(
-        (
-            of(&got[0], "alert.ends_at"),
-            of(&got[1], "alert.ends_at").as_deref()
-        ),
-        (None, Some("1699999920000"))
-    );
-    assert_eq!(
-        (of(&got[1], "alert.status").as_deref(), got[0].body.as_str()),
-        (Some("resolved"), "Pod is not ready")
-    );
+    let runbook = "https://runbooks.example/kubepodnotready";
+    let expression = "sum by(pod) (kube_pod_status_ready) < 1";
+    for (record, key, value) in [
+        (&got[0], "alert.expression", Some(expression)),
+        (&got[0], "alert.annotation.runbook_url", Some(runbook)),
+        (&got[0], "alert.starts_at", Some("1699999800123")),
+        (&got[0], "alert.ends_at", None),
+        (&got[1], "alert.ends_at", Some("1699999920000")),
+        (&got[1], "alert.status", Some("resolved")),
+    ] {
+        assert_eq!(record.attributes.value(key), value, "{key}");
+    }
+    assert_eq!(got[0].body, "Pod is not ready");
     assert_eq!(got[0].at, CLOCK_START, "should be timestamped on arrival");
 }
 
@@ -183,18 +130,9 @@ async fn parses_grafana_message() {
         );
     }
     let (gateway, bus) = start_gateway_on_bus().await;
-    assert_eq!(
-        send_webhook(
-            &gateway,
-            "PUT",
-            "/grafana",
-            &[AUTH_HEADER],
-            message.to_string().into()
-        )
-        .await
-        .status,
-        200
-    );
+    let body = message.to_string();
+    let answer = send(&gateway, Method::PUT, "/grafana", &[AUTH], body).await;
+    assert_eq!(answer.status, 200);
     assert_eq!(published_signals(&bus, "telemetry.east.>").await.len(), 2);
 }
 
@@ -251,49 +189,21 @@ async fn error_response_explains_invalid_webhook() {
         (r#"{"alerts":7}"#, "`alerts` is not a list"),
         (r#"{"alerts":[{},7]}"#, "alert 2 of the message"),
     ] {
-        let answer = send_webhook(
-            &gateway,
-            "POST",
-            "/alertmanager",
-            &[AUTH_HEADER],
-            body.into(),
-        )
-        .await;
-        assert_eq!(answer.status, 400, "{body}");
-        assert!(answer.body.contains(cause), "{body}: {}", answer.body);
+        let answer = post_with(&gateway, "/alertmanager", &[AUTH], body).await;
+        answer.assert_says(400, cause);
     }
-    let answer = send_webhook(&gateway, "POST", "/alertmanager", &[], "{}".into()).await;
-    assert!(
-        answer.status == 401 && answer.body.contains("basic authentication"),
-        "{}",
-        answer.body
-    );
+    let answer = post_with(&gateway, "/alertmanager", &[], "{}").await;
+    answer.assert_says(401, "basic authentication");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_gateway_asks_sender_to_retry() {
-    let busy = start_gateway(
-        FailingIngestor(PortError::Full {
-            what: "the bus".into(),
-            retry_after_ms: 2_500,
-        }),
-        1 << 20,
-    )
-    .await;
+    let busy = start_gateway_on_full_bus().await;
     for path in ["/alertmanager", "/grafana"] {
-        let answer = send_webhook(
-            &busy,
-            "POST",
-            path,
-            &[AUTH_HEADER],
-            r#"{"alerts":[{"labels":{"alertname":"A"}}]}"#.into(),
-        )
-        .await;
-        assert_eq!(
-            (answer.status, answer.retry_after.as_deref()),
-            (503, Some("3")),
-            "{path}"
-        );
+        let body = r#"{"alerts":[{"labels":{"alertname":"A"}}]}"#;
+        let answer = post_with(&busy, path, &[AUTH], body).await;
+        assert_eq!(answer.status, 503, "{path}");
+        assert_eq!(answer.header("retry-after"), Some("3"), "{path}");
     }
     assert_eq!(busy.rejections().count_for(RejectionReason::Full), 2);
 }

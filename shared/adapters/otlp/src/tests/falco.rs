@@ -1,37 +1,13 @@
 //! Tests all routes by which Falco events reach the gateway.
 
-use super::{CLOCK_START, published_signals, start_gateway_on_bus};
-use crate::{BusIngestor, GatewayConfig, GatewayHandle, TokenGrant, serve};
+use super::client::{AUTH, JSON, post_with};
+use super::{CLOCK_START, config_with, published_signals, serve_on_bus, start_gateway_on_bus};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
-use picket_adapters::clock::RunClock;
-use picket_adapters::in_memory::InMemoryBus;
 use picket_core::signal::{SecurityEvent, Signal};
 use picket_core::time::Timestamp;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-/// Posts with these headers in addition to the client's defaults.
-async fn post(
-    gateway: &GatewayHandle,
-    path: &str,
-    headers: &[(&str, &str)],
-    body: impl Into<reqwest::Body>,
-) -> (u16, String) {
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let mut request = client
-        .post(format!("http://{}{path}", gateway.http_addr))
-        .body(body);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    let response = request.send().await.unwrap();
-    (response.status().as_u16(), response.text().await.unwrap())
-}
-
-const AUTH_HEADER: (&str, &str) = ("authorization", "Bearer east-token");
 
 async fn published_events(
     path: &str,
@@ -39,8 +15,8 @@ async fn published_events(
     body: impl Into<reqwest::Body>,
 ) -> Vec<SecurityEvent> {
     let (gateway, bus) = start_gateway_on_bus().await;
-    let (status, answer) = post(&gateway, path, headers, body).await;
-    assert_eq!(status, 200, "{answer}");
+    let answer = post_with(&gateway, path, headers, body).await;
+    assert_eq!(answer.status, 200, "{}", answer.text);
     let got = published_signals(&bus, "telemetry.east.*.events")
         .await
         .into_iter();
@@ -87,7 +63,7 @@ async fn accepts_any_content_type_and_priority() {
             Some("application/x-www-form-urlencoded"),
             None,
         ] {
-            let headers: Vec<_> = [AUTH_HEADER]
+            let headers: Vec<_> = [AUTH]
                 .into_iter()
                 .chain(content_type.map(|name| ("content-type", name)))
                 .collect();
@@ -110,12 +86,7 @@ async fn text_output_is_read_line_by_line() {
     let body = "13:53:31.726060287: Warning Sensitive file opened for reading (user=root \
                 container=4c79f2d1ee3b k8s.ns=shop k8s.pod=db-0)\n13:53:32.000000001: Notice A \
                 shell was spawned | k8s_ns_name=shop k8s_pod_name=cart-7d4b9c6f5-x2x9k\n";
-    let got = published_events(
-        "/falco",
-        &[AUTH_HEADER, ("content-type", "text/plain")],
-        body,
-    )
-    .await;
+    let got = published_events("/falco", &[AUTH, ("content-type", "text/plain")], body).await;
     let said: Vec<_> = got
         .iter()
         .map(|e| {
@@ -151,50 +122,18 @@ async fn accepts_token_as_basic_auth_password() {
         ("east-token", 401),
     ] {
         let value = format!("Basic {}", STANDARD.encode(pair));
-        assert_eq!(
-            post(
-                &gateway,
-                "/falco",
-                &[("authorization", &value)],
-                sample_event().to_string()
-            )
-            .await
-            .0,
-            status,
-            "{pair}"
-        );
+        let (headers, body) = ([("authorization", &*value)], sample_event().to_string());
+        let answer = post_with(&gateway, "/falco", &headers, body).await;
+        assert_eq!(answer.status, status, "{pair}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_byte_order_mark_in_token() {
-    picket_tls::install();
-    let grant = TokenGrant {
-        cluster: "east".into(),
-        replay: false,
-        may_alert: true,
-    };
-    let config = GatewayConfig::local(
-        BTreeMap::from([("\u{feff}0123456789abcdef".to_owned(), grant)]),
-        RunClock::new(CLOCK_START, 1.0),
-    );
-    let gateway = serve(
-        config,
-        Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 4)),
-    )
-    .await
-    .unwrap();
-    assert_eq!(
-        post(
-            &gateway,
-            "/falco",
-            &[("authorization", "Bearer 0123456789abcdef")],
-            sample_event().to_string()
-        )
-        .await
-        .0,
-        200
-    );
+    let (gateway, _bus) = serve_on_bus(config_with("\u{feff}0123456789abcdef")).await;
+    let headers = [("authorization", "Bearer 0123456789abcdef")];
+    let answer = post_with(&gateway, "/falco", &headers, sample_event().to_string()).await;
+    assert_eq!(answer.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -203,6 +142,7 @@ async fn extracts_events_from_collector_logs() {
         let resource = json!({ "attributes": [{ "key": "k8s.pod.name", "value": { "stringValue": "falco-x2x9k" } }] });
         json!({ "resourceLogs": [{ "resource": resource, "scopeLogs": [{ "logRecords": [record] }] }] }).to_string()
     };
+    let headers = [AUTH, ("content-type", JSON)];
     let string = |text: &str| json!({ "stringValue": text });
     let pair = |key: &str, value: Value| json!({ "key": key, "value": value });
     // The output of the Collector's `json_parser`.
@@ -232,12 +172,7 @@ async fn extracts_events_from_collector_logs() {
         let is_line = record["body"]["stringValue"]
             .as_str()
             .is_some_and(|line| line.starts_with("12:"));
-        let got = published_events(
-            "/v1/logs",
-            &[AUTH_HEADER, ("content-type", "application/json")],
-            logs(record.clone()),
-        )
-        .await;
+        let got = published_events("/v1/logs", &headers, logs(record.clone())).await;
         let [event] = &got[..] else {
             panic!("{record}: {got:?}")
         };
@@ -262,16 +197,9 @@ async fn extracts_events_from_collector_logs() {
         "12:00:00: Error in a log",
         r#"{"rule":"","priority":"x","output":""}"#,
     ] {
-        assert!(
-            published_events(
-                "/v1/logs",
-                &[AUTH_HEADER, ("content-type", "application/json")],
-                logs(json!({ "body": string(line) }))
-            )
-            .await
-            .is_empty(),
-            "{line}"
-        );
+        let body = logs(json!({ "body": string(line) }));
+        let got = published_events("/v1/logs", &headers, body).await;
+        assert!(got.is_empty(), "{line}");
     }
     let _: ExportLogsServiceRequest = serde_json::from_str(&logs(json!({}))).unwrap();
 }
@@ -281,7 +209,7 @@ async fn ignores_null_tags() {
     let data = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures");
     let got = published_events(
         "/falco",
-        &[AUTH_HEADER],
+        &[AUTH],
         std::fs::read(data.join("cases/24-falco-event-with-null-tags/event.json")).unwrap(),
     )
     .await;
@@ -304,10 +232,7 @@ async fn error_response_explains_invalid_event() {
         (r#"{"priority":"Warning"}"#, "has no `rule`"),
         (r#"{"rule":"r","time":"soon"}"#, "`time` is `soon`"),
     ] {
-        let (status, answer) = post(&gateway, "/falco", &[AUTH_HEADER], body).await;
-        assert!(
-            status == 400 && answer.contains(cause),
-            "{body}: {status} {answer}"
-        );
+        let answer = post_with(&gateway, "/falco", &[AUTH], body).await;
+        answer.assert_says(400, cause);
     }
 }

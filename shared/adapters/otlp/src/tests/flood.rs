@@ -1,15 +1,16 @@
 //! What the gateway still takes while logs fill its limits.
 
 use super::requests::{key_values, request_with_one_gauge, request_with_one_log};
+use super::{config_with, east_grant};
 use crate::accept::RequestIntake;
 use crate::room::Room;
-use crate::{GatewayConfig, Priority, RejectionReason, TokenGrant};
+use crate::{Priority, RejectionReason, TokenGrant};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
 use futures::FutureExt as _;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
-use picket_adapters::clock::{RunClock, wall_clock};
+use picket_adapters::clock::wall_clock;
 use picket_core::blind_spot::REPORTED_FOR_MS;
 use picket_core::ports::{PortResult, TelemetryIngestor};
 use picket_core::signal::SignalBatch;
@@ -27,17 +28,10 @@ impl TelemetryIngestor for StuckOnLogs {
 }
 
 fn intake_for(requests_max: usize) -> (RequestIntake<StuckOnLogs>, TokenGrant) {
-    let grant = TokenGrant {
-        cluster: "east".into(),
-        replay: false,
-        may_alert: true,
-    };
-    let tokens = [("token".to_owned(), grant.clone())].into();
-    let config = GatewayConfig {
-        requests_max,
-        ..GatewayConfig::local(tokens, RunClock::real())
-    };
-    (RequestIntake::new(&config, Arc::new(StuckOnLogs)), grant)
+    let mut config = config_with("token");
+    config.requests_max = requests_max;
+    let intake = RequestIntake::new(&config, Arc::new(StuckOnLogs));
+    (intake, east_grant())
 }
 
 /// Each record has a severity and the name of one attribute.

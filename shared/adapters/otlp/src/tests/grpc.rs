@@ -1,15 +1,13 @@
+use super::client::{client, grpc_export, grpc_frame};
 use super::requests::{
-    gauge, metrics_request, number_point, request_with_one_gauge, request_with_one_log,
-    request_with_one_span,
+    gauge, metrics_request, number_point, request_with_a_good_and_a_bad_point,
+    request_with_one_gauge, request_with_one_log, request_with_one_span,
 };
-use super::{
-    FailingIngestor, compress_zstd, published_signals, start_gateway, start_gateway_on_bus,
-};
+use super::{compress_zstd, published_signals, start_gateway_on_bus, start_gateway_on_full_bus};
 use crate::GatewayHandle;
 use opentelemetry_proto::tonic::collector::logs::v1::logs_service_client::LogsServiceClient;
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
-use picket_core::ports::PortError;
 use picket_core::signal::Signal;
 use prost::Message as _;
 use tonic::codec::CompressionEncoding::Gzip;
@@ -94,7 +92,8 @@ async fn invalid_requests_get_matching_status_and_are_counted() {
         .await
         .unwrap_err();
     assert_eq!(packed.code(), Code::ResourceExhausted, "{packed}");
-    assert_eq!(send_malformed(&gateway).await, Code::InvalidArgument);
+    let malformed = send_frame(&gateway, 0, "identity", &[0xff; 3]).await;
+    assert_eq!(malformed, Code::InvalidArgument);
     let counters = gateway.rejection_counts();
     assert_eq!(
         (
@@ -117,36 +116,14 @@ async fn invalid_requests_get_matching_status_and_are_counted() {
     );
 }
 
-/// Sends a message that is not a metrics request.
-async fn send_malformed(gateway: &GatewayHandle) -> Code {
-    send_frame(gateway, 0, "identity", &[0xff, 0xff, 0xff]).await
-}
-
 /// Sends a message with the given compression flag and encoding, without a gRPC client.
 async fn send_frame(gateway: &GatewayHandle, flag: u8, encoding: &str, message: &[u8]) -> Code {
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .http2_prior_knowledge()
-        .build()
-        .unwrap();
-    let url = format!(
-        "http://{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
-        gateway.grpc_addr
-    );
-    let request = client
-        .post(url)
-        .header("content-type", "application/grpc")
-        .header("te", "trailers")
-        .bearer_auth("east-token");
-    let mut body = vec![flag];
-    body.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
-    body.extend(message);
-    let response = request
+    let client = client().http2_prior_knowledge().build().unwrap();
+    let server = format!("http://{}", gateway.grpc_addr);
+    let request = grpc_export(&client, &server, "metrics.v1.MetricsService")
         .header("grpc-encoding", encoding)
-        .body(body)
-        .send()
-        .await
-        .unwrap();
+        .body(grpc_frame(flag, message));
+    let response = request.send().await.unwrap();
     // The headers contain the status only after an error. Otherwise the status follows the message.
     response
         .headers()
@@ -183,10 +160,7 @@ async fn decompresses_according_to_frame_flag() {
 #[tokio::test(flavor = "multi_thread")]
 async fn partial_success_counts_rejected_points() {
     let (gateway, _bus) = start_gateway_on_bus().await;
-    let sent = metrics_request(vec![gauge(
-        "x",
-        vec![number_point(1.0, &[]), number_point(f64::NAN, &[])],
-    )]);
+    let sent = request_with_a_good_and_a_bad_point();
     let answer = MetricsServiceClient::new(connect_channel(&gateway).await)
         .export(with_token(sent))
         .await
@@ -197,14 +171,7 @@ async fn partial_success_counts_rejected_points() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_pipeline_returns_unavailable_with_retry_delay() {
-    let gateway = start_gateway(
-        FailingIngestor(PortError::Full {
-            what: "the bus".into(),
-            retry_after_ms: 2_500,
-        }),
-        1 << 20,
-    )
-    .await;
+    let gateway = start_gateway_on_full_bus().await;
     let status = MetricsServiceClient::new(connect_channel(&gateway).await)
         .export(with_token(request_with_one_gauge()))
         .await

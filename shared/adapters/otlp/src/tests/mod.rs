@@ -1,4 +1,5 @@
 mod alerts;
+mod client;
 mod falco;
 mod flood;
 mod flows;
@@ -19,10 +20,30 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::ports::{Bus, PortError, PortResult, Subscription, TelemetryIngestor};
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub const CLOCK_START: Timestamp = Timestamp(1_700_000_000_000);
+
+pub fn east_grant() -> TokenGrant {
+    TokenGrant {
+        cluster: "east".into(),
+        replay: false,
+        may_alert: true,
+    }
+}
+
+/// Returns the settings of a gateway on free ports that takes `token` for the cluster `east`.
+pub fn config_with(token: &str) -> GatewayConfig {
+    let tokens = [(token.to_owned(), east_grant())].into();
+    GatewayConfig::local(tokens, RunClock::new(CLOCK_START, 1.0))
+}
+
+pub async fn serve_on_bus(config: GatewayConfig) -> (GatewayHandle, Arc<InMemoryBus>) {
+    picket_tls::install();
+    let bus = Arc::new(InMemoryBus::default());
+    let ingestor = Arc::new(BusIngestor::new(Arc::clone(&bus), 64));
+    (serve(config, ingestor).await.unwrap(), bus)
+}
 
 /// Starts a gateway on free ports. It accepts one token for live telemetry and one for replayed
 /// telemetry.
@@ -31,19 +52,14 @@ pub async fn start_gateway<I: TelemetryIngestor + 'static>(
     body_max_bytes: usize,
 ) -> GatewayHandle {
     picket_tls::install();
-    let grant = |cluster: &str, replay| TokenGrant {
-        cluster: cluster.into(),
-        replay,
+    let mut config = config_with("east-token");
+    config.body_max_bytes = body_max_bytes;
+    let replay = TokenGrant {
+        cluster: "recorded".into(),
+        replay: true,
         may_alert: true,
     };
-    let tokens = BTreeMap::from([
-        ("east-token".to_owned(), grant("east", false)),
-        ("replay-token".to_owned(), grant("recorded", true)),
-    ]);
-    let config = GatewayConfig {
-        body_max_bytes,
-        ..GatewayConfig::local(tokens, RunClock::new(CLOCK_START, 1.0))
-    };
+    config.tokens.insert("replay-token".to_owned(), replay);
     serve(config, Arc::new(ingestor)).await.unwrap()
 }
 
@@ -78,6 +94,19 @@ pub async fn published_signals(bus: &InMemoryBus, filter: &str) -> Vec<Signal> {
 
 pub fn compress_zstd(bytes: &[u8]) -> Vec<u8> {
     ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
+}
+
+pub fn compress_snappy(bytes: &[u8]) -> Vec<u8> {
+    snap::raw::Encoder::new().compress_vec(bytes).unwrap()
+}
+
+/// Starts a gateway whose bus asks for a retry after 2.5 seconds.
+pub async fn start_gateway_on_full_bus() -> GatewayHandle {
+    let full = PortError::Full {
+        what: "the bus".into(),
+        retry_after_ms: 2_500,
+    };
+    start_gateway(FailingIngestor(full), 1 << 20).await
 }
 
 /// Answers every batch with the same error.

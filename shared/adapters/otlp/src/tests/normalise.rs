@@ -58,10 +58,10 @@ fn point_with_start_time(value: f64) -> NumberDataPoint {
     }
 }
 
-fn histogram_metric(bounds: Vec<f64>, counts: Vec<u64>, count: u64) -> Metric {
+fn histogram_metric(bounds: &[f64], counts: &[u64], count: u64) -> Metric {
     let point = HistogramDataPoint {
-        explicit_bounds: bounds,
-        bucket_counts: counts,
+        explicit_bounds: bounds.to_vec(),
+        bucket_counts: counts.to_vec(),
         count,
         sum: Some(1.5),
         time_unix_nano: SIGNAL_TIME_NANOS,
@@ -95,35 +95,31 @@ fn converts_gauges_and_sums() {
         )
     );
     let start = Timestamp(1_699_999_945_000);
-    assert_eq!(
-        convert_single_point(sum("requests", 2, true, vec![point_with_start_time(9.0)])).value,
-        MetricValue::Sum {
-            value: 9.0,
-            monotonic: true,
-            temporality: Temporality::Cumulative,
-            start
-        }
-    );
-    assert_eq!(
-        convert_single_point(sum("requests", 1, true, vec![point_with_start_time(9.0)])).value,
-        MetricValue::Sum {
-            value: 9.0,
-            monotonic: true,
-            temporality: Temporality::Delta,
-            start
-        }
-    );
-    assert_eq!(
-        convert_single_point(sum(
+    let counter = |temporality| MetricValue::Sum {
+        value: 9.0,
+        monotonic: true,
+        temporality,
+        start,
+    };
+    for (name, temporality, monotonic, value) in [
+        ("requests", 2, true, counter(Temporality::Cumulative)),
+        ("requests", 1, true, counter(Temporality::Delta)),
+        // An up-down counter's total is its value now.
+        (
             "db.client.connection.count",
             2,
             false,
-            vec![point_with_start_time(9.0)]
-        ))
-        .value,
-        MetricValue::Gauge { value: 9.0 },
-        "an up-down counter's total is its value now"
-    );
+            MetricValue::Gauge { value: 9.0 },
+        ),
+    ] {
+        let sent = sum(
+            name,
+            temporality,
+            monotonic,
+            vec![point_with_start_time(9.0)],
+        );
+        assert_eq!(convert_single_point(sent).value, value, "{name}");
+    }
     let untimed = NumberDataPoint {
         time_unix_nano: 0,
         ..number_point(1.0, &[])
@@ -162,34 +158,18 @@ fn preserves_counter_resets() {
 
 #[test]
 fn converts_histograms_and_summaries() {
-    match convert_single_point(histogram_metric(vec![0.1, 0.5], vec![1, 2, 0], 3)).value {
-        MetricValue::Histogram {
-            bounds,
-            counts,
-            sum,
-            count,
-            temporality,
-            ..
-        } => {
-            assert_eq!(
-                (bounds, counts, sum, count, temporality),
-                (
-                    vec![0.1, 0.5],
-                    vec![1, 2, 0],
-                    1.5,
-                    3,
-                    Temporality::Cumulative
-                )
-            )
-        }
-        other => panic!("{other:?}"),
-    }
-    match convert_single_point(histogram_metric(vec![], vec![], 3)).value {
-        MetricValue::Histogram { bounds, counts, .. } => {
-            assert_eq!((bounds, counts), (vec![], vec![3]))
-        }
-        other => panic!("{other:?}"),
-    }
+    let explicit = |bounds: &[f64], counts: &[u64]| MetricValue::Histogram {
+        bounds: bounds.to_vec(),
+        counts: counts.to_vec(),
+        sum: 1.5,
+        count: 3,
+        temporality: Temporality::Cumulative,
+        start: Timestamp(1_700_000_004_999),
+    };
+    let point = convert_single_point(histogram_metric(&[0.1, 0.5], &[1, 2, 0], 3));
+    assert_eq!(point.value, explicit(&[0.1, 0.5], &[1, 2, 0]));
+    let point = convert_single_point(histogram_metric(&[], &[], 3));
+    assert_eq!(point.value, explicit(&[], &[3]));
     let exponential = ExponentialHistogramDataPoint {
         scale: 0,
         zero_count: 1,
@@ -263,62 +243,34 @@ fn converts_histograms_and_summaries() {
 
 #[test]
 fn rejects_only_invalid_points() {
+    let gauge_of = |name, value| gauge(name, vec![number_point(value, &[])]);
+    let counter =
+        |temporality, value| sum("x", temporality, true, vec![point_with_start_time(value)]);
+    let histogram = histogram_metric;
+    let empty = NumberDataPoint {
+        value: None,
+        ..number_point(0.0, &[])
+    };
+    let without_data = Metric {
+        name: "x".into(),
+        ..Metric::default()
+    };
+    let many_bounds: Vec<_> = (0..300).map(f64::from).collect();
+    let inconsistent = "inconsistent_histogram";
     for (sent, reason) in [
-        (gauge("x", vec![number_point(f64::NAN, &[])]), "not_finite"),
-        (
-            gauge("x", vec![number_point(f64::INFINITY, &[])]),
-            "not_finite",
-        ),
-        (
-            gauge(
-                "x",
-                vec![NumberDataPoint {
-                    value: None,
-                    ..number_point(0.0, &[])
-                }],
-            ),
-            "no_value",
-        ),
-        (gauge("", vec![number_point(1.0, &[])]), "bad_name"),
-        (
-            sum("x", 0, true, vec![point_with_start_time(1.0)]),
-            "no_temporality",
-        ),
-        (
-            sum("x", 2, true, vec![point_with_start_time(-1.0)]),
-            "negative_counter",
-        ),
-        (
-            histogram_metric(vec![0.5, 0.1], vec![1, 2, 0], 3),
-            "inconsistent_histogram",
-        ),
-        (
-            histogram_metric(vec![0.1], vec![1, 2, 0], 3),
-            "inconsistent_histogram",
-        ),
-        (
-            histogram_metric(vec![0.1, 0.5], vec![1, 2, 0], 9),
-            "inconsistent_histogram",
-        ),
-        (
-            histogram_metric(vec![0.1, 0.5], vec![u64::MAX, 2, 0], 1),
-            "inconsistent_histogram",
-        ),
-        (
-            histogram_metric(vec![0.1, f64::NAN], vec![1, 2, 0], 3),
-            "not_finite",
-        ),
-        (
-            histogram_metric((0..300).map(f64::from).collect(), vec![0; 301], 0),
-            "too_many_buckets",
-        ),
-        (
-            Metric {
-                name: "x".into(),
-                ..Metric::default()
-            },
-            "no_data",
-        ),
+        (gauge_of("x", f64::NAN), "not_finite"),
+        (gauge_of("x", f64::INFINITY), "not_finite"),
+        (gauge("x", vec![empty.clone()]), "no_value"),
+        (gauge_of("", 1.0), "bad_name"),
+        (counter(0, 1.0), "no_temporality"),
+        (counter(2, -1.0), "negative_counter"),
+        (histogram(&[0.5, 0.1], &[1, 2, 0], 3), inconsistent),
+        (histogram(&[0.1], &[1, 2, 0], 3), inconsistent),
+        (histogram(&[0.1, 0.5], &[1, 2, 0], 9), inconsistent),
+        (histogram(&[0.1, 0.5], &[u64::MAX, 2, 0], 1), inconsistent),
+        (histogram(&[0.1, f64::NAN], &[1, 2, 0], 3), "not_finite"),
+        (histogram(&many_bounds, &[0; 301], 0), "too_many_buckets"),
+        (without_data, "no_data"),
     ] {
         let name = format!("{reason}: {sent:?}");
         assert_eq!(rejection_reasons(sent), [(reason, 1)], "{name}");
@@ -331,11 +283,7 @@ fn rejects_only_invalid_points() {
         (points.len(), rejected.message()),
         (1, "1 not_finite".to_owned())
     );
-    let marker = NumberDataPoint {
-        flags: 1,
-        value: None,
-        ..number_point(0.0, &[])
-    };
+    let marker = NumberDataPoint { flags: 1, ..empty };
     assert_eq!(
         rejection_reasons(gauge("x", vec![marker])),
         [],

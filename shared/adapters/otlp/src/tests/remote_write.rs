@@ -1,12 +1,13 @@
 //! Tests of remote write, with constructed requests and with Debian's Prometheus.
 
+use super::client::{Answer, client, post_with};
 use super::{
-    FailingIngestor, published_batches, published_signals, start_gateway, start_gateway_on_bus,
+    compress_snappy, published_batches, published_signals, start_gateway_on_bus,
+    start_gateway_on_full_bus,
 };
 use crate::remote_write::messages::{Label, Sample, TimeSeries, WriteRequest};
 use crate::{GatewayHandle, RejectionReason};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
-use picket_core::ports::PortError;
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
 use picket_detection::exporters::{PrometheusSampleConverter, supported_series_names};
@@ -38,60 +39,23 @@ fn time_series(labels: &str, samples: &[(i64, f64)]) -> TimeSeries {
 }
 
 fn compressed_request(timeseries: Vec<TimeSeries>) -> Vec<u8> {
-    snap::raw::Encoder::new()
-        .compress_vec(
-            &WriteRequest {
-                timeseries,
-                of_version_2: Vec::new(),
-            }
-            .encode_to_vec(),
-        )
-        .unwrap()
+    let request = WriteRequest {
+        timeseries,
+        of_version_2: Vec::new(),
+    };
+    compress_snappy(&request.encode_to_vec())
 }
 
-pub async fn post_write_request(
-    gateway: &GatewayHandle,
-    headers: &[(&str, &str)],
-    body: Vec<u8>,
-) -> reqwest::Response {
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let mut request = client
-        .post(format!("http://{}/api/v1/write", gateway.http_addr))
-        .timeout(Duration::from_secs(20))
-        .body(body);
-    for (name, value) in headers {
-        request = request.header(*name, *value);
-    }
-    request.send().await.unwrap()
+/// Sends a request as Prometheus does, but with the `changed` values of its headers.
+pub async fn write(gateway: &GatewayHandle, changed: &[(&str, &str)], body: Vec<u8>) -> Answer {
+    let headers = PROMETHEUS_HEADERS.map(|usual| {
+        let own = changed.iter().find(|(name, _)| *name == usual.0);
+        own.copied().unwrap_or(usual)
+    });
+    post_with(gateway, "/api/v1/write", &headers, body).await
 }
 
-/// Sends a request. Returns the status, the first line of the answer, and whether the answer has a
-/// `Retry-After` header.
-async fn send_and_summarise_response(
-    gateway: &GatewayHandle,
-    headers: &[(&str, &str)],
-    body: Vec<u8>,
-) -> (u16, String, bool) {
-    let response = post_write_request(gateway, headers, body).await;
-    let (status, retry) = (
-        response.status().as_u16(),
-        response.headers().contains_key("retry-after"),
-    );
-    (
-        status,
-        response
-            .text()
-            .await
-            .unwrap()
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .to_owned(),
-        retry,
-    )
-}
-
-pub const PROMETHEUS_HEADERS: [(&str, &str); 4] = [
+const PROMETHEUS_HEADERS: [(&str, &str); 4] = [
     ("authorization", "Bearer east-token"),
     ("content-type", "application/x-protobuf"),
     ("content-encoding", "snappy"),
@@ -118,19 +82,14 @@ async fn samples_reach_the_bus_as_they_were_scraped() {
         ),
         time_series("__name__=up namespace=shop cluster=west", &[(5, f64::NAN)]),
     ]);
-    assert_eq!(
-        send_and_summarise_response(&gateway, &PROMETHEUS_HEADERS, body).await,
-        (204, String::new(), false)
-    );
+    let answer = write(&gateway, &[], body).await;
+    assert_eq!(answer.summary(), (204, ""));
+    assert_eq!(answer.header("retry-after"), None);
     let got = published_signals(&bus, "telemetry.east.shop.metrics").await;
     let values: Vec<_> = got
         .iter()
-        .map(|signal| {
-            (
-                as_metric_point(signal).at,
-                as_metric_point(signal).value.clone(),
-            )
-        })
+        .map(as_metric_point)
+        .map(|point| (point.at, point.value.clone()))
         .collect();
     assert_eq!(
         values,
@@ -154,81 +113,44 @@ async fn samples_reach_the_bus_as_they_were_scraped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_and_counts_invalid_requests() {
+    use RejectionReason::{
+        Malformed, TooLarge, Unauthenticated, UnsupportedEncoding, UnsupportedType,
+    };
     let (gateway, bus) = start_gateway_on_bus().await;
     let good = compressed_request(vec![time_series("__name__=up", &[(5, 1.0)])]);
-    let with = |name: &str, value: &'static str| {
-        PROMETHEUS_HEADERS.map(|(known, usual)| (known, if known == name { value } else { usual }))
-    };
-    let too_long = snap::raw::Encoder::new()
-        .compress_vec(&vec![0; 2 << 20])
-        .unwrap();
-    for (headers, body, status, why, reason) in [
-        (
-            with("authorization", "Bearer wrong"),
-            good.clone(),
-            401,
-            "token of your cluster",
-            RejectionReason::Unauthenticated,
-        ),
-        (
-            PROMETHEUS_HEADERS,
-            b"no snappy".to_vec(),
-            400,
-            "snappy",
-            RejectionReason::Malformed,
-        ),
-        (
-            PROMETHEUS_HEADERS,
-            snap::raw::Encoder::new().compress_vec(b"\xff\xff").unwrap(),
-            400,
-            "invalid prometheus.WriteRequest",
-            RejectionReason::Malformed,
-        ),
-        (
-            PROMETHEUS_HEADERS,
-            too_long,
-            413,
-            "bytes",
-            RejectionReason::TooLarge,
-        ),
-        (
-            with("content-encoding", "zstd"),
-            good.clone(),
-            415,
-            "zstd",
-            RejectionReason::UnsupportedEncoding,
-        ),
-        (
-            with(
-                "content-type",
-                "application/x-protobuf;proto=io.prometheus.write.v3.Request",
-            ),
-            good.clone(),
-            415,
-            "io.prometheus.write.v2.Request",
-            RejectionReason::UnsupportedType,
-        ),
+    let (no_snappy, no_request) = (b"no snappy".to_vec(), compress_snappy(b"\xff\xff"));
+    let too_long = compress_snappy(&vec![0; 2 << 20]);
+    let token = Some(("authorization", "Bearer wrong"));
+    let zstd = Some(("content-encoding", "zstd"));
+    let version_3 = Some((
+        "content-type",
+        "application/x-protobuf;proto=io.prometheus.write.v3.Request",
+    ));
+    let (name_1, name_2) = (
+        "invalid prometheus.WriteRequest",
+        "io.prometheus.write.v2.Request",
+    );
+    for (header, body, status, why, reason) in [
+        (token, &good, 401, "token of your cluster", Unauthenticated),
+        (None, &no_snappy, 400, "snappy", Malformed),
+        (None, &no_request, 400, name_1, Malformed),
+        (None, &too_long, 413, "bytes", TooLarge),
+        (zstd, &good, 415, "zstd", UnsupportedEncoding),
+        (version_3, &good, 415, name_2, UnsupportedType),
     ] {
         let before = gateway.rejections().count_for(reason);
-        let (got, said, _) = send_and_summarise_response(&gateway, &headers, body).await;
-        assert!(got == status && said.contains(why), "{got} {said}");
-        assert_eq!(
-            gateway.rejections().count_for(reason),
-            before + 1,
-            "{reason:?}"
-        );
+        let answer = write(&gateway, header.as_slice(), body.clone()).await;
+        let (got, said) = answer.summary();
+        assert!(got == status && said.contains(why), "{why}: {got} {said}");
+        assert_eq!(gateway.rejections().count_for(reason), before + 1, "{why}");
     }
     assert!(published_batches(&bus, "telemetry.>").await.is_empty());
     let nameless = compressed_request(vec![
         time_series("job=x", &[(5, 1.0)]),
         time_series("__name__=up", &[(5, 1.0)]),
     ]);
-    let (status, said, _) =
-        send_and_summarise_response(&gateway, &PROMETHEUS_HEADERS, nameless).await;
-    assert_eq!(
-        (status, said.as_str()),
-        (400, "1 series have no label __name__")
-    );
+    let answer = write(&gateway, &[], nameless).await;
+    assert_eq!(answer.summary(), (400, "1 series have no label __name__"));
     assert_eq!(
         published_signals(&bus, "telemetry.>").await.len(),
         1,
@@ -238,24 +160,12 @@ async fn reports_and_counts_invalid_requests() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_gateway_asks_sender_to_retry() {
-    let full = start_gateway(
-        FailingIngestor(PortError::Full {
-            what: "the bus".into(),
-            retry_after_ms: 2_500,
-        }),
-        1 << 20,
-    )
-    .await;
-    let (status, said, retry) = send_and_summarise_response(
-        &full,
-        &PROMETHEUS_HEADERS,
-        compressed_request(vec![time_series("__name__=up", &[(5, 1.0)])]),
-    )
-    .await;
-    assert!(
-        status == 503 && said.contains("the bus") && retry,
-        "{status} {said}"
-    );
+    let full = start_gateway_on_full_bus().await;
+    let body = compressed_request(vec![time_series("__name__=up", &[(5, 1.0)])]);
+    let answer = write(&full, &[], body).await;
+    let (status, said) = answer.summary();
+    assert!(status == 503 && said.contains("the bus"), "{status} {said}");
+    assert!(answer.header("retry-after").is_some());
 }
 
 const NODE_EXPORTER: ServerProgram = ServerProgram {
@@ -283,16 +193,9 @@ const SENDING_PROMETHEUS: ServerProgram = ServerProgram {
 };
 
 async fn is_responding(address: String) -> bool {
-    let client = reqwest::Client::builder()
-        .no_proxy()
-        .timeout(Duration::from_secs(2))
-        .build()
-        .unwrap();
-    client
-        .get(address)
-        .send()
-        .await
-        .is_ok_and(|response| response.status().is_success())
+    let client = client().timeout(Duration::from_secs(2)).build().unwrap();
+    let answer = client.get(address).send().await;
+    answer.is_ok_and(|answer| answer.status().is_success())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Tests of remote write version 2.
 
-use super::remote_write::{PROMETHEUS_HEADERS, as_metric_point, post_write_request};
-use super::{published_signals, start_gateway_on_bus};
+use super::remote_write::{as_metric_point, write};
+use super::{compress_snappy, published_signals, start_gateway_on_bus};
 use crate::remote_write::messages::{NativeHistogram, Request, Sample, SymbolSeries};
 use crate::{GatewayHandle, RejectionReason};
 use base64::Engine as _;
@@ -27,36 +27,12 @@ async fn send_v2_request(
     gateway: &GatewayHandle,
     packed: Vec<u8>,
 ) -> (u16, String, [Option<u64>; 3]) {
-    let headers = PROMETHEUS_HEADERS.map(|(name, usual)| {
-        (
-            name,
-            if name == "content-type" {
-                V2_CONTENT_TYPE
-            } else {
-                usual
-            },
-        )
-    });
-    let response = post_write_request(gateway, &headers, packed).await;
+    let answer = write(gateway, &[("content-type", V2_CONTENT_TYPE)], packed).await;
     let written = ["samples", "histograms", "exemplars"].map(|what| {
-        let header = response
-            .headers()
-            .get(format!("x-prometheus-remote-write-{what}-written"))?;
-        header.to_str().ok()?.parse().ok()
+        let name = format!("x-prometheus-remote-write-{what}-written");
+        answer.header(&name)?.parse().ok()
     });
-    let status = response.status().as_u16();
-    (
-        status,
-        response
-            .text()
-            .await
-            .unwrap()
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .to_owned(),
-        written,
-    )
+    (answer.status, answer.summary().1.to_owned(), written)
 }
 
 fn bounds_and_values(all: &[Signal], name: &str) -> Vec<(Option<String>, f64)> {
@@ -161,9 +137,7 @@ async fn reports_invalid_series_and_accepts_the_rest() {
             },
         ],
     };
-    let packed = snap::raw::Encoder::new()
-        .compress_vec(&request.encode_to_vec())
-        .unwrap();
+    let packed = compress_snappy(&request.encode_to_vec());
     let (status, said, written) = send_v2_request(&gateway, packed.clone()).await;
     let why = "1 series have no label __name__; 2 series refer to symbols that are not in the \
                request; 1 native histograms are inconsistent";
@@ -177,7 +151,6 @@ async fn reports_invalid_series_and_accepts_the_rest() {
         [(None, 1.0)]
     );
     // The content type says version 1, and the body is of version 2.
-    let response = post_write_request(&gateway, &PROMETHEUS_HEADERS, packed).await;
-    assert_eq!(response.status().as_u16(), 400);
-    assert!(response.text().await.unwrap().contains(V2_CONTENT_TYPE));
+    let answer = write(&gateway, &[], packed).await;
+    answer.assert_says(400, V2_CONTENT_TYPE);
 }

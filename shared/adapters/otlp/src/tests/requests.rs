@@ -101,6 +101,11 @@ pub fn request_with_one_gauge() -> ExportMetricsServiceRequest {
     metrics_request(vec![gauge("queue.length", vec![number_point(7.0, &[])])])
 }
 
+pub fn request_with_a_good_and_a_bad_point() -> ExportMetricsServiceRequest {
+    let points = vec![number_point(1.0, &[]), number_point(f64::NAN, &[])];
+    metrics_request(vec![gauge("x", points)])
+}
+
 pub fn request_with_one_span() -> ExportTraceServiceRequest {
     let span = Span {
         trace_id: vec![1; 16],

@@ -1,16 +1,13 @@
+use super::client::{PROTOBUF, client, grpc_export, grpc_frame};
 use super::requests::request_with_one_gauge;
-use crate::{BusIngestor, GatewayConfig, GatewayHandle, ServerCertificate, TokenGrant, serve};
+use super::{config_with, serve_on_bus};
+use crate::{GatewayHandle, ServerCertificate};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceResponse;
-use picket_adapters::clock::RunClock;
-use picket_adapters::in_memory::InMemoryBus;
 use prost::Message as _;
 use rcgen::{CertificateParams, KeyPair};
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-const PROTOBUF: &str = "application/x-protobuf";
 
 /// Writes a certificate for `localhost` and its key to `dir`, and returns the certificate.
 fn write_certificate(dir: &Path) -> reqwest::Certificate {
@@ -26,32 +23,14 @@ fn write_certificate(dir: &Path) -> reqwest::Certificate {
 
 async fn start_tls_gateway(dir: &Path) -> GatewayHandle {
     picket_tls::install();
-    let tokens = BTreeMap::from([(
-        "east-token".to_owned(),
-        TokenGrant {
-            cluster: "east".into(),
-            replay: false,
-            may_alert: true,
-        },
-    )]);
     let certificate = ServerCertificate::open(dir.join("tls.pem"), dir.join("tls.key")).unwrap();
-    let config = GatewayConfig {
-        tls: Some(Arc::new(certificate)),
-        ..GatewayConfig::local(tokens, RunClock::real())
-    };
-    serve(
-        config,
-        Arc::new(BusIngestor::new(Arc::new(InMemoryBus::default()), 64)),
-    )
-    .await
-    .unwrap()
+    let mut config = config_with("east-token");
+    config.tls = Some(Arc::new(certificate));
+    serve_on_bus(config).await.0
 }
 
 fn client_trusting(trusted: &reqwest::Certificate) -> reqwest::ClientBuilder {
-    reqwest::Client::builder()
-        .no_proxy()
-        .tls_certs_only([trusted.clone()])
-        .timeout(Duration::from_secs(20))
+    client().tls_certs_only([trusted.clone()])
 }
 
 async fn export_over_http(
@@ -79,26 +58,11 @@ async fn both_protocols_require_tls() {
     let gateway = start_tls_gateway(dir.path()).await;
     assert_eq!(export_over_http(&gateway, &certificate).await.unwrap(), 200);
 
-    let message = request_with_one_gauge().encode_to_vec();
-    let mut frame = vec![0];
-    frame.extend(u32::try_from(message.len()).unwrap().to_be_bytes());
-    frame.extend(message);
-    let url = format!(
-        "https://localhost:{}/opentelemetry.proto.collector.metrics.v1.MetricsService/Export",
-        gateway.grpc_addr.port()
-    );
-    let request = client_trusting(&certificate)
-        .build()
-        .unwrap()
-        .post(url)
-        .bearer_auth("east-token")
-        .header("content-type", "application/grpc");
-    let answer = request
-        .header("te", "trailers")
-        .body(frame)
-        .send()
-        .await
-        .unwrap();
+    let frame = grpc_frame(0, &request_with_one_gauge().encode_to_vec());
+    let server = format!("https://localhost:{}", gateway.grpc_addr.port());
+    let trusting = client_trusting(&certificate).build().unwrap();
+    let request = grpc_export(&trusting, &server, "metrics.v1.MetricsService");
+    let answer = request.body(frame).send().await.unwrap();
     assert_eq!(
         answer.version(),
         reqwest::Version::HTTP_2,
@@ -110,16 +74,8 @@ async fn both_protocols_require_tls() {
         ExportMetricsServiceResponse::default()
     );
 
-    let plain = reqwest::Client::builder().no_proxy().build().unwrap();
     let url = format!("http://{}/healthz", gateway.http_addr);
-    assert!(
-        plain
-            .get(url)
-            .timeout(Duration::from_secs(20))
-            .send()
-            .await
-            .is_err()
-    );
+    assert!(client().build().unwrap().get(url).send().await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,8 @@
 //! Tests small bodies that would unpack to much memory, on every route.
 
+use super::client::{self, Answer, JSON, PROTOBUF, grpc_export, grpc_frame};
 use super::requests::{key_values, request_with_one_log, resource, string_value};
-use super::start_gateway;
+use super::{compress_snappy, start_gateway};
 use crate::GatewayHandle;
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
 use picket_core::ports::{PortResult, TelemetryIngestor};
@@ -14,8 +15,6 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 /// So many fields of two bytes fill a body.
 const FULL: usize = 32_500;
 const LIMIT: &str = "1048576 bytes in memory, which is 16 times gateway.body_max_bytes";
-const PROTOBUF: &str = "application/x-protobuf";
-const JSON: &str = "application/json";
 const WRITE_2: &str = "application/x-protobuf;proto=io.prometheus.write.v2.Request";
 
 #[derive(Clone, Default)]
@@ -44,27 +43,18 @@ fn empty_fields(path: &[u32], count: usize) -> Vec<u8> {
     nested(outer, &nested(last, &[]).repeat(count))
 }
 
-fn client() -> reqwest::ClientBuilder {
-    reqwest::Client::builder().no_proxy().tls_certs_only([])
-}
-
-async fn post(gateway: &GatewayHandle, path: &str, kind: &str, body: &[u8]) -> reqwest::Response {
+async fn post(gateway: &GatewayHandle, path: &str, kind: &str, body: &[u8]) -> Answer {
     let body = match path {
-        "/api/v1/write" => snap::raw::Encoder::new().compress_vec(body).unwrap(),
+        "/api/v1/write" => compress_snappy(body),
         _ => body.to_vec(),
     };
-    let url = format!("http://{}{path}", gateway.http_addr);
-    let request = client().build().unwrap().post(url).body(body);
-    let request = request.header("content-type", kind);
-    request.bearer_auth("east-token").send().await.unwrap()
+    client::post(gateway, path, kind, body).await
 }
 
 async fn assert_refused(path: &str, kind: &str, body: &[u8], case: &str) {
     let published = SignalCount::default();
     let gateway = start_gateway(published.clone(), BODY_BYTES_MAX).await;
-    let answer = post(&gateway, path, kind, body).await;
-    let status = answer.status().as_u16();
-    let text = answer.text().await.unwrap();
+    let Answer { status, text, .. } = post(&gateway, path, kind, body).await;
     assert!(
         status == 413 && text.contains(LIMIT),
         "{path} {case}: {status} {text}"
@@ -172,21 +162,16 @@ async fn refuses_long_lists_of_remote_write_and_json() {
 #[tokio::test]
 async fn refuses_over_grpc_without_asking_for_a_retry() {
     let gateway = start_gateway(SignalCount::default(), BODY_BYTES_MAX).await;
-    let client = client().http2_prior_knowledge().build().unwrap();
+    let client = client::client().http2_prior_knowledge().build().unwrap();
+    let server = format!("http://{}", gateway.grpc_addr);
     for (service, path) in [
         ("logs.v1.LogsService", [1, 2, 2, 6]),
         ("trace.v1.TraceService", [1, 2, 2, 11]),
         ("metrics.v1.MetricsService", [1, 2, 2, 12]),
     ] {
-        let message = empty_fields(&path, FULL);
-        let length = u32::try_from(message.len()).unwrap().to_be_bytes();
-        let address = gateway.grpc_addr;
-        let url = format!("http://{address}/opentelemetry.proto.collector.{service}/Export");
-        let request = client
-            .post(url)
-            .body([&[0], &length[..], &message].concat());
-        let request = request.header("content-type", "application/grpc");
-        let answer = request.bearer_auth("east-token").send().await.unwrap();
+        let frame = grpc_frame(0, &empty_fields(&path, FULL));
+        let request = grpc_export(&client, &server, service).body(frame);
+        let answer = request.send().await.unwrap();
         let status = tonic::Status::from_header_map(answer.headers()).unwrap();
         assert_eq!(status.code(), tonic::Code::ResourceExhausted, "{service}");
         // Exporters retry after this code only if the details name a delay.
@@ -232,7 +217,10 @@ async fn accepts_the_largest_usual_batches() {
         ),
     ] {
         let answer = post(&gateway, route, kind, &body).await;
-        assert!(answer.status().is_success(), "{route} {kind}: {answer:?}");
+        assert!(
+            matches!(answer.status, 200 | 204),
+            "{route} {kind}: {answer:?}"
+        );
         assert_eq!(published.0.swap(0, Ordering::Relaxed), signals);
     }
 }

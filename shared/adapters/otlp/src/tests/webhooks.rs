@@ -1,21 +1,12 @@
+use super::client::{self, JSON};
 use super::{CLOCK_START, published_signals, start_gateway_on_bus};
 use crate::GatewayHandle;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 
 async fn post(gateway: &GatewayHandle, path: &str, body: &str) -> u16 {
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let request = client
-        .post(format!("http://{}{path}", gateway.http_addr))
-        .bearer_auth("east-token")
-        .header("content-type", "application/json");
-    request
-        .body(body.to_owned())
-        .send()
-        .await
-        .unwrap()
-        .status()
-        .as_u16()
+    let answer = client::post(gateway, path, JSON, body.to_owned()).await;
+    answer.status
 }
 
 #[tokio::test(flavor = "multi_thread")]
