@@ -1,12 +1,10 @@
 //! Sums up FOCUS billing files. It keeps no rows, and of all resources only the nodes.
 
-use super::cells::{parse_amount, parse_time};
+use super::cells::{Layout, Notation};
 use super::exports::Charges;
 use super::money::Currency;
 use super::nodes::resource_key_of;
-use super::rows::{Column, FileError, read_rows};
-use picket_core::dates::DayOrder;
-use picket_core::numbers::Numbers;
+use super::rows::{Column, FileError};
 use picket_core::time::{DAY_MS, HOUR_MS, Timestamp};
 use picket_inventory::{ClusterObjects, Kind};
 use rust_decimal::Decimal;
@@ -37,6 +35,12 @@ const COLUMNS: [Column; 13] = [
     &["RegionId"],
     &["ChargeClass"],
 ];
+const LAYOUT: Layout<13> = Layout {
+    columns: COLUMNS,
+    required: 3,
+    amount: 0,
+    dates: &[2, 3],
+};
 
 /// The sums of `EffectiveCost` in one or more files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,23 +108,9 @@ impl Bill {
         input: &mut (impl Read + Seek),
         left_out: &BTreeSet<i64>,
     ) -> Result<Charges, FileError> {
-        let read = |input: &mut dyn Read, (order, mut numbers): (Option<DayOrder>, Numbers)| {
-            let (mut bill, mut charges) = (self.clone(), Charges::default());
-            read_rows(input, COLUMNS, 3, |row| {
-                bill.add_row(row, &mut numbers, (order, left_out), &mut charges)
-            })?;
-            numbers
-                .finish()
-                .map_err(|why| FileError::Whole(why.to_string()))?;
-            Ok((bill, charges))
-        };
-        // A provider's export needs one pass. In a spreadsheet's, a later row may explain a cell.
-        let (bill, charges) = read(input, Default::default()).or_else(|error: FileError| {
-            let forms = input.rewind().ok().and_then(|()| survey(input));
-            match forms.filter(|_| input.rewind().is_ok()) {
-                Some(forms) => read(input, forms),
-                None => Err(error),
-            }
+        let start = || (self.clone(), Charges::default());
+        let (bill, charges) = LAYOUT.read(input, start, |(bill, charges), row, notation| {
+            bill.add_row(row, notation, left_out, charges)
         })?;
         *self = bill;
         Ok(charges)
@@ -129,8 +119,8 @@ impl Bill {
     fn add_row(
         &mut self,
         row: [&str; 13],
-        numbers: &mut Numbers,
-        (order, left_out): (Option<DayOrder>, &BTreeSet<i64>),
+        notation: &mut Notation,
+        left_out: &BTreeSet<i64>,
         charges: &mut Charges,
     ) -> Result<(), String> {
         let [
@@ -149,12 +139,12 @@ impl Bill {
             return Ok(());
         }
         let within = |column: &'static str| move |why: String| format!("{column}: {why}");
-        let cost = parse_amount(cost, numbers).map_err(within("EffectiveCost"))?;
+        let cost = notation.amount(cost).map_err(within("EffectiveCost"))?;
         Currency::agree(&mut self.currency, currency).map_err(within("BillingCurrency"))?;
-        let start = parse_time(start, order).map_err(within("ChargePeriodStart"))?;
+        let start = notation.time(start).map_err(within("ChargePeriodStart"))?;
         let end = match end {
             "" => start,
-            end => parse_time(end, order).map_err(within("ChargePeriodEnd"))?,
+            end => notation.time(end).map_err(within("ChargePeriodEnd"))?,
         };
         if left_out.contains(&start.0.div_euclid(DAY_MS)) {
             return Ok(());
@@ -236,20 +226,6 @@ impl Bill {
         let last_days = services.filter_map(|service| service.days.keys().next_back());
         last_days.max().copied()
     }
-}
-
-/// Returns the order of day and month and the form of numbers that a file shows, if it shows any.
-fn survey(input: &mut dyn Read) -> Option<(Option<DayOrder>, Numbers)> {
-    let (mut shown, mut numbers) = (BTreeSet::new(), Numbers::default());
-    let columns = [COLUMNS[0], COLUMNS[2], COLUMNS[3]];
-    read_rows(input, columns, 2, |[cost, dates @ ..]| {
-        numbers.survey(cost);
-        shown.extend(dates.into_iter().filter_map(DayOrder::shown_by));
-        Ok(())
-    })
-    .ok()?;
-    let order = DayOrder::agreed(shown);
-    (order.is_some() || numbers.has_thousands()).then_some((order, numbers))
 }
 
 fn widen(period: &mut Option<(Timestamp, Timestamp)>, start: Timestamp, end: Timestamp) {

@@ -1,12 +1,11 @@
 //! Price sheets: the hourly price of each instance type.
 
-use super::cells::parse_amount;
+use super::cells::Layout;
 use super::money::Currency;
-use super::rows::{Column, FileError, read_rows};
-use picket_core::numbers::Numbers;
+use super::rows::{Column, FileError};
 use rust_decimal::Decimal;
 use std::collections::BTreeMap;
-use std::io::Read;
+use std::io::{Cursor, Read};
 
 /// Enough for every type in every region of all large clouds.
 const PRICES_MAX: usize = 200_000;
@@ -20,6 +19,12 @@ const COLUMNS: [Column; 4] = [
     &["currency"],
     &["region"],
 ];
+const LAYOUT: Layout<4> = Layout {
+    columns: COLUMNS,
+    required: 2,
+    amount: 1,
+    dates: &[],
+};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PriceSheet {
@@ -32,9 +37,7 @@ impl PriceSheet {
     /// # Errors
     /// Returns an error that names the row and the cause.
     pub fn read(input: &mut dyn Read) -> Result<Self, FileError> {
-        let (mut currency, mut hourly) = (None, BTreeMap::new());
-        let mut numbers = Numbers::default();
-        // A later row may show what the comma in an earlier one means, so the sheet is read twice.
+        // The sheet may have to be read twice, which a pipe does not allow.
         let mut bytes = Vec::new();
         input
             .take((MIB_MAX << 20) + 1)
@@ -43,17 +46,14 @@ impl PriceSheet {
         if bytes.len() as u64 > MIB_MAX << 20 {
             return Err(FileError::Whole(format!("the limit is {MIB_MAX} MiB")));
         }
-        read_rows(&mut bytes.as_slice(), COLUMNS, 2, |[_, price, ..]| {
-            numbers.survey(price);
-            Ok(())
-        })?;
-        read_rows(
-            &mut bytes.as_slice(),
-            COLUMNS,
-            2,
-            |[name, price, code, region]| {
-                Currency::agree(&mut currency, if code.is_empty() { "USD" } else { code })?;
-                let price = parse_amount(price, &mut numbers)?;
+        let start = || (None, BTreeMap::new());
+        let (currency, hourly) = LAYOUT.read(
+            &mut Cursor::new(bytes),
+            start,
+            |(currency, hourly), row, notation| {
+                let [name, price, code, region] = row;
+                Currency::agree(currency, if code.is_empty() { "USD" } else { code })?;
+                let price = notation.amount(price)?;
                 if name.is_empty() || name.len() + region.len() > NAME_BYTES_MAX {
                     return Err("the instance type is empty or too long".to_owned());
                 }
@@ -71,9 +71,6 @@ impl PriceSheet {
                 }
             },
         )?;
-        numbers
-            .finish()
-            .map_err(|why| FileError::Whole(why.to_string()))?;
         let currency = currency.ok_or_else(|| FileError::Whole("has no prices".to_owned()))?;
         Ok(Self { currency, hourly })
     }
