@@ -12,9 +12,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::mitigation::MITIGATION;
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, PortError, PortResult, SafetyPolicyEngine,
-};
+use picket_core::ports::{Bus, Coordinator, DiagnosticEngine, PortResult, SafetyPolicyEngine};
 use picket_core::time::Timestamp;
 use picket_core::topics;
 
@@ -299,12 +297,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine> Agent<B
             return Ok(());
         }
         let request_id = format!("refresh-{entry}-{}", now.0).into();
-        match self.ports.coordinator.submit(request_id, command).await {
-            // A coordinator group that still has a node of an earlier release refuses `Withdraw`.
-            // The approval then expires.
-            Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.ports.coordinator.submit(request_id, command).await?;
+        Ok(())
     }
 }
 

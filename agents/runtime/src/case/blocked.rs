@@ -79,7 +79,7 @@ impl IncidentCase {
     /// Follows an entry that was only recorded, or that the coordinator has cancelled.
     pub(super) fn follow_unused_entry(&mut self, entry: &LedgerEntry, now: Timestamp) {
         self.give_up();
-        // An older coordinator names no obstacle, and would run what STOP cancelled without approval.
+        // Without an obstacle, as after a preemption, there is nothing whose end to wait for.
         let is_explained = entry.state == EntryState::Shadowed || entry.obstacle.is_some();
         // Unlike an incident, a finding is not handed to a person, and it lasts.
         if is_explained || self.incident.is_episode() {
