@@ -71,36 +71,18 @@ impl DegradedServices {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::anomaly::{DetectorKind, Direction};
+    use crate::samples::{high_latency, shop};
 
     /// Returns from when the wait counts after these times and latencies. The anomaly began at 0.
     fn since_s(reports_every_s: i64, latencies_ms: &[(i64, f64)]) -> i64 {
-        let service = ServiceId::new("east", "shop", "cart");
         let mut degraded = DegradedServices::default();
         for &(at_s, value) in latencies_ms {
             let at = Timestamp(at_s * 1000);
-            let anomaly = Anomaly {
-                service: service.clone(),
-                pod: None,
-                symptom: Symptom::LatencyHigh,
-                detector: DetectorKind::Baseline,
-                series: String::new(),
-                score: 10.0,
-                direction: Direction::Up,
-                value,
-                expected: 110.0,
-                onset: Timestamp(0),
-                last_seen: at,
-                peer: None,
-                object: None,
-                alert: None,
-                fault: None,
-                harm: None,
-            };
+            let anomaly = high_latency(value, 110.0, at_s);
             degraded.observe(&[anomaly], at, |_| Some(reports_every_s * 1000));
         }
         let mut readings = Readings::default();
-        degraded.add_to(&service, &mut readings);
+        degraded.add_to(&shop("cart"), &mut readings);
         // The first symptom dates other evidence, such as an error that names a third party.
         assert_eq!(readings.degraded_since, Some(Timestamp(0)));
         readings.harmed_since().unwrap().0 / 1000

@@ -99,47 +99,31 @@ impl DenialHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::samples::{self, action, shop};
     use picket_core::action::Remediation;
-    use picket_core::ids::AgentKind;
-    use picket_core::incident::IncidentStatus;
-    use picket_core::severity::Severity;
 
     fn incident(id: &str, onset: i64) -> Incident {
+        let onset = Timestamp(onset);
         Incident {
-            id: id.into(),
-            agent: AgentKind::Sre,
-            fingerprint: "f".into(),
-            service: ServiceId::new("east", "shop", "cart"),
-            services: Vec::new(),
-            severity: Severity::Three,
-            opened_at: Timestamp(onset),
-            onset: Timestamp(onset),
-            updated_at: Timestamp(onset),
-            status: IncidentStatus::Open,
-            anomalies: Vec::new(),
-            merged_into: None,
-            has_given_way: false,
-            decided: Vec::new(),
-            subgraph: Vec::new(),
+            opened_at: onset,
+            onset,
+            updated_at: onset,
+            ..samples::incident(id)
         }
     }
 
     #[test]
     fn denial_survives_change_of_incident_id() {
-        let service = ServiceId::new("east", "shop", "cart");
         let (kind, cause) = (RemediationKind::RolloutRestart, Cause::StuckProcess);
         let denial = Denial {
             incident: "first".into(),
-            service: service.clone(),
+            service: shop("cart"),
             kind,
             cause,
             at: Timestamp(100),
         };
         let denials = DenialHistory([denial].into());
-        let restart = Action {
-            service: service.clone(),
-            remediation: Remediation::RolloutRestart,
-        };
+        let restart = action(Remediation::RolloutRestart);
         let applies = |incident, cause, known: &[&str]| {
             denials.is_denied_for(&incident, cause, &restart, |id| {
                 known.contains(&id.as_str())
@@ -161,10 +145,7 @@ mod tests {
             !applies(incident("second", 150), cause, &["second"]),
             "a denial must not apply to an incident that began after it"
         );
-        let quarantine = Action {
-            service,
-            remediation: Remediation::Quarantine,
-        };
+        let quarantine = action(Remediation::Quarantine);
         assert!(!denials.is_denied_for(&incident("first", 50), cause, &quarantine, |_| true));
     }
 }

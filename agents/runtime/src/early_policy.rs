@@ -55,15 +55,14 @@ impl SafetyPolicyEngine for AgentPolicyCheck {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::action::{Action, Remediation};
-    use picket_core::cause::Cause;
+    use crate::samples::{proposal, shop};
+    use picket_core::action::Remediation;
     use picket_core::facts::ServiceFacts;
-    use picket_core::ids::{AgentKind, ServiceId};
+    use picket_core::ids::ServiceId;
     use picket_core::limits::LimitRule;
     use picket_core::severity::Severity;
 
     fn violated_rules(edit: impl FnOnce(&mut Proposal, &mut ServiceFacts)) -> Vec<LimitRule> {
-        let service = ServiceId::new("east", "shop", "cart");
         let mut known = ServiceFacts {
             ready: 30,
             total: 30,
@@ -76,34 +75,16 @@ mod tests {
             disrupted_by_others: 5,
             ..ServiceFacts::default()
         };
-        let mut proposal = Proposal {
-            id: "p".into(),
-            agent: AgentKind::Sre,
-            incident: "i".into(),
-            cause: Cause::LoadSurge,
-            severity: Severity::Three,
-            confidence: 0.95,
-            services_degraded: 1,
-            symptoms: vec![],
-            action: Action {
-                service: service.clone(),
-                remediation: Remediation::Scale {
-                    replicas: 31,
-                    from: 30,
-                },
-            },
-            evidence_echo: Timestamp(0),
-            replay: false,
-            monthly_saving_usd: None,
-            sentence: String::new(),
-            model: None,
-            approval_reasons: Vec::new(),
-            awaits_model: false,
+        let mut proposal = proposal("i");
+        proposal.symptoms.clear();
+        proposal.action.remediation = Remediation::Scale {
+            replicas: 31,
+            from: 30,
         };
         edit(&mut proposal, &mut known);
         let facts = ClusterFacts {
             services: [
-                (service, known),
+                (shop("cart"), known),
                 (ServiceId::new("east", "lab", "old"), broken),
             ]
             .into(),

@@ -76,10 +76,6 @@ impl ClusterStateCache {
     }
 
     fn apply_cluster_facts(&mut self, published: PublishedFacts) {
-        if !published.services_apart {
-            (self.facts, self.readings) = (Some(Arc::new(published.facts)), published.readings);
-            return;
-        }
         let known = self.facts.take().map_or_else(
             || std::mem::take(&mut self.early),
             |facts| Arc::unwrap_or_clone(facts).services,
@@ -94,32 +90,11 @@ impl ClusterStateCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn published_facts(seq: u64, services: &[&str], services_apart: bool) -> PublishedFacts {
-        let services = services
-            .iter()
-            .map(|name| (service_id(name), ServiceFacts::default()))
-            .collect();
-        let facts = ClusterFacts {
-            cluster: "east".into(),
-            seq,
-            services,
-            ..ClusterFacts::default()
-        };
-        PublishedFacts {
-            facts,
-            readings: BTreeMap::new(),
-            services_apart,
-        }
-    }
-
-    fn service_id(name: &str) -> ServiceId {
-        ServiceId::new("east", "shop", name)
-    }
+    use crate::samples::{published_facts, shop};
 
     fn published_service(name: &str, is_there: bool) -> PublishedService {
         PublishedService {
-            service: service_id(name),
+            service: shop(name),
             facts: is_there.then(ServiceFacts::default),
             readings: Readings::default(),
         }
@@ -134,20 +109,20 @@ mod tests {
             known.facts.is_none(),
             "service updates alone must not count as a complete cluster state"
         );
-        known.apply_cluster_facts(published_facts(1, &[], true));
+        known.apply_cluster_facts(published_facts(1, Timestamp(0)));
         known.apply_service_update(published_service("pay", false));
-        known.apply_cluster_facts(published_facts(2, &[], true));
+        known.apply_cluster_facts(published_facts(2, Timestamp(0)));
         let facts = known.facts.unwrap();
         assert_eq!(
             (facts.seq, facts.services.keys().collect::<Vec<_>>()),
-            (2, vec![&service_id("cart")])
+            (2, vec![&shop("cart")])
         );
     }
 
     #[tokio::test]
     async fn published_logs_count_only_while_they_are_fresh() {
         let bus = picket_adapters::in_memory::InMemoryBus::default();
-        let (cart, mut known) = (service_id("cart"), ClusterStateCache::default());
+        let (cart, mut known) = (shop("cart"), ClusterStateCache::default());
         let published = topics::PublishedLogs {
             service: cart.clone(),
             logs: NewLogPatterns::default(),
@@ -157,12 +132,5 @@ mod tests {
         known.refresh_logs(&bus, &cart.cluster).await.unwrap();
         assert!(known.logs(&cart, Timestamp(20_000)).is_some());
         assert!(known.logs(&cart, Timestamp(200_000)).is_none());
-    }
-
-    #[test]
-    fn accepts_legacy_single_topic_format() {
-        let mut known = ClusterStateCache::default();
-        known.apply_cluster_facts(published_facts(7, &["cart", "pay"], false));
-        assert_eq!(known.facts.unwrap().services.len(), 2);
     }
 }

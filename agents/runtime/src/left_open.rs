@@ -214,29 +214,9 @@ async fn is_deleted<B: Bus>(bus: &B, service: &ServiceId) -> PortResult<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{IncidentCase, samples};
     use picket_adapters::in_memory::InMemoryBus;
     use picket_detection::DetectionSettings;
-
-    fn incident(id: &str, agent: AgentKind, cluster: &str) -> Incident {
-        let service = ServiceId::new(cluster, "shop", "cart");
-        Incident {
-            id: id.into(),
-            agent,
-            fingerprint: "f".into(),
-            services: vec![service.clone()],
-            service,
-            severity: Severity::Three,
-            opened_at: Timestamp(0),
-            onset: Timestamp(0),
-            updated_at: Timestamp(0),
-            status: IncidentStatus::Open,
-            anomalies: Vec::new(),
-            merged_into: None,
-            has_given_way: false,
-            decided: Vec::new(),
-            subgraph: Vec::new(),
-        }
-    }
 
     #[tokio::test]
     async fn resolves_incidents_from_before_restart() {
@@ -250,57 +230,35 @@ mod tests {
             ("api-1", mine, "east"),
         ];
         for (id, agent, cluster) in all {
-            let incident = incident(id, agent, cluster);
-            let record = IncidentRecord {
-                incident,
-                diagnosis: None,
-                decision: None,
-                entry: None,
-                needs_person_since: Some(Timestamp(5)),
-                quiet: None,
-                trouble: None,
-                worsened_at: None,
-                was_there_before: false,
-                suspects: Vec::new(),
-                investigation: None,
-                has_recovered: false,
+            let service = ServiceId::new(cluster, "shop", "cart");
+            let incident = Incident {
+                agent,
+                services: vec![service.clone()],
+                service,
+                ..samples::incident(id)
             };
-            bus.put(
-                &IncidentRecord::topic(&id.into()),
-                serde_json::to_vec(&record).unwrap(),
-            )
-            .await
-            .unwrap();
+            let mut record = IncidentCase::new(incident, Timestamp(0), Timestamp(0)).record();
+            record.needs_person_since = Some(Timestamp(5));
+            let topic = topics::INCIDENT.at(&record.incident.id);
+            topic.put(&bus, &record).await.unwrap();
         }
         let mut inherited = InheritedIncidents::default();
         let mut detector = Detector::new(DetectionSettings::default());
+        let (east, now) = ("east".into(), Timestamp(9));
         inherited
-            .read(
-                &bus,
-                &"east".into(),
-                &[mine],
-                &["known".into()],
-                &mut detector,
-                Timestamp(9),
-            )
+            .read(&bus, &east, &[mine], &["known".into()], &mut detector, now)
             .await
             .unwrap();
         inherited
-            .resolve_recovered(&bus, &detector, Timestamp(9))
+            .resolve_recovered(&bus, &detector, now)
             .await
             .unwrap();
         let mut needing = Vec::new();
         for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap() {
             let record: IncidentRecord = serde_json::from_slice(&value.value).unwrap();
-            assert_eq!(
-                record.needs_person_since.is_some(),
-                record.incident.status == IncidentStatus::Open
-            );
-            needing.extend(
-                record
-                    .needs_person_since
-                    .map(|_| record.incident.id.to_string()),
-            );
+            let needs_person = record.needs_person_since.is_some();
+            assert_eq!(needs_person, record.incident.status == IncidentStatus::Open);
+            needing.extend(needs_person.then(|| record.incident.id.to_string()));
         }
         needing.sort();
         assert_eq!(needing, ["api-1", "known", "theirs", "there"]);

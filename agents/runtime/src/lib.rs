@@ -27,10 +27,14 @@ mod plan;
 mod playbooks;
 mod requests;
 mod rollouts;
+#[cfg(test)]
+mod samples;
 mod settings;
 mod supplied;
 mod suspects;
 mod symptom;
+#[cfg(test)]
+mod test_mesh;
 mod usage_check;
 mod worsening;
 

@@ -249,6 +249,19 @@ mod tests {
         [(cart(), readings)].into()
     }
 
+    /// Lets the records look at a container that uses so many bytes, and returns the record.
+    fn watch(
+        records: &mut RequestRecords,
+        known: &BTreeMap<ServiceId, Readings>,
+        anomalies: &[Anomaly],
+        used: u64,
+        now: Timestamp,
+    ) -> RequestRecord {
+        let memory_of = |_: &ServiceId, _: &str| Some(used as f64);
+        records.watch(known, anomalies, memory_of, |_| Needs::default(), now);
+        records.get(&cart()).unwrap().clone()
+    }
+
     fn slow_for(lasted_ms: i64) -> Option<Anomaly> {
         let subject = ProblemSubject::new("Deployment", &("shop".into(), "cart".into()));
         let symptom = FoundSymptom {
@@ -263,32 +276,18 @@ mod tests {
     #[test]
     fn only_harm_within_a_week_of_the_change_counts() {
         let (fine, too_late) = (known(NEW, None), CHANGED_AT.plus_ms(WATCH_MS));
+        let evicted_earlier = known(NEW, Some(Timestamp(0)));
         for (case, known, anomaly, used, now, is_harm) in [
             ("fits", fine.clone(), None, NEW, LATER, false),
             ("outgrown", fine.clone(), None, NEW + 1, LATER, true),
             ("too late", fine.clone(), None, OLD, too_late, false),
             ("changed", known(NEW / 2, None), None, OLD, LATER, false),
             ("evicted", known(NEW, Some(LATER)), None, 0, LATER, true),
-            (
-                "before",
-                known(NEW, Some(Timestamp(0))),
-                None,
-                0,
-                LATER,
-                false,
-            ),
+            ("before", evicted_earlier, None, 0, LATER, false),
             ("slow", fine.clone(), slow_for(SLOW_MS_MIN), 0, LATER, true),
             ("a blip", fine.clone(), slow_for(30_000), 0, LATER, false),
         ] {
-            let mut records = lowered();
-            records.watch(
-                &known,
-                anomaly.as_slice(),
-                |_, _| Some(used as f64),
-                |_| Needs::default(),
-                now,
-            );
-            let record = records.get(&cart()).unwrap();
+            let record = watch(&mut lowered(), &known, anomaly.as_slice(), used, now);
             assert_eq!(record.harm.is_some(), is_harm, "{case}");
         }
     }
@@ -324,16 +323,9 @@ mod tests {
             for (times, is_harm) in [(&[through_git][..], true), (&[through_git, recent], false)] {
                 let (mut records, mut known) = (lowered(), known(NEW, evicted_at));
                 release(&mut known, cart(), times);
-                for now in [LATER, LATER.plus_ms(86_400_000)] {
-                    records.watch(
-                        &known,
-                        anomaly.as_slice(),
-                        |_, _| Some(used as f64),
-                        |_| Needs::default(),
-                        now,
-                    );
-                }
-                let record = records.get(&cart()).unwrap();
+                watch(&mut records, &known, anomaly.as_slice(), used, LATER);
+                let next_day = LATER.plus_ms(86_400_000);
+                let record = watch(&mut records, &known, anomaly.as_slice(), used, next_day);
                 assert_eq!(record.harm.is_some(), is_harm, "{case} {times:?}");
                 assert_eq!(record.floors.is_empty(), !is_harm, "{case} {times:?}");
             }
@@ -345,22 +337,13 @@ mod tests {
         let (mut records, mut known) = (lowered(), known(NEW, None));
         release(&mut known, cart(), &[CHANGED_AT, LATER]);
         let peak = LATER.plus_ms(86_400_000);
-        records.watch(
-            &known,
-            &[],
-            |_, _| Some(OLD as f64),
-            |_| Needs::default(),
-            peak,
-        );
-        assert!(records.get(&cart()).unwrap().harm.is_some());
+        assert!(watch(&mut records, &known, &[], OLD, peak).harm.is_some());
     }
 
     #[test]
     fn delay_does_not_count_after_a_change_of_a_secret_or_a_dependency() {
-        let (db, recent) = (
-            ServiceId::new("east", "shop", "db"),
-            LATER.plus_ms(-600_000),
-        );
+        let db = crate::samples::shop("db");
+        let recent = LATER.plus_ms(-600_000);
         for case in ["nothing", "secret", "released", "slow"] {
             let (mut records, mut known) = (lowered(), known(NEW, None));
             let mut anomalies = vec![slow_for(SLOW_MS_MIN).unwrap()];
@@ -386,14 +369,8 @@ mod tests {
     async fn harm_and_floor_outlast_the_peak_and_a_restart() {
         let (bus, now) = (InMemoryBus::default(), known(NEW, None));
         let mut before = lowered();
-        before.watch(
-            &now,
-            &[],
-            |_, _| Some(OLD as f64),
-            |_| Needs::default(),
-            LATER,
-        );
-        before.watch(&now, &[], |_, _| Some(0.0), |_| Needs::default(), LATER);
+        watch(&mut before, &now, &[], OLD, LATER);
+        watch(&mut before, &now, &[], 0, LATER);
         before.publish(&bus, &now, LATER).await.unwrap();
         let mut after = RequestRecords::default();
         after.load(&bus, &cart().cluster).await.unwrap();

@@ -93,35 +93,17 @@ impl Worsenings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::anomaly::{DetectorKind, Direction};
+    use crate::samples::{high_latency, shop};
 
     /// Returns the onset of a latency that began at 0 and is first reported after a minute.
     fn onset_s(latency_ms: impl Fn(i64) -> f64, rollout_s: i64) -> i64 {
-        let service = ServiceId::new("east", "shop", "cart");
-        let anomaly = |at_s: i64| Anomaly {
-            service: service.clone(),
-            pod: None,
-            symptom: Symptom::LatencyHigh,
-            detector: DetectorKind::Baseline,
-            series: String::new(),
-            score: 10.0,
-            direction: Direction::Up,
-            value: latency_ms(at_s),
-            expected: 75.0,
-            onset: Timestamp(0),
-            last_seen: Timestamp(at_s * 1000),
-            peer: None,
-            object: None,
-            alert: None,
-            fault: None,
-            harm: None,
-        };
+        let anomaly = |at_s| high_latency(latency_ms(at_s), 75.0, at_s);
         let mut levels = Worsenings::default();
         for at_s in (60..=300).step_by(5) {
             levels.observe(&[anomaly(at_s)], Timestamp(at_s * 1000));
         }
         let rollout = ChangeEvent {
-            service: service.clone(),
+            service: shop("cart"),
             kind: ChangeKind::Deployment,
             at: Timestamp(rollout_s * 1000),
             what: String::new(),

@@ -2,16 +2,19 @@ mod harm;
 mod mitigations;
 
 use super::*;
+use crate::samples::{action, anomaly, diagnosis, high_latency, incident, proposal, shop};
 use picket_core::action::Remediation;
 use picket_core::alert::Level;
-use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::cause::Cause;
-use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::ids::AgentKind;
 use picket_core::limits::Violation;
 use picket_core::proposal::Proposal;
 use picket_core::proposal::Work;
 
 const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::LoadSurge, "a surge of load")];
+
+const AUTOSCALED: &str = "the HorizontalPodAutoscaler cart sets its replicas";
 
 impl IncidentCase {
     pub(crate) fn would_page(&self, now: Timestamp, search_ms: i64, interval_ms: i64) -> bool {
@@ -21,73 +24,7 @@ impl IncidentCase {
 }
 
 fn sample_case() -> IncidentCase {
-    let incident = Incident {
-        id: "i".into(),
-        agent: AgentKind::Sre,
-        fingerprint: "f".into(),
-        service: ServiceId::new("east", "shop", "cart"),
-        services: Vec::new(),
-        severity: Severity::Three,
-        opened_at: Timestamp(0),
-        onset: Timestamp(0),
-        updated_at: Timestamp(0),
-        status: IncidentStatus::Open,
-        anomalies: Vec::new(),
-        merged_into: None,
-        has_given_way: false,
-        decided: Vec::new(),
-        subgraph: Vec::new(),
-    };
-    IncidentCase::new(incident, Timestamp(5_000), Timestamp(0))
-}
-
-fn anomaly(symptom: Symptom, last_seen_s: i64) -> Anomaly {
-    Anomaly {
-        service: ServiceId::new("east", "shop", "cart"),
-        pod: None,
-        symptom,
-        detector: DetectorKind::Forecast,
-        series: String::new(),
-        score: 5.0,
-        direction: Direction::Up,
-        value: 0.9,
-        expected: 0.7,
-        onset: Timestamp(0),
-        last_seen: Timestamp(last_seen_s * 1000),
-        peer: None,
-        object: None,
-        alert: None,
-        fault: None,
-        harm: None,
-    }
-}
-
-fn proposal(incident: &str) -> Proposal {
-    let action = Action {
-        service: ServiceId::new("east", "shop", "cart"),
-        remediation: Remediation::Scale {
-            replicas: 6,
-            from: 3,
-        },
-    };
-    Proposal {
-        id: "p".into(),
-        agent: AgentKind::Sre,
-        incident: incident.into(),
-        cause: Cause::LoadSurge,
-        severity: Severity::Three,
-        confidence: 0.95,
-        services_degraded: 1,
-        evidence_echo: Timestamp(0),
-        symptoms: vec![Symptom::LatencyHigh],
-        action,
-        replay: false,
-        monthly_saving_usd: None,
-        sentence: String::new(),
-        model: None,
-        approval_reasons: Vec::new(),
-        awaits_model: false,
-    }
+    IncidentCase::new(incident("i"), Timestamp(5_000), Timestamp(0))
 }
 
 #[test]
@@ -133,12 +70,7 @@ fn proposal_is_withdrawn_when_its_incident_is_merged_unless_it_has_started() {
 fn slight_delay_pages_nobody() {
     let pages = |value| {
         let mut case = sample_case();
-        case.incident.anomalies = vec![Anomaly {
-            detector: DetectorKind::Baseline,
-            value,
-            expected: 80.0,
-            ..anomaly(Symptom::LatencyHigh, 600)
-        }];
+        case.incident.anomalies = vec![high_latency(value, 80.0, 600)];
         case.would_page(Timestamp(600_000), 60_000, 5_000)
     };
     assert_eq!((pages(167.0), pages(400.0)), (false, true));
@@ -151,11 +83,7 @@ fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
     LedgerEntry {
         state: EntryState::Cancelled,
         severity: Severity::Three,
-        violations: vec![Violation::new(
-            rule,
-            None,
-            "the HorizontalPodAutoscaler cart sets its replicas",
-        )],
+        violations: vec![Violation::new(rule, None, AUTOSCALED)],
         approved_by: approved_by.map(Into::into),
         ..LedgerEntry::new("act-1".into(), work, proposal("i"))
     }
@@ -165,20 +93,12 @@ fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
 fn reports_impossible_action_and_delays_retry() {
     let found = |at| Diagnosis {
         at: Timestamp(at),
-        verdict: Verdict::Cause {
-            cause: Cause::LoadSurge,
-            service: ServiceId::new("east", "shop", "cart"),
-            action: Some(proposal("i").action),
-        },
-        ..abstaining_diagnosis(Abstention::Stale)
+        ..surge_diagnosis()
     };
-    let why = CaseDecision::NotDone("the HorizontalPodAutoscaler cart sets its replicas".into());
+    let why = CaseDecision::NotDone(AUTOSCALED.into());
     let mut case = sample_case();
-    case.apply_ledger_entry(
-        &withdrawn_entry(LimitRule::NotPossible, None),
-        Timestamp(1_000),
-        4,
-    );
+    let mut refused = withdrawn_entry(LimitRule::NotPossible, None);
+    case.apply_ledger_entry(&refused, Timestamp(1_000), 4);
     assert_eq!(
         (case.decision.clone(), case.next_step(&found(2_000), CAUSES)),
         (Some(why.clone()), NextStep::Abstain(why.clone()))
@@ -190,11 +110,8 @@ fn reports_impossible_action_and_delays_retry() {
         ),
         "a refused action must be proposed again after the retry delay"
     );
-    case.apply_ledger_entry(
-        &withdrawn_entry(LimitRule::NotPossible, Some("human:kim")),
-        Timestamp(1_000),
-        4,
-    );
+    refused.approved_by = Some("human:kim".into());
+    case.apply_ledger_entry(&refused, Timestamp(1_000), 4);
     assert_eq!(
         case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS), CAUSES),
         NextStep::Exhausted(why),
@@ -204,14 +121,11 @@ fn reports_impossible_action_and_delays_retry() {
 
 #[test]
 fn gives_up_when_the_only_remedy_was_tried() {
-    let without_remedy = Diagnosis {
-        verdict: Verdict::Cause {
-            cause: Cause::BadDeployment,
-            service: ServiceId::new("east", "shop", "cart"),
-            action: None,
-        },
-        ..abstaining_diagnosis(Abstention::Stale)
-    };
+    let without_remedy = diagnosis(Verdict::Cause {
+        cause: Cause::BadDeployment,
+        service: shop("cart"),
+        action: None,
+    });
     let mut case = sample_case();
     assert!(matches!(
         case.next_step(&without_remedy, CAUSES),
@@ -225,21 +139,7 @@ fn gives_up_when_the_only_remedy_was_tried() {
 }
 
 fn abstaining_diagnosis(why: Abstention) -> Diagnosis {
-    Diagnosis {
-        incident: "i".into(),
-        at: Timestamp(0),
-        verdict: Verdict::Abstained { why },
-        confidence: 0.0,
-        sentence: String::new(),
-        evidence: Vec::new(),
-        ranking: Vec::new(),
-        documents: Vec::new(),
-        reasoner: String::new(),
-        latency_ms: 0.0,
-        cost_usd: 0.0,
-        opinions: Vec::new(),
-        details: Default::default(),
-    }
+    diagnosis(Verdict::Abstained { why })
 }
 
 #[test]
@@ -330,15 +230,15 @@ fn diagnose(case: &mut IncidentCase, diagnosis: Diagnosis, second: i64) {
 }
 
 fn surge_diagnosis() -> Diagnosis {
-    let action = proposal("i").action;
-    Diagnosis {
-        verdict: Verdict::Cause {
-            cause: Cause::LoadSurge,
-            service: action.service.clone(),
-            action: Some(action),
-        },
-        ..abstaining_diagnosis(Abstention::Stale)
-    }
+    diagnosis(Verdict::Cause {
+        cause: Cause::LoadSurge,
+        service: shop("cart"),
+        action: Some(proposal("i").action),
+    })
+}
+
+fn abstain(case: &mut IncidentCase, why: Abstention, second: i64) {
+    diagnose(case, abstaining_diagnosis(why), second);
 }
 
 fn settle(case: &mut IncidentCase, id: &str, outcome: Outcome) {
@@ -358,19 +258,11 @@ fn pages_only_after_waiting_has_ended() {
         case.would_page(Timestamp(second * 1000), 30_000, 60_000)
     };
     let why = "it ebbs".to_owned();
-    diagnose(
-        &mut case,
-        abstaining_diagnosis(Abstention::SelfHealing { why }),
-        300,
-    );
+    abstain(&mut case, Abstention::SelfHealing { why }, 300);
     assert!(!pages(&case, 590) && pages(&case, 600));
-    diagnose(&mut case, abstaining_diagnosis(Abstention::Stale), 300);
+    abstain(&mut case, Abstention::Stale, 300);
     assert!(!pages(&case, 590) && pages(&case, 600));
-    diagnose(
-        &mut case,
-        abstaining_diagnosis(Abstention::UnknownCause),
-        305,
-    );
+    abstain(&mut case, Abstention::UnknownCause, 305);
     assert!(!pages(&case, 440) && pages(&case, 450));
 }
 
@@ -457,10 +349,7 @@ fn adds_no_replicas_once_each_pod_has_its_usual_load() {
         ..Readings::default()
     };
     let has_enough = |from| {
-        let action = Action {
-            remediation: Remediation::Scale { replicas: 12, from },
-            ..proposal("i").action
-        };
+        let action = action(Remediation::Scale { replicas: 12, from });
         case.has_enough_replicas(&action, &readings)
     };
     assert_eq!([4, 7].map(has_enough), [false, true]);
@@ -479,10 +368,7 @@ fn only_a_finding_returns_after_a_cancellation_that_names_no_obstacle() {
 /// Proposes a step of a containment and ends its entry.
 fn end_step(case: &mut IncidentCase, step: Remediation, state: EntryState, grade: Option<Outcome>) {
     let mut entry = withdrawn_entry(LimitRule::NotPossible, None);
-    let action = Action {
-        remediation: step,
-        ..proposal("i").action
-    };
+    let action = action(step);
     (entry.work, entry.state, entry.outcome) = (Work::Do { action }, state, grade);
     case.attempts += 1;
     case.apply_ledger_entry(&entry, Timestamp(9_000), 1);
@@ -525,12 +411,10 @@ fn security_event_is_joined_with_findings_last_rollout_and_earlier_events() {
         pod: Some("cart-1".into()),
         ..anomaly(Symptom::SecurityFinding, 1)
     };
-    let (mut incident, mut earlier) = (
-        sample_case().incident,
-        crate::intrusion::EarlierEvents::default(),
-    );
+    let mut incident = incident("i");
+    let mut earlier = crate::intrusion::EarlierEvents::default();
     let elsewhere = Anomaly {
-        service: ServiceId::new("east", "shop", "web"),
+        service: shop("web"),
         ..event("other")
     };
     incident.anomalies = vec![event("shell"), event("miner"), elsewhere];
@@ -549,11 +433,8 @@ fn security_event_is_joined_with_findings_last_rollout_and_earlier_events() {
         change(ChangeKind::Deployment, 2, "revision 4"),
         change(ChangeKind::Scaling, 3, "5 replicas"),
     ];
-    let subject = picket_inventory::ProblemSubject {
-        namespace: "shop".into(),
-        kind: "Deployment".into(),
-        name: "cart".into(),
-    };
+    let subject =
+        picket_inventory::ProblemSubject::new("Deployment", &("shop".into(), "cart".into()));
     let severity = picket_core::finding::FindingSeverity::High;
     let found = crate::Found::new(subject, severity, "privileged".into());
     let finding = found.into_finding(None, AgentKind::SecOps, "check", &[]);

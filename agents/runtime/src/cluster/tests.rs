@@ -1,27 +1,18 @@
 use super::*;
+use crate::samples::{publish, resource, shop};
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::action::Digest;
-use picket_core::signal::{MetricPoint, MetricValue, Resource, SignalBatch, SignalKind};
+use picket_core::signal::{MetricPoint, MetricValue, Resource, SignalKind};
 use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
 
 #[test]
 fn baseline_update_is_due_as_soon_as_report_arrives() {
-    let last = BaselineUpdateTime {
-        at: Timestamp(10_600),
-        newest: Timestamp(10_000),
+    let time = |at, newest| BaselineUpdateTime {
+        at: Timestamp(at),
+        newest: Timestamp(newest),
     };
-    let due = |at: i64, newest: i64, all_in: bool| {
-        is_baseline_update_due(
-            last,
-            BaselineUpdateTime {
-                at: Timestamp(at),
-                newest: Timestamp(newest),
-            },
-            all_in,
-            5_000,
-        )
-    };
+    let last = time(10_600, 10_000);
+    let due = |at, newest, all_in| is_baseline_update_due(last, time(at, newest), all_in, 5_000);
     assert!(
         !due(15_300, 15_000, false),
         "an update must wait for the rest of a report"
@@ -46,14 +37,9 @@ async fn attributes_telemetry_by_published_names() {
     let cluster = ClusterName::from("east");
     let settings = AgentSettings::for_tests(&cluster);
     let mut view = ClusterView::new(&cluster, &[], &settings);
-    let (bus, workload) = (
-        InMemoryBus::default(),
-        ServiceId::new("east", "shop", "accounts"),
-    );
-    let sent = Resource {
-        service: ServiceId::new("east", "shop", "account-service"),
-        ..Resource::default()
-    };
+    let bus = InMemoryBus::default();
+    let workload = shop("accounts");
+    let sent = resource("account-service");
     assert_eq!(
         view.detector.resolve_workload(&sent),
         Ok(sent.service.clone())
@@ -63,18 +49,10 @@ async fn attributes_telemetry_by_published_names() {
         ..WorkloadNames::default()
     };
     names.aliases.insert("account-service".to_owned());
-    bus.put(
-        &topics::NAMES.of_service(&workload).name,
-        serde_json::to_vec(&names).unwrap(),
-    )
-    .await
-    .unwrap();
-    bus.put(
-        &topics::NAMES.of_service(&sent.service).name,
-        b"no names".to_vec(),
-    )
-    .await
-    .unwrap();
+    let topic = topics::NAMES.of_service(&workload);
+    topic.put(&bus, &names).await.unwrap();
+    let topic = topics::NAMES.of_service(&sent.service);
+    bus.put(&topic.name, b"no names".to_vec()).await.unwrap();
     view.refresh(&bus).await.unwrap();
     assert_eq!(view.detector.resolve_workload(&sent), Ok(workload));
 }
@@ -84,11 +62,10 @@ async fn backlog_updates_baselines_once_per_interval() {
     let (cluster, bus) = (ClusterName::from("east"), InMemoryBus::default());
     let settings = AgentSettings::for_tests(&cluster);
     let start = Timestamp(1_797_988_380_000);
-    let workload = ServiceId::new("east", "shop", "cart");
+    let workload = shop("cart");
     let resource = Resource {
-        service: workload.clone(),
         pod: Some("cart-1".to_owned()),
-        ..Resource::default()
+        ..resource("cart")
     };
     for interval in 0..60_i64 {
         let at = start.plus_ms(interval * 30_000);
@@ -108,16 +85,7 @@ async fn backlog_updates_baselines_once_per_interval() {
             point("container.memory.working_set", 50.0),
             point("k8s.container.memory_limit", 100.0),
         ];
-        let batch = SignalBatch {
-            cluster: cluster.clone(),
-            namespace: "shop".into(),
-            kind: SignalKind::Metrics,
-            replay: false,
-            signals,
-        };
-        bus.publish(&batch, &Digest::of(&interval.to_be_bytes()))
-            .await
-            .unwrap();
+        publish(&bus, SignalKind::Metrics, signals).await;
     }
     let mut view = ClusterView::new(&cluster, &[], &settings);
     view.detect_incidents(&bus, &settings, start.plus_ms(60 * 30_000))

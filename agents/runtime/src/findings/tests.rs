@@ -1,34 +1,28 @@
 use super::book::{FINDINGS_MAX, FindingBook};
 use crate::causes::CauseProfile;
-use crate::{
-    AgentGroup, AgentPolicyCheck, AgentPorts, AgentProfile, AgentSettings, Check, Found,
-    FoundSymptom, UsageCheck, UsageResult,
-};
+use crate::samples::diagnosis;
+use crate::test_mesh::{Mesh, Reasoning, always, object};
+use crate::{AgentProfile, Check, Found, FoundSymptom, UsageCheck, UsageResult};
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::action::{Action, Digest, Remediation};
+use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::coordination::{Answer, Command, Decision};
+use picket_core::coordination::Decision;
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::finding::FindingSeverity;
 use picket_core::finding_record::FindingState::{Accepted, Gone, Open};
 use picket_core::finding_record::{
     CheckCoverage, FindingAcceptance, FindingRecord, FindingState, read_findings,
 };
-use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::ids::AgentKind;
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::limits::LimitRules;
 use picket_core::manifest::PriorityClass;
 use picket_core::policy::{Policy, SettingSpec};
-use picket_core::ports::{Bus, DiagnosisContext, DiagnosticEngine, Notifier, PortResult};
-use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
+use picket_core::ports::Bus;
 use picket_core::time::Timestamp;
-use picket_inventory::published::{self, InventoryIndex, KindCoverage};
 use picket_inventory::{Kind, ProblemSubject};
-use picket_test_kit::ScriptedCoordinator;
 use serde_json::json;
-use std::sync::Mutex;
 
 const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::IdleService, "an idle service")];
 
@@ -80,170 +74,56 @@ const USAGE_CHECK: UsageCheck = UsageCheck {
     },
 };
 
-/// Finds waste in every incident, records proposals as in Observe, and panics on a page.
-struct Ports {
-    coordinator: ScriptedCoordinator,
-    notices: Mutex<Vec<String>>,
-}
-
-impl Default for Ports {
-    fn default() -> Self {
-        let coordinator = ScriptedCoordinator::answering(|_, (.., command)| match command {
-            Command::Propose { .. } => Ok(Answer::Decided {
-                entry: "act-1".into(),
-                decision: Decision::Shadowed,
-            }),
-            _ => panic!("unexpected command {command:?}"),
-        });
-        Self {
-            coordinator,
-            notices: Mutex::default(),
-        }
-    }
-}
-
-impl DiagnosticEngine for &Ports {
-    async fn diagnose(&self, incident: &Incident, _: &DiagnosisContext) -> PortResult<Diagnosis> {
-        let service = incident.service.clone();
-        let action = Action {
-            service: service.clone(),
-            remediation: Remediation::Scale {
-                replicas: 0,
-                from: 1,
-            },
-        };
-        let verdict = Verdict::Cause {
-            cause: Cause::IdleService,
+/// Finds waste in every incident.
+fn idle_diagnosis(incident: &Incident) -> Diagnosis {
+    let service = incident.service.clone();
+    let remediation = Remediation::Scale {
+        replicas: 0,
+        from: 1,
+    };
+    let verdict = Verdict::Cause {
+        cause: Cause::IdleService,
+        service: service.clone(),
+        action: Some(Action {
             service,
-            action: Some(action),
+            remediation,
+        }),
+    };
+    Diagnosis {
+        incident: incident.id.clone(),
+        confidence: 1.0,
+        ..diagnosis(verdict)
+    }
+}
+
+impl Mesh {
+    /// The coordinator records proposals as in Observe.
+    fn finops(deployments: &[&str]) -> Self {
+        let profile = AgentProfile {
+            checks: &[CHECK],
+            usage_checks: &[USAGE_CHECK],
+            causes: CAUSES,
+            ..AgentProfile::new(AgentKind::FinOps, PriorityClass::Repair)
         };
-        let diagnosis = json!({
-            "incident": incident.id, "at": 0, "verdict": verdict, "confidence": 1.0, "ranking": [],
-            "evidence": [], "documents": [], "sentence": "", "reasoner": "", "latency_ms": 0.0,
-            "cost_usd": 0.0,
-        });
-        Ok(serde_json::from_value(diagnosis).unwrap())
-    }
-}
-
-impl Notifier for &Ports {
-    async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
-        assert!(text.contains("/path"), "unexpected page {text}");
-        self.notices.lock().unwrap().push(text.to_owned());
-        Ok(())
-    }
-}
-
-type Agents<'a> = AgentGroup<InMemoryBus, ScriptedCoordinator, &'a Ports, AgentPolicyCheck>;
-
-struct Mesh<'a> {
-    bus: InMemoryBus,
-    ports: &'a Ports,
-    agents: Agents<'a>,
-    now: Timestamp,
-    /// `None` while the observer may not read them.
-    deployments: Option<&'static [&'static str]>,
-    /// `None` without telemetry.
-    days_left: Option<f64>,
-}
-
-fn start_agent<'a>(bus: &InMemoryBus, ports: &'a Ports, now: Timestamp) -> Agents<'a> {
-    let profile = AgentProfile {
-        checks: &[CHECK],
-        usage_checks: &[USAGE_CHECK],
-        causes: CAUSES,
-        ..AgentProfile::new(AgentKind::FinOps, PriorityClass::Repair)
-    };
-    let ports = AgentPorts {
-        bus: bus.clone(),
-        coordinator: ports.coordinator.clone(),
-        engine: ports,
-        policy: AgentPolicyCheck {
-            rules: LimitRules::default(),
-        },
-    };
-    let settings = AgentSettings {
-        name: now.0.to_string(),
-        ..AgentSettings::for_tests(&"east".into())
-    };
-    AgentGroup::new([(profile, ports)], settings, 0)
-}
-
-impl<'a> Mesh<'a> {
-    fn new(ports: &'a Ports, deployments: &'static [&'static str]) -> Self {
-        let (bus, now) = (InMemoryBus::default(), Timestamp(0));
-        Self {
-            agents: start_agent(&bus, ports, now),
-            bus,
-            ports,
-            now,
-            deployments: Some(deployments),
-            days_left: None,
-        }
+        let reasoning = Reasoning::Scripted(idle_diagnosis);
+        let mut mesh = Self::new(vec![profile], &always(Decision::Shadowed), reasoning);
+        mesh.set_deployments(deployments);
+        mesh
     }
 
-    fn restart(&mut self) {
-        self.agents = start_agent(&self.bus, self.ports, self.now);
+    fn set_deployments(&mut self, names: &[&str]) {
+        let deployments = names.iter().copied().map(object).collect();
+        self.objects.insert(Kind::Deployment, Some(deployments));
     }
 
+    /// Panics on a page, unless it is the notice about a path.
     async fn run_for_s(&mut self, seconds: i64) {
         for _ in 0..seconds / 5 {
-            self.now = self.now.plus_ms(5_000);
-            self.publish_objects().await;
-            self.publish_telemetry().await;
-            self.agents.step(self.now).await.unwrap();
-            let mut sender = self.agents.page_sender();
-            sender.send_all(&self.bus, &self.ports, None).await.unwrap();
+            self.step().await;
         }
-    }
-
-    async fn publish_objects(&self) {
-        let (cluster, kind) = ("east".into(), Kind::Deployment);
-        let mut coverage = KindCoverage::Unknown {
-            why: "forbidden".into(),
-        };
-        if let Some(names) = self.deployments {
-            let object = |name| json!({ "metadata": { "namespace": "shop", "name": name } });
-            let objects = Vec::from_iter(names.iter().map(|name| object(name).to_string().into()));
-            let shard = published::encode_shard(&objects);
-            let digest = published::digest_of_shards([&Digest::of(&shard)]);
-            coverage = KindCoverage::Complete { shards: 1, digest };
-            let topic = format!("{}0", published::shard_topic_prefix(&cluster, kind));
-            self.bus.put(&topic, shard).await.unwrap();
+        for text in self.pages() {
+            assert!(text.contains("/path"), "unexpected page {text}");
         }
-        let index = InventoryIndex {
-            at: self.now,
-            kinds: [(kind.as_str().to_owned(), coverage)].into(),
-            has_all_namespaces: true,
-        };
-        let (topic, index) = (published::index_topic(&cluster), serde_json::to_vec(&index));
-        self.bus.put(&topic, index.unwrap()).await.unwrap();
-    }
-
-    async fn publish_telemetry(&self) {
-        let Some(days) = self.days_left else { return };
-        let point = MetricPoint {
-            resource: Resource {
-                service: ServiceId::new("east", "shop", "batch"),
-                ..Resource::default()
-            },
-            name: "tlscheck.time_left".into(),
-            unit: String::new(),
-            attributes: [("k8s.secret.name".into(), "tls".into())].into(),
-            at: self.now,
-            value: MetricValue::Gauge {
-                value: days * 86_400.0,
-            },
-        };
-        let batch = SignalBatch {
-            cluster: "east".into(),
-            namespace: "shop".into(),
-            kind: SignalKind::Metrics,
-            replay: false,
-            signals: vec![Signal::Metric(point)],
-        };
-        let digest = Digest::of(&self.now.0.to_be_bytes());
-        self.bus.publish(&batch, &digest).await.unwrap();
     }
 
     async fn finding(&self, name: &str) -> FindingRecord {
@@ -283,56 +163,45 @@ impl<'a> Mesh<'a> {
         self.bus.put(&topic, value).await.unwrap();
     }
 
-    fn proposal_count(&self) -> usize {
-        self.ports.coordinator.proposals().len()
-    }
-
     /// Accepts a finding that has proposed once, and checks that it is silent for just that long.
     async fn assert_acceptance_suspends_proposals(&mut self, name: &str) {
         let episode = self.episode(name).await;
         assert!(episode.is_episode());
-        assert_eq!(self.proposal_count(), 1);
-        assert_eq!(self.ports.coordinator.proposals()[0].incident, episode.id);
+        assert_eq!(self.proposals().len(), 1);
+        assert_eq!(self.proposals()[0].incident, episode.id);
         self.accept_for_s(name, "ann", 200).await;
         self.run_for_s(5).await;
         assert_eq!(self.episode(name).await.status, IncidentStatus::Resolved);
         self.restart();
         self.run_for_s(190).await;
-        assert_eq!(
-            (self.state(name).await, self.proposal_count()),
-            (Accepted, 1)
-        );
+        assert_eq!(self.state(name).await, Accepted);
+        assert_eq!(self.proposals().len(), 1);
         self.run_for_s(30).await;
-        assert_eq!(
-            (self.finding(name).await.accepted, self.proposal_count()),
-            (None, 2)
-        );
+        assert_eq!(self.finding(name).await.accepted, None);
+        assert_eq!(self.proposals().len(), 2);
     }
 }
 
 #[tokio::test]
 async fn findings_outlast_unknown_results_and_restarts_until_they_are_gone() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &["cart", "pay"]);
+    let mut mesh = Mesh::finops(&["cart", "pay"]);
     mesh.run_for_s(10).await;
     let (cart, pay) = (mesh.finding("cart").await, mesh.finding("pay").await);
     let written = mesh.bus.latest("finding", 0).await.unwrap();
     mesh.run_for_s(1_300).await;
     assert_eq!(mesh.bus.latest("finding", 0).await.unwrap(), written);
 
-    mesh.deployments = None;
+    mesh.objects.insert(Kind::Deployment, None);
     mesh.run_for_s(10).await;
     assert_eq!(mesh.why_unknown("exists").await.unwrap(), "forbidden");
     assert_eq!(mesh.state("pay").await, Open);
 
-    mesh.deployments = Some(&["cart"]);
+    mesh.set_deployments(&["cart"]);
     mesh.restart();
     mesh.run_for_s(10).await;
     assert_eq!(mesh.why_unknown("exists").await, None);
-    assert_eq!(
-        (mesh.state("cart").await, mesh.state("pay").await),
-        (Open, Gone)
-    );
+    assert_eq!(mesh.state("cart").await, Open);
+    assert_eq!(mesh.state("pay").await, Gone);
     assert_eq!(mesh.finding("cart").await.first_seen, cart.first_seen);
 
     // The bus loses its topics, and the store answers late with what it has.
@@ -348,8 +217,7 @@ async fn findings_outlast_unknown_results_and_restarts_until_they_are_gone() {
 
 #[tokio::test]
 async fn symptom_of_a_check_proposes_without_telemetry_or_page_unless_accepted() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &["web", "cart"]);
+    let mut mesh = Mesh::finops(&["web", "cart"]);
     mesh.run_for_s(120).await;
     assert_eq!(mesh.finding("cart").await.episode, None);
     let why = mesh.why_unknown("wasteful").await.unwrap();
@@ -359,8 +227,7 @@ async fn symptom_of_a_check_proposes_without_telemetry_or_page_unless_accepted()
 
 #[tokio::test]
 async fn unchecked_acceptance_neither_accepts_nor_ends_a_stored_one() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &["cart", "pay"]);
+    let mut mesh = Mesh::finops(&["cart", "pay"]);
     mesh.run_for_s(10).await;
     mesh.accept_for_s("cart", "ann", 200).await;
     mesh.run_for_s(5).await;
@@ -369,25 +236,22 @@ async fn unchecked_acceptance_neither_accepts_nor_ends_a_stored_one() {
     mesh.accept_for_s("pay", "eve", 200).await;
     mesh.restart();
     mesh.run_for_s(10).await;
-    assert_eq!(
-        (mesh.state("cart").await, mesh.state("pay").await),
-        (Accepted, Open)
-    );
+    assert_eq!(mesh.state("cart").await, Accepted);
+    assert_eq!(mesh.state("pay").await, Open);
 }
 
 #[tokio::test]
 async fn episode_keeps_its_id_after_a_restart_and_ends_with_its_finding() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &["web"]);
+    let mut mesh = Mesh::finops(&["web"]);
     mesh.run_for_s(5).await;
     let id = mesh.episode("web").await.id;
     mesh.restart();
     mesh.run_for_s(5).await;
-    mesh.deployments = None;
+    mesh.objects.insert(Kind::Deployment, None);
     mesh.run_for_s(60).await;
     let episode = mesh.episode("web").await;
     assert_eq!((episode.id, episode.status), (id, IncidentStatus::Open));
-    mesh.deployments = Some(&[]);
+    mesh.set_deployments(&[]);
     mesh.restart();
     mesh.run_for_s(5).await;
     assert_eq!(mesh.episode("web").await.status, IncidentStatus::Resolved);
@@ -395,8 +259,7 @@ async fn episode_keeps_its_id_after_a_restart_and_ends_with_its_finding() {
 
 #[tokio::test]
 async fn waste_is_a_finding_that_only_a_measurement_ends() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &[]);
+    let mut mesh = Mesh::finops(&[]);
     mesh.days_left = Some(150.0);
     mesh.run_for_s(60).await;
     mesh.assert_acceptance_suspends_proposals("batch").await;
@@ -406,19 +269,13 @@ async fn waste_is_a_finding_that_only_a_measurement_ends() {
     assert!(mesh.why_unknown("wasteful").await.is_some());
     mesh.days_left = Some(90.0);
     mesh.run_for_s(20).await;
-    assert_eq!(
-        (
-            mesh.state("batch").await,
-            mesh.why_unknown("wasteful").await
-        ),
-        (Gone, None)
-    );
+    assert_eq!(mesh.state("batch").await, Gone);
+    assert_eq!(mesh.why_unknown("wasteful").await, None);
 }
 
 #[tokio::test]
 async fn checks_follow_the_settings_of_their_own_agent() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &["cart"]);
+    let mut mesh = Mesh::finops(&["cart"]);
     mesh.days_left = Some(150.0);
     mesh.run_for_s(300).await;
     for (agent, expected) in [(AgentKind::Sre, Open), (AgentKind::FinOps, Gone)] {
@@ -486,17 +343,16 @@ fn worst_findings_are_kept_and_topics_are_rewritten_daily() {
 
 #[tokio::test]
 async fn only_a_path_that_is_new_after_a_rollout_notifies_and_only_once() {
-    let ports = Ports::default();
-    let mut mesh = Mesh::new(&ports, &["path-old"]);
+    let mut mesh = Mesh::finops(&["path-old"]);
     mesh.run_for_s(15).await;
     let more: &[&str] = &["path-old", "path-new", "path-without-rollout"];
     for deployments in [more, &["path-old"], more] {
-        mesh.deployments = Some(deployments);
+        mesh.set_deployments(deployments);
         mesh.run_for_s(15).await;
         mesh.restart();
     }
     mesh.run_for_s(15).await;
-    let notices = ports.notices.lock().unwrap();
+    let notices = mesh.pages();
     assert_eq!(notices.len(), 1, "{notices:?}");
     assert!(notices[0].contains("east/shop/Deployment/path-new: it exists (Next"));
 }
@@ -527,12 +383,8 @@ fn full_page_of_the_longest_findings_fits_on_the_bus() {
     };
     // There are 128 pages. This allows for findings that are gone, and for an uneven spread.
     let count = FINDINGS_MAX / 64;
-    book.record_result(
-        "long",
-        (0..count).map(on_first_page).collect(),
-        |_| true,
-        Timestamp(0),
-    );
+    let findings = (0..count).map(on_first_page).collect();
+    book.record_result("long", findings, |_| true, Timestamp(0));
     let page = book.unwritten(1).remove(0).value;
     assert!(page.len() < 1 << 20, "{} bytes", page.len());
     let read: Vec<FindingRecord> = serde_json::from_slice(&page).unwrap();

@@ -164,11 +164,9 @@ pub struct StopReport {
 pub struct PublishedFacts {
     /// The cluster snapshot. Services that are published on separate topics are left out.
     pub facts: ClusterFacts,
-    /// Each service's resource settings and measurements from the cluster's API, if the services
-    /// are in `facts`.
+    /// Always empty. Agents of the previous release require the field.
     pub readings: BTreeMap<ServiceId, Readings>,
-    /// Whether each service has its own topic. Observers of the first releases publish all services
-    /// in this topic.
+    /// Always true. Without it, agents of the previous release forget the services that they know.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub services_apart: bool,
 }

@@ -57,11 +57,8 @@ fn busy_cpu_pages_nobody() {
 #[test]
 fn lasting_harm_pages_later_while_a_repair_is_under_way() {
     let mut case = failing(Urgency::Page, true);
-    diagnose(
-        &mut case,
-        abstaining_diagnosis(Abstention::SelfHealing { why: String::new() }),
-        140,
-    );
+    let why = String::new();
+    abstain(&mut case, Abstention::SelfHealing { why }, 140);
     assert!(!pages(&case, 145) && pages(&case, 150));
     case.mark_permitted();
     assert!(!pages(&case, 295) && pages(&case, 300));

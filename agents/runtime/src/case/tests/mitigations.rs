@@ -2,13 +2,12 @@ use super::*;
 
 #[test]
 fn useless_mitigation_is_no_diagnosis_and_may_be_followed_on_another_workload() {
-    let offer = |action: &Action| Diagnosis {
-        verdict: Verdict::Offer {
+    let offer = |action: &Action| {
+        diagnosis(Verdict::Offer {
             cause: MITIGATION,
             action: action.clone(),
             reasons: Vec::new(),
-        },
-        ..abstaining_diagnosis(Abstention::Stale)
+        })
     };
     let mut entry = withdrawn_entry(LimitRule::NotNeeded, Some("kim"));
     let why = "it still fails".to_owned();
@@ -38,10 +37,7 @@ fn guess_stays_an_offer_and_names_its_cause_once_carried_out() {
         reasons: vec![picket_core::approval::ApprovalReason::NamedByModels],
     };
     let mut case = sample_case();
-    case.diagnosis = Some(Diagnosis {
-        verdict: verdict.clone(),
-        ..abstaining_diagnosis(Abstention::Stale)
-    });
+    case.diagnosis = Some(diagnosis(verdict.clone()));
     assert_eq!(case.record().diagnosis.unwrap().named_cause(), None);
     case.apply_ledger_entry(&entry, Timestamp(60_000), 3);
     let shown = case.record().diagnosis.unwrap();
@@ -55,15 +51,7 @@ fn undone_action_is_not_reported_as_merely_useless() {
     let why = "60 % of requests fail".to_owned();
     entry.state = EntryState::RolledBack;
     entry.outcome = Some(Outcome::Regressed { why: why.clone() });
-    let action = entry.work.action();
-    let diagnosis = Diagnosis {
-        verdict: Verdict::Cause {
-            cause: Cause::LoadSurge,
-            service: action.service.clone(),
-            action: Some(action.clone()),
-        },
-        ..abstaining_diagnosis(Abstention::Stale)
-    };
+    let diagnosis = surge_diagnosis();
     let mut case = sample_case();
     case.apply_ledger_entry(&entry, Timestamp(60_000), 3);
     let step = case.next_step(&diagnosis, CAUSES);

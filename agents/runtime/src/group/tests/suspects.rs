@@ -8,8 +8,11 @@ mod steering;
 mod storm;
 
 use super::*;
-use picket_built_in_agents::{built_in_catalogue, built_in_documents, built_in_profiles};
+use crate::samples::{publish, resource};
+use crate::test_mesh::always;
+use picket_built_in_agents::agent_profile;
 use picket_core::action::Remediation;
+use picket_core::alert::{FINGERPRINT_ATTRIBUTE, LABEL_ATTRIBUTE_PREFIX, Level, STATUS_ATTRIBUTE};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::change::{
@@ -17,136 +20,113 @@ use picket_core::change::{
 };
 use picket_core::cluster_problem::{ClusterProblem, Impact, SuspectedFailure};
 use picket_core::coordination::{Answer, Command, Decision};
-use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::manifest::PriorityClass;
+use picket_core::pages::Tuning;
 use picket_core::pods::WorkloadPods;
-use picket_core::ports::{Notifier, Readings};
-use picket_core::proposal::Proposal;
 use picket_core::revert::{BAD_CHANGE, Revert};
 use picket_core::revisions::{Revision, TemplateId};
 use picket_core::severity::Severity;
-use picket_core::topics::{self, PublishedFacts};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use std::sync::{Arc, Mutex};
+use picket_core::signal::{LogRecord, Resource, Signal, SignalKind};
+use picket_core::steering::{IncidentRef, Mute, MutedPages, PageSetting, SettingChange};
+use picket_core::topics;
 
 /// The time of the change, and the start of each test.
 const CHANGED_AT: Timestamp = Timestamp(1_800_000_000_000);
 
+const fn at(second: i64) -> Timestamp {
+    CHANGED_AT.plus_ms(second * 1000)
+}
+
 /// Asks for the approval of every proposal.
-struct Recorder {
-    coordinator: ScriptedCoordinator,
-    pages: Mutex<Vec<String>>,
+fn asking() -> ScriptedCoordinator {
+    always(Decision::AwaitingApproval)
 }
 
-impl Default for Recorder {
-    fn default() -> Self {
-        let coordinator = ScriptedCoordinator::answering(|_, (.., command)| {
-            assert!(matches!(command, Command::Propose { .. }), "{command:?}");
-            let (entry, decision) = ("act-1".into(), Decision::AwaitingApproval);
-            Ok(Answer::Decided { entry, decision })
-        });
+impl Mesh {
+    fn of_agent(profile: AgentProfile, coordinator: &ScriptedCoordinator) -> Self {
         coordinator.lock().status.now = CHANGED_AT;
-        Self {
-            coordinator,
-            pages: Mutex::default(),
-        }
-    }
-}
-
-impl Notifier for &Recorder {
-    async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
-        self.pages.lock().unwrap().push(text.to_owned());
-        Ok(())
-    }
-}
-
-impl SafetyPolicyEngine for &Recorder {
-    fn check(&self, _: &Proposal, _: &ClusterFacts, _: Timestamp) -> Vec<Violation> {
-        Vec::new()
-    }
-}
-
-struct Mesh<'a, D> {
-    agents: AgentGroup<InMemoryBus, ScriptedCoordinator, D, &'a Recorder>,
-    recorder: &'a Recorder,
-    bus: InMemoryBus,
-    second: i64,
-    facts: ServiceFacts,
-}
-
-impl<'a> Mesh<'a, EvidenceEngine> {
-    fn new(recorder: &'a Recorder) -> Self {
-        Self::with_engine(recorder, |engine| engine)
-    }
-}
-
-impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
-    fn with_engine(recorder: &'a Recorder, wrap: fn(EvidenceEngine) -> D) -> Self {
-        let profile = AgentProfile {
-            causes: built_in_profiles()[0].causes,
-            ..AgentProfile::new(AgentKind::Sre, PriorityClass::Repair)
-        };
-        let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
-        let bus = InMemoryBus::default();
-        let ports = AgentPorts {
-            bus: bus.clone(),
-            coordinator: recorder.coordinator.clone(),
-            engine: wrap(EvidenceEngine::new(
-                built_in_catalogue(),
-                retriever,
-                EngineSettings::default(),
-            )),
-            policy: recorder,
-        };
-        let settings = AgentSettings::for_tests(&"east".into());
-        Self {
-            agents: AgentGroup::new([(profile, ports)], settings, 0),
-            recorder,
-            bus,
-            second: 0,
-            facts: ServiceFacts {
-                tier: 2,
-                ..ServiceFacts::default()
-            },
-        }
+        let mut mesh = Self::new(vec![profile], coordinator, Reasoning::BuiltIn);
+        mesh.facts.tier = 2;
+        mesh
     }
 
-    /// Reports `readings` until `second`, and returns the incident.
+    fn sre(coordinator: &ScriptedCoordinator) -> Self {
+        let mut profile = AgentProfile::new(AgentKind::Sre, PriorityClass::Repair);
+        profile.causes = agent_profile(AgentKind::Sre).causes;
+        Self::of_agent(profile, coordinator)
+    }
+
+    /// Reports `readings` of `shop/api` until `second`, and returns the incident.
     async fn run_until(&mut self, second: i64, readings: &Readings) -> Option<IncidentRecord> {
-        while self.second < second {
-            self.second += 5;
-            let published = PublishedFacts {
-                facts: ClusterFacts {
-                    seq: self.second.unsigned_abs(),
-                    services: [(api(), self.facts.clone())].into(),
-                    ..ClusterFacts::default()
-                },
-                readings: [(api(), readings.clone())].into(),
-                services_apart: false,
-            };
-            let topic = topics::facts_topic(&"east".into());
-            let value = serde_json::to_vec(&published).unwrap();
-            self.bus.put(&topic, value).await.unwrap();
-            let now = CHANGED_AT.plus_ms(self.second * 1000);
-            self.agents.step(now).await.unwrap();
-            let status = self.recorder.coordinator.lock().status.clone();
-            let (mut sender, mutes) = (self.agents.page_sender(), (&status.steering, status.now));
-            let sent = sender.send_all(&self.bus, &self.recorder, Some(mutes));
-            sent.await.unwrap();
+        while self.now < at(second) {
+            self.report_workload(api(), readings).await;
+            self.step().await;
         }
-        let records = self
-            .bus
-            .latest(IncidentRecord::TOPIC_PREFIX, 0)
-            .await
-            .unwrap();
-        assert!(records.len() <= 1);
-        Some(serde_json::from_slice(&records.first()?.value).unwrap())
+        self.record().await
+    }
+
+    /// Saves the setting with which a person says that the page about `paged` was not needed.
+    fn tune_out(&self, paged: &IncidentRecord, saved_at: Timestamp) {
+        let change = Tuning::propose(paged, false, &[], &[]).unwrap().change;
+        let Some(SettingChange::Save(rule)) = change else {
+            panic!("{change:?} for {:?}", paged.trouble);
+        };
+        let setting =
+            PageSetting::new(&IncidentRef::from(&paged.incident), &rule, "", "", saved_at);
+        self.coordinator.lock().status.steering.page_settings = vec![setting];
     }
 }
 
 fn api() -> ServiceId {
-    ServiceId::new("east", "shop", "api")
+    shop("api")
+}
+
+fn firing_alert(
+    workload: &str,
+    labels: &BTreeMap<String, String>,
+    level: Level,
+    second: i64,
+) -> Signal {
+    let mut attributes: BTreeMap<_, _> = labels
+        .iter()
+        .map(|(name, value)| (format!("{LABEL_ATTRIBUTE_PREFIX}{name}"), value.clone()))
+        .collect();
+    let fingerprint = format!("{}-{workload}", labels["alertname"]);
+    attributes.insert(STATUS_ATTRIBUTE.into(), "firing".into());
+    attributes.insert(FINGERPRINT_ATTRIBUTE.into(), fingerprint);
+    Signal::Log(LogRecord {
+        resource: resource(workload),
+        at: at(second),
+        severity: level.severity_number(),
+        body: String::new(),
+        attributes: attributes.into(),
+    })
+}
+
+fn mute_of_everything(until: Timestamp) -> Mute {
+    Mute {
+        id: "mute-1".into(),
+        pages: MutedPages::Workloads(Default::default()),
+        scopes: BTreeSet::from([Default::default()]),
+        by: "kim".into(),
+        why: "known".into(),
+        since: CHANGED_AT,
+        until,
+        is_partial: false,
+    }
+}
+
+/// Returns the change of a Service that has certainly broken the workload.
+fn port_edit() -> Suspect {
+    edit_of("Service", &["spec", "targetPort"], true)
+}
+
+/// Returns a change that Picket cannot take back itself.
+fn network_policy_edit() -> Suspect {
+    Suspect {
+        way_back: WayBack::Command("kubectl delete networkpolicy api".into()),
+        ..edit_of("NetworkPolicy", &["spec", "egress"], true)
+    }
 }
 
 fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
@@ -217,7 +197,7 @@ fn failing(suspects: Vec<Suspect>, symptom: Option<Symptom>) -> Readings {
     let revisions = [(3, 2), (2, 0), (1, -3600)].map(|(number, second): (i64, i64)| Revision {
         number,
         template: TemplateId::from_template(["", "a", "b", "c"][number as usize]),
-        created: Some(CHANGED_AT.plus_ms(second * 1000)),
+        created: Some(at(second)),
         ready_since: None,
     });
     readings.circumstances.history.revisions = revisions.into();
@@ -227,7 +207,7 @@ fn failing(suspects: Vec<Suspect>, symptom: Option<Symptom>) -> Readings {
 fn crashing(suspects: Vec<Suspect>) -> Readings {
     let mut readings = failing(suspects, Some(Symptom::CrashLoop));
     let pods = &mut readings.pods.as_mut().unwrap().current;
-    (pods.ready, pods.restarts, pods.crashed_at) = (0, 3, Some(CHANGED_AT.plus_ms(4_000)));
+    (pods.ready, pods.restarts, pods.crashed_at) = (0, 3, Some(at(4)));
     readings
 }
 
@@ -243,7 +223,7 @@ fn earlier_crash_does_not_make_the_extra_pod_of_a_rollout_a_symptom() {
         vec![edit_of("ConfigMap", &["data"], false)],
         Some(Symptom::OomKilled),
     );
-    let now = CHANGED_AT.plus_ms(600_000);
+    let now = at(600);
     for crashed_at in [None, Some(now)] {
         let pods = &mut known.pods.as_mut().unwrap().current;
         (pods.total, pods.crashed_at) = (3, crashed_at);
@@ -254,14 +234,13 @@ fn earlier_crash_does_not_make_the_extra_pod_of_a_rollout_a_symptom() {
 
 #[tokio::test]
 async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
-    let recorder = Recorder::default();
-    let mut mesh = Mesh::new(&recorder);
-    let mut suspect = edit_of("Service", &["spec", "targetPort"], true);
+    let mut mesh = Mesh::sre(&asking());
+    let mut suspect = port_edit();
     let broken = failing(vec![suspect.clone()], None);
     assert_eq!(mesh.run_until(10, &broken).await, None);
     let record = mesh.run_until(20, &broken).await.unwrap();
     assert_eq!(record.suspects, [suspect.clone()]);
-    let proposal = recorder.coordinator.proposals().remove(0);
+    let proposal = mesh.proposals().remove(0);
     let revert = proposal.action.remediation.revert().unwrap().clone();
     assert_eq!(WayBack::Revert(revert), suspect.way_back);
     assert_eq!(
@@ -270,11 +249,8 @@ async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
     );
     let start = "api gets no requests since Service api was changed. Just before, kubectl-edit \
                  changed Service api: targetPort 8080 → 8081.";
-    assert!(
-        proposal.sentence.starts_with(start),
-        "{}",
-        proposal.sentence
-    );
+    let sentence = proposal.sentence;
+    assert!(sentence.starts_with(start), "{sentence}");
 
     let record = mesh.run_until(60, &failing(Vec::new(), None)).await;
     assert_eq!(record.unwrap().suspects, [suspect.clone()]);
@@ -285,8 +261,8 @@ async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
         .unwrap();
     assert!(record.needs_person_since.is_some());
     assert!(record.decision.unwrap().contains("CronJob sync"));
-    assert!(recorder.pages.lock().unwrap()[0].contains("CronJob sync"));
-    assert_eq!(recorder.coordinator.proposals().len(), 1);
+    assert!(mesh.pages()[0].contains("CronJob sync"));
+    assert_eq!(mesh.proposals().len(), 1);
 }
 
 #[tokio::test]
@@ -306,7 +282,7 @@ async fn chooses_the_remedy_by_the_suspects() {
         is_certain: true,
         ..release.clone()
     }]);
-    starved.pods.as_mut().unwrap().current.oom_killed_at = Some(CHANGED_AT.plus_ms(4_000));
+    starved.pods.as_mut().unwrap().current.oom_killed_at = Some(at(4));
     for (readings, expected) in [
         (starved, Some((BAD_CHANGE, rollback(1)))),
         (
@@ -320,9 +296,9 @@ async fn chooses_the_remedy_by_the_suspects() {
         ),
         (crashing(vec![config, service]), None),
     ] {
-        let recorder = Recorder::default();
-        let record = Mesh::new(&recorder).run_until(90, &readings).await.unwrap();
-        let proposal = recorder.coordinator.proposals().pop();
+        let mut mesh = Mesh::sre(&asking());
+        let record = mesh.run_until(90, &readings).await.unwrap();
+        let proposal = mesh.proposals().pop();
         if let Some(proposal) = &proposal {
             let decided = &record.diagnosis.as_ref().unwrap().verdict;
             assert!(!proposal.approval_reasons.is_empty());
@@ -336,24 +312,19 @@ async fn chooses_the_remedy_by_the_suspects() {
 
 #[tokio::test]
 async fn hands_over_a_command_and_blames_no_rollout_while_the_pods_recover() {
-    let recorder = Recorder::default();
-    let mut mesh = Mesh::new(&recorder);
-    let suspect = Suspect {
-        way_back: WayBack::Command("kubectl delete networkpolicy api".into()),
-        ..edit_of("NetworkPolicy", &["spec", "egress"], true)
-    };
-    mesh.run_until(90, &crashing(vec![suspect])).await;
-    assert!(recorder.pages.lock().unwrap()[0].ends_with("back: kubectl delete networkpolicy api"));
+    let mut mesh = Mesh::sre(&asking());
+    mesh.run_until(90, &crashing(vec![network_policy_edit()]))
+        .await;
+    assert!(mesh.pages()[0].ends_with("back: kubectl delete networkpolicy api"));
     mesh.run_until(260, &crashing(Vec::new())).await;
-    assert_eq!(recorder.coordinator.proposals(), []);
+    assert_eq!(mesh.proposals(), []);
     mesh.run_until(300, &crashing(Vec::new())).await;
-    assert_eq!(recorder.coordinator.proposals().len(), 1);
+    assert_eq!(mesh.proposals().len(), 1);
 }
 
 #[tokio::test]
 async fn uncertain_change_does_not_replace_a_proven_one_while_the_pods_recover() {
-    let recorder = Recorder::default();
-    let mut mesh = Mesh::new(&recorder);
+    let mut mesh = Mesh::sre(&asking());
     let [proven, other] =
         [("ResourceQuota", true), ("LimitRange", false)].map(|(kind, is)| Suspect {
             way_back: WayBack::Command(format!("kubectl delete {kind} api")),
@@ -370,10 +341,10 @@ async fn uncertain_change_does_not_replace_a_proven_one_while_the_pods_recover()
 #[tokio::test]
 async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_while() {
     use picket_core::diagnosis::{Abstention, Verdict};
-    let recorder = Recorder::default();
-    let broken = half_crashing(vec![edit_of("Service", &["spec", "targetPort"], true)]);
-    let record = Mesh::new(&recorder).run_until(20, &broken).await.unwrap();
-    let minute = |n: i64| CHANGED_AT.plus_ms(n * 60_000);
+    let mut mesh = Mesh::sre(&asking());
+    let broken = half_crashing(vec![port_edit()]);
+    let record = mesh.run_until(20, &broken).await.unwrap();
+    let minute = |n: i64| at(n * 60);
     let mut case = crate::IncidentCase::new(record.incident, CHANGED_AT, CHANGED_AT);
     case.diagnosis.clone_from(&record.diagnosis);
     case.record_suspects(record.suspects, CHANGED_AT);

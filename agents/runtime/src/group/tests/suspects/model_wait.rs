@@ -10,8 +10,8 @@ use picket_core::ledger::EntryState;
 use picket_core::proposal::Work;
 
 /// Holds the first proposal as the coordinator does after its preview.
-fn holding() -> Recorder {
-    let coordinator = ScriptedCoordinator::answering(|ledger, (.., command)| {
+fn holding() -> ScriptedCoordinator {
+    ScriptedCoordinator::answering(|ledger, (.., command)| {
         match command {
             Command::Propose { mut proposal } => {
                 let is_first = ledger.entries.is_empty();
@@ -39,25 +39,19 @@ fn holding() -> Recorder {
             other => panic!("unexpected command {other:?}"),
         }
         Ok(Answer::Done)
-    });
-    coordinator.lock().status.now = CHANGED_AT;
-    Recorder {
-        coordinator,
-        pages: Mutex::default(),
-    }
+    })
 }
 
 #[tokio::test]
 async fn only_a_warning_turns_a_previewed_repair_into_an_offer() {
-    let suspect = edit_of("Service", &["spec", "targetPort"], true);
-    let broken = failing(vec![suspect], None);
+    let broken = failing(vec![port_edit()], None);
     for (verdict, after_s, state) in [
         (None, 80, EntryState::Permitted),
         (Some(OfferVerdict::Helps), 55, EntryState::Permitted),
         (Some(OfferVerdict::Harms), 55, EntryState::Cancelled),
     ] {
-        let recorder = holding();
-        let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+        let coordinator = &holding();
+        let mut mesh = Mesh::sre(coordinator);
         let record = mesh.run_until(40, &broken).await.unwrap();
         let held = coordinator.entry("act-0");
         assert!(held.awaits_model() && record.details().awaits_model);

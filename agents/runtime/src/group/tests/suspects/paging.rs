@@ -1,14 +1,12 @@
 //! What `mesh.page_url` hears from an agent and from the observer.
 
 use super::*;
-use picket_core::pages::{Author, PageContext, PageUrlSender, ProblemPage, Quiet, Tuning};
-use picket_core::steering::{IncidentRef, Mute, MutedPages, PageSetting, SettingChange, Steering};
+use crate::test_mesh::Pager;
+use picket_core::pages::{Author, PageContext, PageUrlSender, ProblemPage, Quiet};
+use picket_core::steering::Steering;
 
 fn left_to_person() -> Readings {
-    half_crashing(vec![Suspect {
-        way_back: WayBack::Command("kubectl delete networkpolicy api".into()),
-        ..edit_of("NetworkPolicy", &["spec", "egress"], true)
-    }])
+    half_crashing(vec![network_policy_edit()])
 }
 
 fn observers_page(severity: Severity) -> ProblemPage {
@@ -28,73 +26,50 @@ fn observers_page(severity: Severity) -> ProblemPage {
 }
 
 /// Runs the observer's sender as a new process.
-async fn forward(bus: &InMemoryBus, pager: &Recorder) {
+async fn forward(bus: &InMemoryBus, pager: &Pager) {
     let mut sender = PageUrlSender::new("east".into(), Author::Observer);
-    sender.send_all(bus, &pager, None).await.unwrap();
+    sender.send_all(bus, pager, None).await.unwrap();
 }
 
-fn severities(recorder: &Recorder) -> Vec<String> {
-    let pages = recorder.pages.lock().unwrap();
-    Vec::from_iter(pages.iter().map(|text| text[..5].to_owned()))
+fn severities(pager: &Pager) -> Vec<String> {
+    let pages = pager.texts();
+    pages.iter().map(|text| text[..5].to_owned()).collect()
 }
 
 #[tokio::test]
 async fn incident_that_worsens_pages_again_but_not_after_a_restart() {
-    let recorder = Recorder::default();
-    let mut mesh = Mesh::new(&recorder);
+    let mut mesh = Mesh::sre(&asking());
     mesh.run_until(200, &left_to_person()).await;
-    assert_eq!(severities(&recorder), ["Sev-3"]);
+    assert_eq!(severities(&mesh.pager), ["Sev-3"]);
     mesh.facts.tier = 1;
     let record = mesh.run_until(260, &left_to_person()).await.unwrap();
     let worst = record.incident.severity.to_string();
-    assert_eq!(severities(&recorder), ["Sev-3", &worst]);
+    assert_eq!(severities(&mesh.pager), ["Sev-3", &worst]);
     assert!(record.worsened_at.is_some());
     mesh.agents.start_over("second".into(), 1);
     mesh.run_until(500, &left_to_person()).await;
-    assert_eq!(severities(&recorder).len(), 2);
+    assert_eq!(severities(&mesh.pager).len(), 2);
 }
 
 #[tokio::test]
 async fn crash_whose_page_was_not_needed_pages_only_when_the_workload_is_down() {
-    let (first, second) = (Recorder::default(), Recorder::default());
-    let paged = Mesh::new(&first)
-        .run_until(200, &left_to_person())
-        .await
-        .unwrap();
-    let change = Tuning::propose(&paged, false, &[], &[]).unwrap().change;
-    let Some(SettingChange::Save(rule)) = change else {
-        panic!("{change:?} for {:?}", paged.trouble);
-    };
-    let setting = PageSetting::new(
-        &IncidentRef::from(&paged.incident),
-        &rule,
-        "",
-        "",
-        CHANGED_AT,
-    );
-    second.coordinator.lock().status.steering.page_settings = vec![setting];
-
-    let (mut mesh, mut readings) = (Mesh::new(&second), left_to_person());
+    let mut readings = left_to_person();
+    let paged = Mesh::sre(&asking()).run_until(200, &readings).await;
+    let mut mesh = Mesh::sre(&asking());
+    mesh.tune_out(&paged.unwrap(), CHANGED_AT);
     let held = mesh.run_until(200, &readings).await.unwrap();
     assert!(matches!(held.quiet, Some(Quiet::Tuned { .. })), "{held:?}");
-    assert_eq!(severities(&second).len(), 0);
+    assert_eq!(severities(&mesh.pager).len(), 0);
     readings.pods.as_mut().unwrap().current.ready = 0;
-    readings
-        .failure
-        .as_mut()
-        .unwrap()
-        .problem
-        .as_mut()
-        .unwrap()
-        .impact = Impact::Down;
+    let failure = readings.failure.as_mut().unwrap();
+    failure.problem.as_mut().unwrap().impact = Impact::Down;
     mesh.run_until(280, &readings).await;
-    assert_eq!(severities(&second), ["Sev-2"]);
+    assert_eq!(severities(&mesh.pager), ["Sev-2"]);
 }
 
 #[tokio::test]
 async fn agent_and_observer_page_once_and_the_observer_raises_alone() {
-    let recorder = Recorder::default();
-    let mut mesh = Mesh::new(&recorder);
+    let mut mesh = Mesh::sre(&asking());
     let record = mesh.run_until(200, &left_to_person()).await.unwrap();
     for (severity, expected) in [(Severity::Three, 1), (Severity::One, 2), (Severity::One, 2)] {
         let page = ProblemPage {
@@ -103,19 +78,19 @@ async fn agent_and_observer_page_once_and_the_observer_raises_alone() {
             ..observers_page(severity)
         };
         page.publish(&mesh.bus).await.unwrap();
-        forward(&mesh.bus, &recorder).await;
-        assert_eq!(severities(&recorder).len(), expected);
+        forward(&mesh.bus, &mesh.pager).await;
+        assert_eq!(severities(&mesh.pager).len(), expected);
     }
 }
 
 #[tokio::test]
 async fn pages_without_the_coordinator_and_proposes_when_it_returns() {
-    let recorder = Recorder::default();
-    let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+    let coordinator = &asking();
+    let mut mesh = Mesh::sre(coordinator);
     let broken = crashing(vec![edit_of("Service", &["spec", "ports"], true)]);
     coordinator.lock().is_down = true;
     mesh.run_until(200, &broken).await;
-    let pages = recorder.pages.lock().unwrap().clone();
+    let pages = mesh.pages();
     assert_eq!(pages.len(), 1);
     assert!(
         pages[0].contains("coordinator does not answer"),
@@ -129,13 +104,13 @@ async fn pages_without_the_coordinator_and_proposes_when_it_returns() {
     coordinator.lock().is_down = false;
     mesh.run_until(430, &broken).await;
     assert_eq!(coordinator.proposals().len(), 1);
-    assert_eq!(severities(&recorder).len(), 1);
+    assert_eq!(severities(&mesh.pager).len(), 1);
     assert_eq!(mesh.agents.blind_spots(), []);
 }
 
-async fn publish(bus: &InMemoryBus, name: &str, severity: Severity) {
+async fn publish_page(bus: &InMemoryBus, name: &str, severity: Severity) {
     let page = ProblemPage {
-        workload: ServiceId::new("east", "shop", name),
+        workload: shop(name),
         incident: name.into(),
         ..observers_page(severity)
     };
@@ -144,45 +119,36 @@ async fn publish(bus: &InMemoryBus, name: &str, severity: Severity) {
 
 #[tokio::test]
 async fn grave_page_overtakes_a_backlog_and_a_lost_bus_repeats_none() {
-    let (recorder, bus) = (Recorder::default(), InMemoryBus::default());
+    let (pager, bus) = (Pager::default(), InMemoryBus::default());
     let mut sender = PageUrlSender::new("east".into(), Author::Observer);
     for name in ["a", "b", "c"] {
-        publish(&bus, name, Severity::Three).await;
+        publish_page(&bus, name, Severity::Three).await;
     }
     sender.read(&bus).await.unwrap();
-    assert!(sender.send_next(&bus, &&recorder, None).await.unwrap());
-    publish(&bus, "d", Severity::One).await;
-    sender.send_all(&bus, &&recorder, None).await.unwrap();
-    assert_eq!(severities(&recorder), ["Sev-3", "Sev-1", "Sev-3", "Sev-3"]);
+    assert!(sender.send_next(&bus, &pager, None).await.unwrap());
+    publish_page(&bus, "d", Severity::One).await;
+    sender.send_all(&bus, &pager, None).await.unwrap();
+    assert_eq!(severities(&pager), ["Sev-3", "Sev-1", "Sev-3", "Sev-3"]);
 
     let emptied = InMemoryBus::default();
     sender.read(&emptied).await.unwrap();
-    publish(&emptied, "a", Severity::Three).await;
-    forward(&emptied, &recorder).await;
-    assert_eq!(severities(&recorder).len(), 4);
+    publish_page(&emptied, "a", Severity::Three).await;
+    forward(&emptied, &pager).await;
+    assert_eq!(severities(&pager).len(), 4);
 }
 
 #[tokio::test]
 async fn senders_that_know_different_mutes_repeat_a_page_only_once() {
-    let (recorder, bus) = (Recorder::default(), InMemoryBus::default());
+    let (pager, bus) = (Pager::default(), InMemoryBus::default());
     let mut steering = Steering::default();
-    steering.mutes.push(Mute {
-        id: "mute-1".into(),
-        pages: MutedPages::Workloads(Default::default()),
-        scopes: BTreeSet::from([Default::default()]),
-        by: "kim".into(),
-        why: "known".into(),
-        since: CHANGED_AT,
-        until: CHANGED_AT.plus_ms(60_000),
-        is_partial: false,
-    });
-    publish(&bus, "a", Severity::Three).await;
+    steering.mutes.push(mute_of_everything(at(60)));
+    publish_page(&bus, "a", Severity::Three).await;
     let mut senders = [None, Some((&steering, CHANGED_AT))]
         .map(|mutes| (PageUrlSender::new("east".into(), Author::Observer), mutes));
     for _ in 0..5 {
         for (sender, mutes) in &mut senders {
-            sender.send_all(&bus, &&recorder, *mutes).await.unwrap();
+            sender.send_all(&bus, &pager, *mutes).await.unwrap();
         }
     }
-    assert_eq!(severities(&recorder).len(), 2);
+    assert_eq!(severities(&pager).len(), 2);
 }

@@ -2,7 +2,6 @@
 
 use super::steering::{deciding, denial};
 use super::*;
-use picket_core::alert::{FINGERPRINT_ATTRIBUTE, Level, STATUS_ATTRIBUTE};
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
 use picket_core::playbook::{
@@ -11,8 +10,6 @@ use picket_core::playbook::{
 };
 use picket_core::playbook_draft::draft_playbook;
 use picket_core::selector::Selector;
-use picket_core::signal::LogRecord;
-use std::collections::BTreeMap;
 
 fn playbook() -> Playbook {
     Playbook {
@@ -32,9 +29,10 @@ fn playbook() -> Playbook {
 }
 
 /// Lets the alert fire for as long as the playbook asks.
-async fn stall(recorder: &Recorder, is_approved: bool) -> Mesh<'_, EvidenceEngine> {
+async fn stall(first: Decision, is_approved: bool) -> Mesh {
+    let coordinator = deciding(first);
     {
-        let mut ledger = recorder.coordinator.lock();
+        let mut ledger = coordinator.lock();
         let all = &mut ledger.status.playbooks;
         all.listed = vec![playbook().into()];
         let approval = StandingApproval {
@@ -51,75 +49,45 @@ async fn stall(recorder: &Recorder, is_approved: bool) -> Mesh<'_, EvidenceEngin
             ..PlaybookRecord::default()
         }];
     }
-    fire(recorder, &[("alertname".into(), "Stalled".into())].into()).await
+    fire(
+        &coordinator,
+        &[("alertname".into(), "Stalled".into())].into(),
+    )
+    .await
 }
 
 /// Lets an alert about `shop/api` fire for five minutes.
-async fn fire<'a>(
-    recorder: &'a Recorder,
-    labels: &BTreeMap<String, String>,
-) -> Mesh<'a, EvidenceEngine> {
-    let mut mesh = Mesh::new(recorder);
+async fn fire(coordinator: &ScriptedCoordinator, labels: &BTreeMap<String, String>) -> Mesh {
+    let mut mesh = Mesh::sre(coordinator);
     (mesh.facts.desired, mesh.facts.total, mesh.facts.ready) = (2, 2, 2);
-    let mut attributes: BTreeMap<_, _> = labels
-        .iter()
-        .map(|(name, value)| (format!("alert.label.{name}"), value.clone()))
-        .collect();
-    attributes.insert(STATUS_ATTRIBUTE.into(), "firing".into());
-    attributes.insert(FINGERPRINT_ATTRIBUTE.into(), "1".into());
-    let alert = LogRecord {
-        resource: Resource {
-            service: api(),
-            ..Resource::default()
-        },
-        at: CHANGED_AT,
-        severity: Level::Warning.severity_number(),
-        body: String::new(),
-        attributes: attributes.into(),
-    };
-    let batch = SignalBatch {
-        cluster: "east".into(),
-        namespace: "shop".into(),
-        kind: SignalKind::Logs,
-        replay: false,
-        signals: vec![Signal::Log(alert)],
-    };
-    mesh.bus
-        .publish(&batch, &Digest::of(b"alert"))
-        .await
-        .unwrap();
+    let alert = firing_alert("api", labels, Level::Warning, 0);
+    publish(&mesh.bus, SignalKind::Logs, vec![alert]).await;
     mesh.run_until(300, &Readings::default()).await.unwrap();
-    assert!(recorder.coordinator.proposals().is_empty());
+    assert!(mesh.proposals().is_empty());
     mesh
 }
 
 /// Attests the trigger, and runs until the agent has proposed.
-async fn attest(mesh: &mut Mesh<'_, EvidenceEngine>, recorder: &Recorder) -> IncidentRecord {
-    let digest = recorder.coordinator.lock().status.playbooks.listed[0]
-        .digest
-        .clone();
+async fn attest(mesh: &mut Mesh) -> IncidentRecord {
+    let listed = mesh.coordinator.lock().status.playbooks.listed.clone();
+    let digest = listed[0].digest.clone();
     mesh.facts.triggers.insert(digest, Attestation::default());
     for second in (305..=330).step_by(5) {
         let record = mesh.run_until(second, &Readings::default()).await;
-        if !recorder.coordinator.proposals().is_empty() {
+        if !mesh.proposals().is_empty() {
             return record.unwrap();
         }
     }
     panic!("the playbook was not proposed")
 }
 
-fn pages(recorder: &Recorder) -> Vec<String> {
-    recorder.pages.lock().unwrap().clone()
-}
-
 #[tokio::test]
 async fn offers_an_attested_playbook_with_its_costs() {
-    let recorder = deciding(Decision::AwaitingApproval);
-    let mut mesh = stall(&recorder, false).await;
-    assert_eq!(pages(&recorder).len(), 1);
-    assert!(!pages(&recorder)[0].contains("labels"));
-    attest(&mut mesh, &recorder).await;
-    let offer = recorder.coordinator.proposals().remove(0);
+    let mut mesh = stall(Decision::AwaitingApproval, false).await;
+    assert_eq!(mesh.pages().len(), 1);
+    assert!(!mesh.pages()[0].contains("labels"));
+    attest(&mut mesh).await;
+    let offer = mesh.proposals().remove(0);
     assert_eq!((offer.cause, offer.severity), (PLAYBOOK, Severity::Three));
     for part in ["playbook restart-worker", "This erases"] {
         assert!(offer.sentence.contains(part), "{}", offer.sentence);
@@ -140,12 +108,12 @@ async fn names_the_labels_that_an_exporters_alert_lacks_for_its_playbook() {
     playbook.trigger = Trigger::Alert {
         name: "IndexerLag".into(),
     };
-    let recorder = deciding(Decision::AwaitingApproval);
-    recorder.coordinator.lock().status.playbooks.listed = vec![playbook.into()];
-    let mut mesh = fire(&recorder, &labels).await;
+    let coordinator = deciding(Decision::AwaitingApproval);
+    coordinator.lock().status.playbooks.listed = vec![playbook.into()];
+    let mut mesh = fire(&coordinator, &labels).await;
     let record = mesh.run_until(305, &Readings::default()).await.unwrap();
     let diagnosis = serde_json::to_string(&record.diagnosis).unwrap();
-    for text in [&pages(&recorder)[0], &diagnosis] {
+    for text in [&mesh.pages()[0], &diagnosis] {
         for part in ["playbook restart-worker", "`namespace` and `deployment`"] {
             assert!(text.contains(part), "{text}");
         }
@@ -154,42 +122,39 @@ async fn names_the_labels_that_an_exporters_alert_lacks_for_its_playbook() {
 
 #[tokio::test]
 async fn standing_approval_holds_the_page_back_only_until_the_run_is_overdue() {
-    let recorder = deciding(Decision::AwaitingApproval);
-    let mut mesh = stall(&recorder, true).await;
-    assert!(pages(&recorder).is_empty());
+    let mut mesh = stall(Decision::AwaitingApproval, true).await;
+    assert!(mesh.pages().is_empty());
     mesh.run_until(520, &Readings::default()).await;
-    assert_eq!(pages(&recorder).len(), 1);
+    assert_eq!(mesh.pages().len(), 1);
 }
 
 #[tokio::test]
 async fn pages_once_past_the_limit_and_offers_again_after_a_resume() {
-    let recorder = deciding(denial(LimitRule::RateLimit));
-    let mut mesh = stall(&recorder, true).await;
-    attest(&mut mesh, &recorder).await;
-    let suspend = |to: Option<Suspension>| {
-        recorder.coordinator.lock().status.playbooks.records[0].suspension = to
-    };
+    let mut mesh = stall(denial(LimitRule::RateLimit), true).await;
+    attest(&mut mesh).await;
+    let coordinator = mesh.coordinator.clone();
+    let suspend = |to| coordinator.lock().status.playbooks.records[0].suspension = to;
     suspend(Some(Suspension {
         since: CHANGED_AT,
         why: SuspensionReason::Rate,
     }));
     let record = mesh.run_until(400, &Readings::default()).await.unwrap();
     assert!(record.needs_person_since.is_some());
-    let sent = pages(&recorder);
+    let sent = mesh.pages();
     assert!(
         sent.len() == 1 && sent[0].contains("is suspended"),
         "{sent:?}"
     );
     suspend(None);
     mesh.run_until(430, &Readings::default()).await;
-    assert_eq!(recorder.coordinator.proposals().len(), 2);
+    assert_eq!(mesh.proposals().len(), 2);
 }
 
 #[tokio::test]
 async fn drafts_a_new_playbook_only_from_a_repair_that_helped() {
-    let recorder = deciding(Decision::AwaitingApproval);
-    let record = attest(&mut stall(&recorder, false).await, &recorder).await;
-    let mut entry = recorder.coordinator.entry("act-0");
+    let mut mesh = stall(Decision::AwaitingApproval, false).await;
+    let record = attest(&mut mesh).await;
+    let mut entry = mesh.coordinator.entry("act-0");
     assert!(draft_playbook(&record, &entry, &[]).is_err());
     (entry.state, entry.outcome) = (
         EntryState::Settled,
@@ -205,9 +170,6 @@ async fn drafts_a_new_playbook_only_from_a_repair_that_helped() {
     assert_eq!(draft.name, "restart-shop-api-2");
     assert_eq!(draft.trigger, playbook().trigger);
     assert!(draft.selector.matches(&api()));
-    assert!(
-        !draft
-            .selector
-            .matches(&ServiceId::new("west", "shop", "api"))
-    );
+    let elsewhere = ServiceId::new("west", "shop", "api");
+    assert!(!draft.selector.matches(&elsewhere));
 }

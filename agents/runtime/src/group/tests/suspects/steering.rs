@@ -7,21 +7,18 @@ use picket_core::blocker::Blocker;
 use picket_core::ledger::{EntryState, Obstacle};
 use picket_core::outcome::Outcome;
 use picket_core::phase::{Phase, PhaseState};
-use picket_core::proposal::Work;
+use picket_core::proposal::{Proposal, Work};
 use picket_core::requested::ActionRequest;
-use picket_core::steering::{IncidentRef, Mute, MutedPages, Remark};
+use picket_core::steering::Remark;
 use serde_json::{from_value, json};
 
 fn entry(id: &str, proposal: &Proposal, state: EntryState) -> LedgerEntry {
-    let work = Work::Do {
-        action: proposal.action.clone(),
-    };
-    let fields = json!({
-        "id": id, "state": state, "digest": work.digest(), "work": work, "proposal": proposal,
-        "severity": proposal.severity, "cost_pods": 0, "violations": [], "tokens": {},
-        "paging": false, "history": [[CHANGED_AT.plus_ms(20_000), state]],
-    });
-    from_value(fields).unwrap()
+    let action = proposal.action.clone();
+    LedgerEntry {
+        state,
+        history: vec![(at(20), state)],
+        ..LedgerEntry::new(id.into(), Work::Do { action }, proposal.clone())
+    }
 }
 
 pub(super) fn denial(rule: LimitRule) -> Decision {
@@ -31,7 +28,7 @@ pub(super) fn denial(rule: LimitRule) -> Decision {
 }
 
 /// Answers the first proposal with `first`, and asks for the approval of later ones.
-pub(super) fn deciding(first: Decision) -> Recorder {
+pub(super) fn deciding(first: Decision) -> ScriptedCoordinator {
     let coordinator = ScriptedCoordinator::answering(move |ledger, (.., command)| {
         let Command::Propose { proposal } = command else {
             panic!("unexpected command {command:?}")
@@ -42,11 +39,8 @@ pub(super) fn deciding(first: Decision) -> Recorder {
         } else {
             Decision::AwaitingApproval
         };
-        let mut new = entry(
-            &format!("act-{count}"),
-            &proposal,
-            EntryState::AwaitingApproval,
-        );
+        let id = format!("act-{count}");
+        let mut new = entry(&id, &proposal, EntryState::AwaitingApproval);
         match &decision {
             Decision::Shadowed => new.state = EntryState::Shadowed,
             Decision::Denied { violations } => {
@@ -60,12 +54,9 @@ pub(super) fn deciding(first: Decision) -> Recorder {
             decision,
         })
     });
-    coordinator.lock().status.now = CHANGED_AT;
+
     set_phase(&coordinator, Phase::Assist);
-    Recorder {
-        coordinator,
-        pages: Mutex::default(),
-    }
+    coordinator
 }
 
 fn set_phase(coordinator: &ScriptedCoordinator, phase: Phase) {
@@ -83,17 +74,14 @@ fn set_phase(coordinator: &ScriptedCoordinator, phase: Phase) {
 }
 
 fn broken() -> Readings {
-    failing(
-        vec![edit_of("Service", &["spec", "targetPort"], true)],
-        None,
-    )
+    failing(vec![port_edit()], None)
 }
 
 #[tokio::test]
 async fn offers_again_within_a_minute_after_the_obstacle_has_gone() {
     let [open, mut capped, mut frozen]: [PolicyView; 3] = Default::default();
     capped.policy.caps = from_value(json!([{"at_most": Phase::Observe}])).unwrap();
-    let when = json!({"kind": "between", "from": 0, "until": CHANGED_AT.plus_ms(3_600_000)});
+    let when = json!({"kind": "between", "from": 0, "until": at(3_600)});
     frozen.policy.freezes = from_value(json!([{"when": when, "why": "sale"}])).unwrap();
     let id = |view: &PolicyView| view.freezes_and_caps(CHANGED_AT).remove(0).id;
     for (blocker, first, policy) in [
@@ -108,15 +96,15 @@ async fn offers_again_within_a_minute_after_the_obstacle_has_gone() {
             Blocker::Freeze {
                 id: id(&frozen),
                 why: "sale".into(),
-                until: Some(CHANGED_AT.plus_ms(3_600_000)),
+                until: Some(at(3_600)),
             },
             denial(LimitRule::ChangeFreeze),
             &frozen,
         ),
     ] {
         for restarts in [false, true] {
-            let recorder = deciding(first.clone());
-            let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+            let coordinator = &deciding(first.clone());
+            let mut mesh = Mesh::sre(coordinator);
             mesh.agents.set_policy_view(policy);
             if blocker == Blocker::Observe {
                 set_phase(coordinator, Phase::Observe);
@@ -138,7 +126,7 @@ async fn offers_again_within_a_minute_after_the_obstacle_has_gone() {
             if restarts {
                 mesh.agents.start_over("second".into(), 1);
             }
-            coordinator.lock().status.now = CHANGED_AT.plus_ms(300_000);
+            coordinator.lock().status.now = at(300);
             set_phase(coordinator, Phase::Assist);
             mesh.agents.set_policy_view(&open);
             let record = mesh.run_until(360, &broken()).await.unwrap();
@@ -152,8 +140,8 @@ async fn offers_again_within_a_minute_after_the_obstacle_has_gone() {
 
 #[tokio::test]
 async fn denied_repair_returns_only_when_a_person_asks() {
-    let recorder = deciding(Decision::AwaitingApproval);
-    let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+    let coordinator = &deciding(Decision::AwaitingApproval);
+    let mut mesh = Mesh::sre(coordinator);
     mesh.run_until(30, &broken()).await;
     coordinator.lock().update(&"act-0".into(), |one| {
         one.state = EntryState::Denied;
@@ -164,7 +152,7 @@ async fn denied_repair_returns_only_when_a_person_asks() {
     coordinator.lock().status.steering.asked_again = vec![Remark {
         incident: IncidentRef::from(&record.incident),
         by: "kim".into(),
-        at: CHANGED_AT.plus_ms(120_000),
+        at: at(120),
         text: String::new(),
     }];
     mesh.run_until(180, &broken()).await;
@@ -173,36 +161,27 @@ async fn denied_repair_returns_only_when_a_person_asks() {
 
 #[tokio::test]
 async fn muted_incident_pages_when_each_mute_expires() {
-    let recorder = deciding(Decision::Shadowed);
-    let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+    let coordinator = &deciding(Decision::Shadowed);
+    let mut mesh = Mesh::sre(coordinator);
     set_phase(coordinator, Phase::Observe);
     for (second, sent, restarts) in [(100, 0, false), (200, 1, false), (300, 2, true)] {
-        let until = CHANGED_AT.plus_ms(second * 1000);
-        coordinator.lock().status.steering.mutes = vec![Mute {
-            id: "mute-1".into(),
-            pages: MutedPages::Workloads(Default::default()),
-            scopes: BTreeSet::from([Default::default()]),
-            by: "kim".into(),
-            why: "known".into(),
-            since: CHANGED_AT,
-            until,
-            is_partial: false,
-        }];
+        let until = at(second);
+        coordinator.lock().status.steering.mutes = vec![mute_of_everything(until)];
         mesh.run_until(second, &broken()).await;
-        assert_eq!(recorder.pages.lock().unwrap().len(), sent);
+        assert_eq!(mesh.pages().len(), sent);
         if restarts {
             mesh.agents.start_over("second".into(), 1);
         }
         coordinator.lock().status.now = until;
         mesh.run_until(second + 60, &broken()).await;
-        assert_eq!(recorder.pages.lock().unwrap().len(), sent + 1);
+        assert_eq!(mesh.pages().len(), sent + 1);
     }
 }
 
 #[tokio::test]
 async fn incident_follows_a_requested_action_without_adopting_it() {
-    let recorder = deciding(Decision::AwaitingApproval);
-    let (coordinator, mut mesh) = (&recorder.coordinator, Mesh::new(&recorder));
+    let coordinator = &deciding(Decision::AwaitingApproval);
+    let mut mesh = Mesh::sre(coordinator);
     mesh.run_until(30, &broken()).await;
     let request = ActionRequest {
         action: Action {
@@ -212,7 +191,7 @@ async fn incident_follows_a_requested_action_without_adopting_it() {
         incident: None,
         why: String::new(),
     };
-    let paged = recorder.pages.lock().unwrap().len();
+    let paged = mesh.pages().len();
     coordinator.put(entry(
         "act-9",
         &request.to_proposal(CHANGED_AT),
@@ -220,7 +199,7 @@ async fn incident_follows_a_requested_action_without_adopting_it() {
     ));
     coordinator.move_entry_to("act-9", EntryState::Indeterminate);
     mesh.run_until(70, &broken()).await;
-    assert_eq!(recorder.pages.lock().unwrap().len(), paged + 1);
+    assert_eq!(mesh.pages().len(), paged + 1);
     coordinator.lock().update(&"act-9".into(), |one| {
         (one.state, one.paging) = (EntryState::Settled, false);
         one.outcome = Some(Outcome::Recovered {
@@ -235,8 +214,7 @@ async fn incident_follows_a_requested_action_without_adopting_it() {
 
 #[tokio::test]
 async fn reviews_an_action_on_a_workload_without_an_incident() {
-    let recorder = Recorder::default();
-    let mut mesh = Mesh::new(&recorder);
+    let mut mesh = Mesh::sre(&asking());
     let query = ActionQuery {
         service: api(),
         wanted: WantedAction::Rollback { to_revision: None },
