@@ -1,7 +1,7 @@
 //! Validates the hypotheses of all reasoners. A hypothesis is accepted only if it agrees with the
 //! call graph, the order of events, the evidence that its cause requires, and the runbooks (I12).
 
-use crate::catalogue::{Catalogue, CauseProfile};
+use crate::catalogue::CauseProfile;
 use crate::intervals::window_for_reports_ms;
 use crate::reason::ScoredCause;
 use crate::signs::{
@@ -24,7 +24,6 @@ const CAUSE_LAG_MAX_MS: i64 = 60_000;
 /// Why a hypothesis was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HypothesisRejection {
-    NoCause,
     /// It cites no evidence in favour, or evidence that does not exist.
     Uncited,
     /// The call graph, the order of events or the runbooks contradict the hypothesis, or evidence
@@ -49,30 +48,9 @@ pub fn check_no_competing_cause(weighed: &ScoredCause) -> Result<(), HypothesisR
     }
 }
 
-/// Checks a hypothesis and its action. Returns the documents that support them.
-pub fn validate_hypothesis(
-    catalogue: &Catalogue,
-    hypothesis: &Hypothesis,
-    action: Option<&Action>,
-    evidence: &[Evidence],
-    passages: &[Passage],
-    incident: &Incident,
-    context: &DiagnosisContext,
-) -> Result<Vec<DocumentId>, HypothesisRejection> {
-    let profile = hypothesis.cause.and_then(|cause| catalogue.get(cause));
-    validate(
-        profile.ok_or(HypothesisRejection::NoCause)?,
-        hypothesis,
-        action,
-        evidence,
-        passages,
-        incident,
-        context,
-    )
-}
-
-/// Like [`validate_hypothesis`], for a cause that is described by `profile`.
-pub(crate) fn validate(
+/// Checks a hypothesis about the cause that `profile` describes, and its action. Returns the
+/// documents that support them.
+pub fn validate(
     profile: &CauseProfile,
     hypothesis: &Hypothesis,
     action: Option<&Action>,

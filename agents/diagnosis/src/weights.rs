@@ -47,8 +47,6 @@ pub const UNCONFIRMED_CONFIDENCE_MAX: f64 = 0.75;
 
 /// The confidence of a comparison that leaves no doubt.
 pub const PROVEN_LEAD_CONFIDENCE: f64 = 0.95;
-/// The confidence of a lead for which every other cause that Picket knows is excluded.
-pub const ONLY_LEAD_CONFIDENCE: f64 = 0.9;
 
 /// The log-odds that one condition of a service, such as a recent rollout, adds to a cause's score
 /// when it holds and when it does not.

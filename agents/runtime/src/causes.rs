@@ -19,9 +19,9 @@ pub use picket_diagnosis::size::{
     round_up,
 };
 pub use picket_diagnosis::weights::{
-    CONFUSABLE_PRIOR_LOG_ODDS, DECISIVE_WEIGHT, MODERATE_WEIGHT, ONLY_LEAD_CONFIDENCE,
-    PROVEN_LEAD_CONFIDENCE, STRONG_WEIGHT, UNCONFIRMED_CONFIDENCE_MAX, WEAK_WEIGHT, ZERO_WEIGHT,
-    sign_weights, symptom_weights,
+    CONFUSABLE_PRIOR_LOG_ODDS, DECISIVE_WEIGHT, MODERATE_WEIGHT, PROVEN_LEAD_CONFIDENCE,
+    STRONG_WEIGHT, UNCONFIRMED_CONFIDENCE_MAX, WEAK_WEIGHT, ZERO_WEIGHT, sign_weights,
+    symptom_weights,
 };
 
 /// Declares an agent's causes, with one line `mod NAME;` for each, and lists them as `ALL`. Each

@@ -1,9 +1,9 @@
 mod alerts;
 mod timing;
 
+use super::investigation::unclear_scene;
 use super::*;
 use picket_core::alert::Level;
-use picket_core::cause::Cause;
 
 /// Checks that no cause is named. Several reasons can be right, so any of them is accepted.
 fn assert_no_cause(scene: &IncidentScene) {
@@ -17,6 +17,13 @@ fn assert_no_cause(scene: &IncidentScene) {
         ),
         "{why:?}"
     );
+}
+
+/// Checks that the diagnosis names this cause, and is no offer.
+#[track_caller]
+fn assert_plain_cause(found: &Diagnosis, expected: Cause) {
+    let is_named = matches!(found.verdict, Verdict::Cause { cause, .. } if cause == expected);
+    assert!(is_named, "{found:#?}");
 }
 
 #[test]
@@ -82,8 +89,7 @@ fn abstains_on_errors_without_a_rollout() {
     );
     let callers_see = IncidentScene::new(120)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
-        .with_symptom("cart", Symptom::DependencyErrorsHigh, 62)
-        .edit_last_anomaly(|a| a.peer = Some(service_id("pricing")));
+        .with_failing_calls("cart", "pricing", 62);
     assert_no_cause(&callers_see);
 }
 
@@ -99,27 +105,15 @@ fn abstains_on_noisy_neighbour() {
 #[test]
 fn abstains_on_third_party_outage() {
     let payments = ServiceId::new("east", "external", "payments.example.com");
-    let mut scene = IncidentScene::new(120)
+    let scene = IncidentScene::new(120)
         .with_symptom("cart", Symptom::DependencyErrorsHigh, 60)
         .edit_last_anomaly(|a| a.peer = Some(payments.clone()))
         .with_symptom("cart", Symptom::DependencyLatencyHigh, 60)
         .edit_last_anomaly(|a| a.peer = Some(payments.clone()))
         .with_symptom("cart", Symptom::LatencyHigh, 61)
         .with_symptom("cart", Symptom::ErrorRateHigh, 61);
-    let mut facts = picket_core::facts::ClusterFacts {
-        cluster: "east".into(),
-        ..Default::default()
-    };
-    facts.services.extend(
-        scene
-            .context
-            .readings
-            .keys()
-            .map(|s| (s.clone(), picket_core::facts::ServiceFacts::default())),
-    );
     assert_no_cause(&scene);
-    scene.context.facts = Some(Arc::new(facts));
-    assert_no_cause(&scene);
+    assert_no_cause(&scene.with_facts(|_| ServiceFacts::default()));
 }
 
 #[test]
@@ -175,14 +169,7 @@ fn low_confidence_abstention_reports_percentage() {
 
 #[test]
 fn oom_kill_right_after_a_rollout_has_no_clear_cause() {
-    let scene = IncidentScene::new(200)
-        .with_rollout("cart", 50)
-        .with_symptom("cart", Symptom::OomKilled, 70)
-        .with_symptom("cart", Symptom::ErrorRateHigh, 70)
-        .edit_readings("cart", |r| {
-            r.memory_working_set_max_bytes = Some(255.0 * MIB)
-        });
-    let verdict = scene.diagnose().verdict;
+    let verdict = unclear_scene().diagnose().verdict;
     let (cause, action) = verdict.remedy().unwrap();
     assert_eq!(
         (cause.as_str(), action.kind().as_str()),
@@ -232,29 +219,14 @@ fn idle_diagnosis_needs_full_observation_window() {
         quiet(f64::NAN).expect_abstention(),
         Abstention::TooEarly { .. }
     ));
-    assert!(matches!(
-        quiet(14.0).diagnose().verdict,
-        Verdict::Cause {
-            cause: Cause::IdleService,
-            action: Some(_),
-            ..
-        }
-    ));
+    let idle = quiet(14.0).diagnose();
+    assert_plain_cause(&idle, Cause::IdleService);
+    assert!(idle.verdict.remedy().is_some());
     // The premature idle finding must not count as evidence for another finding either.
     let both = quiet(3.7)
         .with_symptom("mail", Symptom::OverRequested, 0)
         .diagnose();
-    assert!(
-        matches!(
-            both.verdict,
-            Verdict::Cause {
-                cause: Cause::OverRequested,
-                ..
-            }
-        ),
-        "{:?}",
-        both.verdict
-    );
+    assert_plain_cause(&both, Cause::OverRequested);
     assert!(
         both.ranking
             .iter()
@@ -269,7 +241,7 @@ fn proposes_no_action_without_service_metrics() {
     let mut scene = IncidentScene::new(90)
         .with_symptom("cart", Symptom::OomKilled, 40)
         .with_symptom("cart", Symptom::Restarts, 40);
-    scene.context.readings = no_readings();
+    scene.context.readings.clear();
     match scene.diagnose().verdict {
         Verdict::Cause { action: None, .. } | Verdict::Abstained { .. } => {}
         verdict => panic!("an action was proposed without any metrics: {verdict:?}"),
@@ -307,62 +279,31 @@ fn abstains_if_only_one_node_is_affected() {
     }));
     // Once the connection pools are free again, a lingering anomaly must not count as evidence.
     assert_no_cause(&scene().edit_readings("index", |r| r.pools_full = Some((0, 3, None))));
-    let stuck = scene()
-        .edit_readings("index", |r| r.pools_full = Some((3, 3, None)))
-        .diagnose();
-    assert!(
-        matches!(
-            stuck.verdict,
-            Verdict::Cause {
-                cause: picket_core::cause::Cause::StuckProcess,
-                ..
-            }
-        ),
-        "{}",
-        stuck.sentence
-    );
+    let stuck = scene().edit_readings("index", |r| r.pools_full = Some((3, 3, None)));
+    assert_plain_cause(&stuck.diagnose(), Cause::StuckProcess);
 }
 
 #[test]
 fn poor_track_record_lowers_confidence() {
     // A slow callee with an exhausted connection pool, for which the engine
     // names a cause by default.
-    let scene = IncidentScene::new(120)
+    let mut scene = IncidentScene::new(120)
         .with_symptom("index", Symptom::LatencyHigh, 60)
         .with_symptom("index", Symptom::ConnectionsSaturated, 60)
         .with_symptom("index", Symptom::CpuLow, 60)
         .edit_readings("index", |r| r.cpu_utilization = Some(0.05));
-    let diagnose = |reliability: Reliability| {
-        let context = DiagnosisContext {
-            reliability,
-            ..scene.context.clone()
-        };
-        EvidenceEngine::new(
-            built_in_catalogue(),
-            RETRIEVER.clone(),
-            EngineSettings::default(),
-        )
-        .diagnose_sync(&scene.incident(), &context)
-        .unwrap()
-    };
-    let plain = diagnose(Reliability::default());
-    assert_eq!(
-        plain,
-        scene.diagnose(),
-        "an empty track record must not change the diagnosis"
-    );
-    assert!(
-        plain.verdict.certain_cause().is_some(),
-        "{}",
-        plain.sentence
-    );
-    let outcomes = |right: usize, wrong: usize| {
+    let plain = scene.diagnose();
+    assert!(plain.verdict.certain_cause().is_some(), "{plain:#?}");
+    let mut after_outcomes = |right: usize, wrong: usize| {
         let mut reliability = Reliability::default();
-        (0..right + wrong)
-            .for_each(|n| reliability.record_outcome(0.8 + 0.01 * (n % 20) as f64, n < right));
-        reliability
+        for n in 0..right + wrong {
+            reliability.record_outcome(0.8 + 0.01 * (n % 20) as f64, n < right);
+        }
+        scene.context.reliability = reliability;
+        scene.diagnose_by(&engine_with(RETRIEVER.clone()))
     };
-    let doubted = diagnose(outcomes(30, 20));
+    assert_eq!(after_outcomes(0, 0), plain, "an empty track record");
+    let doubted = after_outcomes(30, 20);
     let Verdict::Abstained {
         why: Abstention::LowConfidence { percent },
     } = doubted.verdict
@@ -374,7 +315,7 @@ fn poor_track_record_lowers_confidence() {
         doubted.ranking, plain.ranking,
         "calibration must not change the probabilities in the ranking"
     );
-    let trusted = diagnose(outcomes(20, 1));
+    let trusted = after_outcomes(20, 1);
     assert!(
         trusted.verdict.certain_cause().is_some() && trusted.confidence > 0.85,
         "{}",
@@ -384,25 +325,15 @@ fn poor_track_record_lowers_confidence() {
 
 #[test]
 fn stopped_work_changes_no_other_diagnosis_and_does_not_heal_itself() {
-    use picket_core::harm::{Harm, Urgency, WORK_STOPPED};
     let stopped = |scene: IncidentScene| {
-        let harm = Harm {
-            urgency: Urgency::Page,
-            goes_on: true,
-            ..Harm::default()
-        };
-        let scene = scene.with_symptom("cart", WORK_STOPPED, 400);
-        scene.edit_last_anomaly(|a| a.harm = Some(harm)).diagnose()
+        let scene = scene.with_symptom("cart", picket_core::harm::WORK_STOPPED, 400);
+        scene.with_lasting_harm().diagnose()
     };
     let scene = |symptom| IncidentScene::new(600).with_symptom("cart", symptom, 500);
-    let (with, without) = (
-        stopped(scene(Symptom::ErrorRateHigh)),
-        scene(Symptom::ErrorRateHigh).diagnose(),
-    );
-    assert_eq!(
-        (with.verdict, with.ranking),
-        (without.verdict, without.ranking)
-    );
+    let with = stopped(scene(Symptom::ErrorRateHigh));
+    let without = scene(Symptom::ErrorRateHigh).diagnose();
+    assert_eq!(with.verdict, without.verdict);
+    assert_eq!(with.ranking, without.ranking);
     let Verdict::Abstained { why } = stopped(scene(Symptom::TrafficHigh)).verdict else {
         panic!("no cause explains stopped work");
     };

@@ -1,6 +1,5 @@
 use super::*;
-use picket_core::action::Remediation;
-use picket_core::cause::Cause;
+use picket_core::action::Remediation::RolloutRestart;
 use picket_core::ports::{ContainerReading, ContainerRole};
 
 fn assert_cause(
@@ -16,17 +15,9 @@ fn assert_cause(
         )
     };
     let action = certain_remedy(&diagnosis.verdict);
-    assert_eq!(
-        (found, on),
-        (cause, &service_id(service)),
-        "{}",
-        diagnosis.sentence
-    );
-    assert!(
-        diagnosis.confidence >= 0.85,
-        "{cause}: {}",
-        diagnosis.confidence
-    );
+    let sentence = &diagnosis.sentence;
+    assert_eq!((found, on), (cause, &service_id(service)), "{sentence}");
+    assert!(diagnosis.confidence >= 0.85, "{diagnosis:#?}");
     assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
     assert_eq!(diagnosis.ranking[0].cause, cause);
     if let Some(action) = action {
@@ -35,14 +26,30 @@ fn assert_cause(
             !diagnosis.documents.is_empty(),
             "an action must cite a runbook"
         );
-        assert!(
-            diagnosis.sentence.contains("Proposed fix: "),
-            "{}",
-            diagnosis.sentence
-        );
+        assert_says(&diagnosis, "Proposed fix: ");
     }
     let remedy = action.map(|action| action.remediation.clone());
     (diagnosis, remedy)
+}
+
+#[track_caller]
+fn assert_remedy(scene: &IncidentScene, cause: Cause, service: &str, remedy: Remediation) {
+    assert_eq!(assert_cause(scene, cause, service).1, Some(remedy));
+}
+
+/// Asserts that the cause gets no remedy, and that the sentence has this text.
+#[track_caller]
+fn assert_no_remedy(scene: &IncidentScene, cause: Cause, service: &str, text: &str) {
+    let (diagnosis, remedy) = assert_cause(scene, cause, service);
+    assert_eq!(remedy, None);
+    assert_says(&diagnosis, text);
+}
+
+/// `index` became slow ten seconds after its rollout.
+fn slow_release_scene() -> IncidentScene {
+    IncidentScene::new(120)
+        .with_rollout("index", 50)
+        .with_symptom("index", Symptom::LatencyHigh, 60)
 }
 
 pub(super) fn low_memory_limit_scene() -> IncidentScene {
@@ -51,40 +58,26 @@ pub(super) fn low_memory_limit_scene() -> IncidentScene {
         .with_symptom("cart", Symptom::Restarts, 40)
         .with_symptom("cart", Symptom::MemoryHigh, 25)
         .with_symptom("web", Symptom::ErrorRateHigh, 45)
-        .edit_readings("cart", |r| {
-            r.memory_working_set_max_bytes = Some(255.0 * MIB)
-        })
+        .with_full_memory("cart")
 }
 
 #[test]
 fn diagnoses_low_memory_limit() {
     let (diagnosis, remedy) =
         assert_cause(&low_memory_limit_scene(), Cause::MemoryLimitTooLow, "cart");
-    assert_eq!(
-        remedy,
-        Some(Remediation::SetMemoryLimit {
-            container: "cart".into(),
-            limit_bytes: 384 << 20
-        })
-    );
-    assert!(
-        diagnosis
-            .sentence
-            .starts_with("cart was killed for memory because the memory limit of cart is too low"),
-        "{}",
-        diagnosis.sentence
+    assert_eq!(remedy, Some(memory_limit("cart", 384)));
+    assert_begins(
+        &diagnosis,
+        "cart was killed for memory because the memory limit of cart is too low",
     );
 }
 
 #[test]
 fn diagnoses_low_memory_limit_with_backoff_or_kill_alone() {
-    assert_cause(
-        &low_memory_limit_scene()
-            .with_symptom("cart", Symptom::CrashLoop, 60)
-            .with_symptom("cart", Symptom::ReplicasUnavailable, 60),
-        Cause::MemoryLimitTooLow,
-        "cart",
-    );
+    let backoff = low_memory_limit_scene()
+        .with_symptom("cart", Symptom::CrashLoop, 60)
+        .with_symptom("cart", Symptom::ReplicasUnavailable, 60);
+    assert_cause(&backoff, Cause::MemoryLimitTooLow, "cart");
     let bare = IncidentScene::new(20)
         .with_symptom("db", Symptom::OomKilled, 10)
         .edit_readings("db", |r| r.memory_working_set_max_bytes = Some(250.0 * MIB));
@@ -93,25 +86,17 @@ fn diagnoses_low_memory_limit_with_backoff_or_kill_alone() {
 
 #[test]
 fn diagnoses_memory_leak_with_and_without_oom_kill() {
-    let leak = || {
-        IncidentScene::new(300)
-            .with_rising_memory("search", 60)
-            .with_symptom("search", Symptom::LatencyHigh, 200)
-            .edit_readings("search", |r| {
-                r.memory_working_set_max_bytes = Some(240.0 * MIB);
-            })
-    };
-    assert_eq!(
-        assert_cause(&leak(), Cause::MemoryLeak, "search").1,
-        Some(Remediation::RolloutRestart)
-    );
-    assert_cause(
-        &leak()
-            .with_symptom("search", Symptom::OomKilled, 280)
-            .with_symptom("search", Symptom::Restarts, 280),
-        Cause::MemoryLeak,
-        "search",
-    );
+    let leak = IncidentScene::new(300)
+        .with_rising_memory("search", 60)
+        .with_symptom("search", Symptom::LatencyHigh, 200)
+        .edit_readings("search", |r| {
+            r.memory_working_set_max_bytes = Some(240.0 * MIB);
+        });
+    assert_remedy(&leak, Cause::MemoryLeak, "search", RolloutRestart);
+    let killed = leak
+        .with_symptom("search", Symptom::OomKilled, 280)
+        .with_symptom("search", Symptom::Restarts, 280);
+    assert_cause(&killed, Cause::MemoryLeak, "search");
 }
 
 #[test]
@@ -120,26 +105,14 @@ fn short_memory_rise_before_oom_kill_is_not_a_leak() {
         .with_rising_memory("cart", 20)
         .with_symptom("cart", Symptom::OomKilled, 55)
         .with_symptom("cart", Symptom::Restarts, 55)
-        .edit_readings("cart", |r| {
-            r.memory_working_set_max_bytes = Some(255.0 * MIB)
-        });
+        .with_full_memory("cart");
     assert_cause(&scene, Cause::MemoryLimitTooLow, "cart");
 }
 
 #[test]
 fn does_not_blame_revision_that_picket_created() {
-    let scene = IncidentScene::new(120)
-        .with_rollout("index", 50)
-        .with_symptom("index", Symptom::LatencyHigh, 60);
-    assert_cause(&scene, Cause::BadDeployment, "index");
-    let mut own = scene;
-    own.context.changes.push(ChangeEvent {
-        service: service_id("index"),
-        kind: ChangeKind::Picket,
-        at: timestamp_at_second(45),
-        what: "restarted by picket".into(),
-        release: None,
-    });
+    let own =
+        slow_release_scene().with_change("index", ChangeKind::Picket, 45, "restarted by picket");
     assert_eq!(own.diagnose().verdict.cause(), None);
 }
 
@@ -150,24 +123,14 @@ fn a_bad_deployment_is_blamed_where_it_was_rolled_out() {
         .with_symptom("pricing", Symptom::ErrorRateHigh, 60)
         .with_symptom("pricing", Symptom::ErrorLogsHigh, 60)
         .with_symptom("cart", Symptom::ErrorRateHigh, 65)
-        .with_symptom("cart", Symptom::DependencyErrorsHigh, 65)
-        .edit_last_anomaly(|a| a.peer = Some(service_id("pricing")))
+        .with_failing_calls("cart", "pricing", 65)
         .with_symptom("web", Symptom::ErrorRateHigh, 70);
-    assert_eq!(
-        assert_cause(&scene, Cause::BadDeployment, "pricing").1,
-        Some(Remediation::Rollback { to_revision: 3 })
-    );
+    assert_remedy(&scene, Cause::BadDeployment, "pricing", ROLLBACK);
 }
 
 #[test]
 fn diagnoses_bad_deployment_from_latency_alone() {
-    assert_cause(
-        &IncidentScene::new(120)
-            .with_rollout("index", 50)
-            .with_symptom("index", Symptom::LatencyHigh, 60),
-        Cause::BadDeployment,
-        "index",
-    );
+    assert_cause(&slow_release_scene(), Cause::BadDeployment, "index");
 }
 
 #[test]
@@ -178,17 +141,11 @@ fn diagnoses_crash_loop_after_a_rollout() {
         .with_symptom("cart", Symptom::Restarts, 65)
         .with_symptom("cart", Symptom::ReplicasUnavailable, 60)
         .with_symptom("web", Symptom::ErrorRateHigh, 75);
-    assert_eq!(
-        assert_cause(&scene, Cause::CrashLoop, "cart").1,
-        Some(Remediation::Rollback { to_revision: 3 })
-    );
-    assert_cause(
-        &scene
-            .with_symptom("cart", Symptom::ErrorRateHigh, 70)
-            .with_symptom("cart", Symptom::LatencyHigh, 70),
-        Cause::CrashLoop,
-        "cart",
-    );
+    assert_remedy(&scene, Cause::CrashLoop, "cart", ROLLBACK);
+    let failing = scene
+        .with_symptom("cart", Symptom::ErrorRateHigh, 70)
+        .with_symptom("cart", Symptom::LatencyHigh, 70);
+    assert_cause(&failing, Cause::CrashLoop, "cart");
 }
 
 #[test]
@@ -199,17 +156,8 @@ fn proposes_scaling_for_load_surge() {
         .with_symptom("search", Symptom::LatencyHigh, 80)
         .with_symptom("index", Symptom::TrafficHigh, 62)
         .with_symptom("web", Symptom::TrafficHigh, 60)
-        .edit_readings("search", |r| {
-            r.request_rate = Some(190.0);
-            r.cpu_utilization = Some(0.95);
-        });
-    assert_eq!(
-        assert_cause(&scene, Cause::LoadSurge, "search").1,
-        Some(Remediation::Scale {
-            replicas: 6,
-            from: 3
-        })
-    );
+        .with_load("search", 190.0, 0.95);
+    assert_remedy(&scene, Cause::LoadSurge, "search", scale(3, 6));
 }
 
 #[test]
@@ -223,7 +171,7 @@ fn a_stuck_process_is_restarted() {
         .with_slow_dependency("cart", "pricing", 65)
         .edit_readings("pricing", |r| r.cpu_utilization = Some(0.05));
     let (diagnosis, remedy) = assert_cause(&scene, Cause::StuckProcess, "pricing");
-    assert_eq!(remedy, Some(Remediation::RolloutRestart));
+    assert_eq!(remedy, Some(RolloutRestart));
     assert!(
         diagnosis.confidence >= 0.90,
         "an irreversible restart must have a confidence of at least 0.9"
@@ -239,13 +187,8 @@ fn diagnoses_slow_dependency_without_proposing_an_action() {
         .with_slow_dependency("cart", "pricing", 65)
         .with_symptom("web", Symptom::LatencyHigh, 68)
         .edit_readings("db", |r| r.request_rate = None);
-    let (diagnosis, remedy) = assert_cause(&scene, Cause::SlowDependency, "db");
-    assert_eq!(remedy, None);
-    assert!(
-        diagnosis.sentence.contains("Picket changes nothing"),
-        "{}",
-        diagnosis.sentence
-    );
+    let text = "Picket changes nothing";
+    assert_no_remedy(&scene, Cause::SlowDependency, "db", text);
 }
 
 #[test]
@@ -272,23 +215,19 @@ fn remedy_targets_the_claim_or_certificate_in_the_symptom() {
                 ("logs-db".into(), gib, 0.01 * gib, 0.0),
             ];
         });
-    assert_eq!(
-        assert_cause(&disk, Cause::DiskFilling, "db").1,
-        Some(Remediation::ExpandVolume {
-            claim: "data-db".into(),
-            size_bytes: 15 << 30
-        })
-    );
+    let remedy = Remediation::ExpandVolume {
+        claim: "data-db".into(),
+        size_bytes: 15 << 30,
+    };
+    assert_remedy(&disk, Cause::DiskFilling, "db", remedy);
     let certificate = IncidentScene::new(120)
         .with_agent(AgentKind::SecOps)
         .with_symptom("web", Symptom::CertificateExpiring, 60)
         .edit_last_anomaly(|a| a.object = Some("web-tls".into()));
-    assert_eq!(
-        assert_cause(&certificate, Cause::CertificateExpiring, "web").1,
-        Some(Remediation::RenewCertificate {
-            secret: "web-tls".into()
-        })
-    );
+    let remedy = Remediation::RenewCertificate {
+        secret: "web-tls".into(),
+    };
+    assert_remedy(&certificate, Cause::CertificateExpiring, "web", remedy);
 }
 
 #[test]
@@ -336,22 +275,14 @@ fn diagnoses_finops_and_secops_causes() {
         .with_agent(AgentKind::FinOps)
         .with_symptom("mail", Symptom::Idle, 0)
         .edit_readings("mail", |r| r.request_rate = Some(0.0));
-    assert_eq!(
-        assert_cause(&idle, Cause::IdleService, "mail").1,
-        Some(Remediation::Scale {
-            replicas: 0,
-            from: 3
-        })
-    );
+    assert_remedy(&idle, Cause::IdleService, "mail", scale(3, 0));
     let intruder = IncidentScene::new(120)
         .with_agent(AgentKind::SecOps)
         .with_symptom("mail", Symptom::SecurityFinding, 110);
-    assert_eq!(
-        assert_cause(&intruder, Cause::SuspiciousWorkload, "mail").1,
-        Some(Remediation::DenyTraffic {
-            cluster_wide: false
-        })
-    );
+    let remedy = Remediation::DenyTraffic {
+        cluster_wide: false,
+    };
+    assert_remedy(&intruder, Cause::SuspiciousWorkload, "mail", remedy);
 }
 
 #[test]
@@ -381,23 +312,19 @@ fn the_plan_decides_the_remedies_of_secops() {
 #[test]
 fn scales_up_from_zero_when_called_again() {
     let asleep = |desired, before| {
-        let scene = IncidentScene::new(120)
-            .with_symptom("search", Symptom::DependencyErrorsHigh, 90)
-            .edit_last_anomaly(|a| a.peer = Some(service_id("index")));
-        scene
+        IncidentScene::new(120)
+            .with_failing_calls("search", "index", 90)
             .with_symptom("search", Symptom::ErrorRateHigh, 90)
             .edit_readings("index", move |r| {
                 (r.replicas_desired, r.replicas_before_zero, r.request_rate) =
                     (Some(desired), before, None);
             })
     };
-    let (_, remedy) = assert_cause(&asleep(0, Some(3)), Cause::ScaledToZero, "index");
-    assert_eq!(
-        remedy,
-        Some(Remediation::Scale {
-            replicas: 3,
-            from: 0
-        })
+    assert_remedy(
+        &asleep(0, Some(3)),
+        Cause::ScaledToZero,
+        "index",
+        scale(0, 3),
     );
     let back_already = asleep(2, Some(3)).diagnose();
     assert_eq!(back_already.verdict.remedy(), None);
@@ -428,29 +355,12 @@ fn overlapping_faults_do_not_hide_each_other() {
 
 #[test]
 fn a_protected_service_is_diagnosed_but_not_touched() {
-    let mut scene = low_memory_limit_scene();
-    let mut facts = picket_core::facts::ClusterFacts {
-        cluster: "east".into(),
-        ..Default::default()
-    };
-    for service in scene.context.readings.keys() {
-        let protected = service == &service_id("cart");
-        facts.services.insert(
-            service.clone(),
-            picket_core::facts::ServiceFacts {
-                protected,
-                ..Default::default()
-            },
-        );
-    }
-    scene.context.facts = Some(Arc::new(facts));
-    let (diagnosis, remedy) = assert_cause(&scene, Cause::MemoryLimitTooLow, "cart");
-    assert_eq!(remedy, None);
-    assert!(
-        diagnosis.sentence.contains("may not change it"),
-        "{}",
-        diagnosis.sentence
-    );
+    let scene = low_memory_limit_scene().with_facts(|name| ServiceFacts {
+        protected: name == "cart",
+        ..ServiceFacts::default()
+    });
+    let text = "may not change it";
+    assert_no_remedy(&scene, Cause::MemoryLimitTooLow, "cart", text);
 }
 
 #[test]
@@ -471,21 +381,12 @@ fn raises_memory_limit_of_oom_killed_container() {
         kills.for_each(|anomaly| anomaly.object = named.map(Into::into));
         assert_cause(&scene, Cause::MemoryLimitTooLow, "cart")
     };
-    assert_eq!(
-        killed(Some("proxy")).1,
-        Some(Remediation::SetMemoryLimit {
-            container: "proxy".into(),
-            limit_bytes: 96 << 20
-        })
-    );
+    assert_eq!(killed(Some("proxy")).1, Some(memory_limit("proxy", 96)));
     let (diagnosis, remedy) = killed(None);
     assert_eq!(remedy, None);
-    assert!(
-        diagnosis
-            .sentence
-            .contains("it is unknown which one was killed, so Picket changes nothing"),
-        "{}",
-        diagnosis.sentence
+    assert_says(
+        &diagnosis,
+        "it is unknown which one was killed, so Picket changes nothing",
     );
 }
 
@@ -493,49 +394,22 @@ fn raises_memory_limit_of_oom_killed_container() {
 fn mistyped_limit_is_reported_not_raised() {
     let scene =
         low_memory_limit_scene().edit_readings("cart", |r| r.memory_limit_bytes = Some(0.5));
-    let (diagnosis, remedy) = assert_cause(&scene, Cause::MemoryLimitTooLow, "cart");
-    assert_eq!(remedy, None);
-    assert!(
-        diagnosis
-            .sentence
-            .contains("500M or 500Mi was probably meant, so Picket changes nothing"),
-        "{}",
-        diagnosis.sentence
-    );
+    let text = "500M or 500Mi was probably meant, so Picket changes nothing";
+    assert_no_remedy(&scene, Cause::MemoryLimitTooLow, "cart", text);
 }
 
 #[test]
 fn warns_if_rollback_stops_all_pods_at_once() {
-    let mut scene = IncidentScene::new(120)
-        .with_rollout("index", 50)
-        .with_symptom("index", Symptom::LatencyHigh, 60);
-    let mut facts = picket_core::facts::ClusterFacts {
-        cluster: "east".into(),
-        ..Default::default()
-    };
-    for (service, kept_ready) in scene
-        .context
-        .readings
-        .keys()
-        .map(|service| (service, (*service == service_id("index")).then_some(0)))
-    {
-        let known = picket_core::facts::ServiceFacts {
-            desired: 3,
-            ready: 3,
-            total: 3,
-            kept_ready,
-            ..Default::default()
-        };
-        facts.services.insert(service.clone(), known);
-    }
-    scene.context.facts = Some(Arc::new(facts));
+    let scene = slow_release_scene().with_facts(|name| ServiceFacts {
+        desired: 3,
+        ready: 3,
+        total: 3,
+        kept_ready: (name == "index").then_some(0),
+        ..ServiceFacts::default()
+    });
     let (diagnosis, remedy) = assert_cause(&scene, Cause::BadDeployment, "index");
-    assert_eq!(remedy, Some(Remediation::Rollback { to_revision: 3 }));
-    assert!(
-        diagnosis.sentence.contains("stops all its pods at once"),
-        "{}",
-        diagnosis.sentence
-    );
+    assert_eq!(remedy, Some(ROLLBACK));
+    assert_says(&diagnosis, "stops all its pods at once");
 }
 
 #[test]
@@ -543,25 +417,20 @@ fn unavailable_pods_blame_a_rollout_only_if_none_is_ready() {
     let scene = |ready| {
         let mut scene =
             IncidentScene::new(200).with_symptom("mail", Symptom::ReplicasUnavailable, 80);
-        let known = picket_core::facts::ServiceFacts {
+        let known = ServiceFacts {
             desired: 3,
             ready,
             ..Default::default()
         };
-        scene.context.facts = Some(Arc::new(picket_core::facts::ClusterFacts {
+        scene.context.facts = Some(Arc::new(ClusterFacts {
             services: [(service_id("mail"), known)].into(),
             ..Default::default()
         }));
         scene
     };
-    let (_, remedy) = assert_cause(
-        &scene(0).with_rollout("mail", 50),
-        Cause::BadDeployment,
-        "mail",
-    );
-    assert_eq!(remedy, Some(Remediation::Rollback { to_revision: 3 }));
+    let released = scene(0).with_rollout("mail", 50);
+    assert_remedy(&released, Cause::BadDeployment, "mail", ROLLBACK);
     for other in [scene(0), scene(2).with_rollout("mail", 50)] {
-        let verdict = other.diagnose().verdict;
-        assert!(matches!(verdict, Verdict::Abstained { .. }), "{verdict:?}");
+        other.expect_abstention();
     }
 }

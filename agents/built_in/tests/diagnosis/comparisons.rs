@@ -6,8 +6,7 @@ use picket_core::action::RemediationKind::{self, Rollback, RolloutRestart};
 use picket_core::anomaly::SHARED_FAULT;
 use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError};
 use picket_core::decided::Question;
-use picket_core::pods::{PodGroup, WorkloadPods};
-use picket_core::revisions::{Revision, TemplateId};
+use picket_core::pods::WorkloadPods;
 use picket_diagnosis::self_healing::has_lasting_severe_harm;
 
 const fn requests(failed: f64, ms: f64) -> RequestCounts {
@@ -42,7 +41,7 @@ impl IncidentScene {
         self.edit_readings(service, |r| edit(r.clues.get_or_insert_default()))
     }
 
-    fn with_error(self, service: &str, kind: ErrorKind, text: &str) -> Self {
+    pub(super) fn with_error(self, service: &str, kind: ErrorKind, text: &str) -> Self {
         let error = SeenError {
             kind,
             text: text.into(),
@@ -50,6 +49,23 @@ impl IncidentScene {
             last_at: self.context.now,
         };
         self.edit_clues(service, |clues| clues.errors.push(error))
+    }
+
+    fn with_pods(self, service: &str, ready: u32, hangs_s: Option<i64>) -> Self {
+        let mut pods = WorkloadPods::default();
+        (pods.desired, pods.current.total, pods.current.ready) = (2, 2, ready);
+        pods.current.hangs_since = hangs_s.map(timestamp_at_second);
+        self.edit_readings(service, |r| r.pods = Some(pods))
+    }
+
+    #[track_caller]
+    pub(super) fn assert_offers(&self, service: &str, kind: RemediationKind) {
+        assert_eq!(self.remedy(), offer(service, kind));
+    }
+
+    fn remediation(&self) -> Option<Remediation> {
+        let verdict = self.diagnose().verdict;
+        Some(verdict.remedy()?.1.remediation.clone())
     }
 
     /// Returns the target and the kind of the remedy, and whether its cause is in doubt.
@@ -72,37 +88,15 @@ pub(super) fn offer(
 pub(super) fn failing(now: i64, pods: &[PodRequests]) -> IncidentScene {
     IncidentScene::new(now)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 600)
-        .edit_readings("pricing", |r| {
-            r.degraded_since = Some(timestamp_at_second(600))
-        })
+        .degraded_since("pricing", 600)
         .edit_clues("pricing", |clues| clues.pods = pods.to_vec())
-}
-
-fn with_pods(
-    scene: IncidentScene,
-    service: &str,
-    ready: u32,
-    hangs_s: Option<i64>,
-) -> IncidentScene {
-    let current = PodGroup {
-        total: 2,
-        ready,
-        hangs_since: hangs_s.map(timestamp_at_second),
-        ..PodGroup::default()
-    };
-    let pods = WorkloadPods {
-        desired: 2,
-        current,
-        ..WorkloadPods::default()
-    };
-    scene.edit_readings(service, |r| r.pods = Some(pods))
 }
 
 /// `db` has no telemetry.
 fn with_calls_to_db(scene: IncidentScene, calls: RequestCounts) -> IncidentScene {
-    with_pods(scene, "db", 2, None)
-        .with_symptom("pricing", Symptom::DependencyErrorsHigh, 600)
-        .edit_last_anomaly(|a| a.peer = Some(service_id("db")))
+    scene
+        .with_pods("db", 2, None)
+        .with_failing_calls("pricing", "db", 600)
         .edit_readings("db", |r| r.request_rate = None)
         .edit_clues("pricing", |clues| {
             clues.calls = [(service_id("db"), calls)].into()
@@ -121,10 +115,7 @@ fn one_failing_pod_is_restarted_unless_its_node_is_the_difference() {
     );
     assert!(scene.diagnose().sentence.contains("pod c: 30 of 30 failed"));
     let mut some = [pods[0].clone(), pod("c", 0, WELL, requests(10.0, 20.0))];
-    assert_eq!(
-        failing(650, &some).remedy(),
-        offer("pricing", RolloutRestart)
-    );
+    failing(650, &some).assert_offers("pricing", RolloutRestart);
     some[0].failed_at = Some(timestamp_at_second(610));
     assert_eq!(failing(650, &some).remedy(), None, "the errors come and go");
     pods[1].recent = FAILING;
@@ -139,14 +130,8 @@ fn hanging_dependency_is_blamed_instead_of_a_release_that_began_well() {
         with_calls_to_db(scene, calls)
     };
     assert_eq!(scene(660, WELL, TIMING_OUT).remedy(), None);
-    assert_eq!(
-        scene(680, WELL, TIMING_OUT).remedy(),
-        offer("db", RolloutRestart)
-    );
-    assert_eq!(
-        scene(680, TIMING_OUT, TIMING_OUT).remedy(),
-        offer("pricing", Rollback)
-    );
+    scene(680, WELL, TIMING_OUT).assert_offers("db", RolloutRestart);
+    scene(680, TIMING_OUT, TIMING_OUT).assert_offers("pricing", Rollback);
     assert_eq!(
         scene(680, WELL, FAILING).remedy(),
         None,
@@ -162,15 +147,16 @@ fn hanging_dependency_is_blamed_instead_of_a_release_that_began_well() {
 #[test]
 fn without_traces_a_neighbour_that_stopped_computing_gets_the_restart() {
     let scene = |requests| {
-        let scene = IncidentScene::new(700).with_symptom("db", Symptom::CpuLow, 590);
-        with_pods(scene, "db", 2, None)
+        IncidentScene::new(700)
+            .with_symptom("db", Symptom::CpuLow, 590)
+            .with_pods("db", 2, None)
             .with_symptom("pricing", Symptom::ErrorRateHigh, 600)
             .edit_clues("db", |c| c.stalled_since = Some(timestamp_at_second(590)))
             .edit_clues("pricing", |clues| {
                 (clues.pods, clues.callees_unknown) = (vec![pod("a", 0, WELL, requests)], true)
             })
     };
-    assert_eq!(scene(TIMING_OUT).remedy(), offer("db", RolloutRestart));
+    scene(TIMING_OUT).assert_offers("db", RolloutRestart);
     assert_eq!(scene(FAILING).remedy(), None);
 }
 
@@ -187,37 +173,29 @@ fn release_is_rolled_back_without_approval_only_if_nothing_else_explains_it() {
         release(&[bad, old(FAILING)]),
         release(&[pod("new", 585, WELL, FAILING)]),
     ] {
-        assert_eq!(doubtful.remedy(), offer("pricing", Rollback));
+        doubtful.assert_offers("pricing", Rollback);
     }
 }
 
 #[test]
 fn late_failure_gets_an_offer_but_never_of_a_revision_that_was_taken_out() {
     let target = |taken_out: &[&str]| {
-        let revision = |(number, template, at)| Revision {
-            number,
-            template: TemplateId::from_template(template),
-            created: Some(timestamp_at_second(at)),
-            ready_since: None,
-        };
         let scene = failing(680, &[pod("a", 305, WELL, FAILING)]).edit_readings("pricing", |r| {
             let history = &mut r.circumstances.history;
-            history.revisions = [(3, "c", 300), (2, "b", -900), (1, "a", -9_000)]
-                .map(revision)
-                .into();
+            history.revisions = vec![
+                revision(3, "c", 300),
+                revision(2, "b", -900),
+                revision(1, "a", -9_000),
+            ];
             history.taken_out = taken_out
                 .iter()
                 .map(|t| TemplateId::from_template(t))
                 .collect();
         });
         assert!(scene.remedy().is_none_or(|(.., is_offer)| is_offer));
-        scene
-            .diagnose()
-            .verdict
-            .remedy()
-            .map(|(_, action)| action.remediation.clone())
+        scene.remediation()
     };
-    let to = |to_revision| Some(picket_core::action::Remediation::Rollback { to_revision });
+    let to = |to_revision| Some(Remediation::Rollback { to_revision });
     assert_eq!(
         (target(&[]), target(&["b"]), target(&["a", "b"])),
         (to(2), to(1), None)
@@ -237,26 +215,22 @@ fn harm_does_not_last_once_the_latest_requests_go_well() {
 #[test]
 fn rollback_by_a_person_is_not_taken_back_for_the_harm_before_it() {
     let remedy = |ready_s: Option<i64>| {
-        let revision = |(number, template, at)| Revision {
-            number,
-            template: TemplateId::from_template(template),
-            created: Some(timestamp_at_second(at)),
-            ready_since: ready_s.map(timestamp_at_second),
-        };
-        let scene = failing(780, &[pod("a", 590, FAILING, FAILING)]).with_rollout("pricing", 580);
-        let scene = scene.edit_readings("pricing", |r| {
-            r.circumstances.history.revisions = [(4, "a", -9_000), (3, "b", 580), (1, "c", -20_000)]
-                .map(revision)
-                .into()
-        });
-        let verdict = scene.diagnose().verdict;
-        verdict
-            .remedy()
-            .map(|(_, action)| action.remediation.clone())
+        let mut revisions = vec![
+            revision(4, "a", -9_000),
+            revision(3, "b", 580),
+            revision(1, "c", -20_000),
+        ];
+        for revision in &mut revisions {
+            revision.ready_since = ready_s.map(timestamp_at_second);
+        }
+        failing(780, &[pod("a", 590, FAILING, FAILING)])
+            .with_rollout("pricing", 580)
+            .edit_readings("pricing", |r| r.circumstances.history.revisions = revisions)
+            .remediation()
     };
     assert_eq!((remedy(None), remedy(Some(770))), (None, None));
     // The rollback did the harm. The actuator would refuse the revision that it replaced.
-    let older = picket_core::action::Remediation::Rollback { to_revision: 1 };
+    let older = Remediation::Rollback { to_revision: 1 };
     assert_eq!(remedy(Some(590)), Some(older));
 }
 
@@ -264,19 +238,11 @@ fn rollback_by_a_person_is_not_taken_back_for_the_harm_before_it() {
 fn pods_that_hang_get_a_restart_and_advice() {
     let unready =
         || IncidentScene::new(660).with_symptom("index", Symptom::ReplicasUnavailable, 620);
-    let scene = with_pods(unready(), "index", 0, Some(600));
-    assert_eq!(scene.remedy(), offer("index", RolloutRestart));
-    assert!(
-        scene
-            .diagnose()
-            .details
-            .assessment
-            .unwrap()
-            .why
-            .unwrap()
-            .contains("Add a liveness probe")
-    );
-    assert_eq!(with_pods(unready(), "index", 0, None).remedy(), None);
+    let scene = unready().with_pods("index", 0, Some(600));
+    scene.assert_offers("index", RolloutRestart);
+    let why = scene.diagnose().details.assessment.unwrap().why.unwrap();
+    assert!(why.contains("Add a liveness probe"), "{why}");
+    assert_eq!(unready().with_pods("index", 0, None).remedy(), None);
 }
 
 #[test]
@@ -288,10 +254,7 @@ fn failed_authentication_after_a_changed_secret_gets_a_restart() {
                 c.changed_secret = Some(("db".into(), timestamp_at_second(590)))
             })
     };
-    assert_eq!(
-        scene(ErrorKind::Authentication).remedy(),
-        offer("pricing", RolloutRestart)
-    );
+    scene(ErrorKind::Authentication).assert_offers("pricing", RolloutRestart);
     assert_eq!(scene(ErrorKind::Other).remedy(), None);
 }
 
@@ -301,11 +264,9 @@ fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
         IncidentScene::new(800)
             .with_symptom("index", Symptom::LatencyHigh, 600)
             .edit_last_anomaly(|a| (a.value, a.expected) = (ms, 80.0))
-            .edit_readings("index", |r| {
-                r.degraded_since = Some(timestamp_at_second(600))
-            })
+            .degraded_since("index", 600)
     };
-    assert_eq!(slow(1_500.0).remedy(), offer("index", RolloutRestart));
+    slow(1_500.0).assert_offers("index", RolloutRestart);
     assert_eq!(slow(167.0).remedy(), None);
     assert_eq!(slow(167.0).with_rollout("index", 590).remedy(), None);
     let logging = |text| slow(1_500.0).with_error("index", ErrorKind::Timeout, text);
@@ -353,17 +314,13 @@ fn victims_of_a_shared_fault_get_nothing() {
 
 #[test]
 fn unknown_cause_comes_with_a_place_an_error_and_a_command() {
-    let scene = with_pods(
-        failing(660, &[pod("a", 0, WELL, FAILING)]),
-        "pricing",
-        2,
-        None,
-    )
-    .with_error(
-        "pricing",
-        ErrorKind::Other,
-        "cannot open postgres://app:s3cr3tpass@db/shop",
-    );
+    let scene = failing(660, &[pod("a", 0, WELL, FAILING)])
+        .with_pods("pricing", 2, None)
+        .with_error(
+            "pricing",
+            ErrorKind::Other,
+            "cannot open postgres://app:s3cr3tpass@db/shop",
+        );
     let found = scene.diagnose();
     let (text, details) = (found.sentence, found.details);
     assert_eq!(
@@ -382,7 +339,10 @@ fn unknown_cause_comes_with_a_place_an_error_and_a_command() {
 #[test]
 fn evidence_never_denies_pods_that_the_api_shows_missing() {
     let crashing = IncidentScene::new(660).with_symptom("index", Symptom::CrashLoop, 600);
-    let diagnosis = with_pods(crashing.with_rollout("index", 590), "index", 0, None).diagnose();
+    let diagnosis = crashing
+        .with_rollout("index", 590)
+        .with_pods("index", 0, None)
+        .diagnose();
     assert!(diagnosis.verdict.certain_cause().is_some());
     let denies = |text: &str| text.contains("does not show: fewer pods");
     assert!(!diagnosis.evidence.iter().any(|one| denies(&one.text)));
@@ -403,8 +363,9 @@ fn a_pod_that_has_read_a_change_and_fails_gets_no_restart() {
     }]});
     let pods = [pod("a", 0, WELL, WELL), pod("b", 0, WELL, FAILING)];
     for (newest_s, expected) in [(0, offer("pricing", RolloutRestart)), (590, None)] {
-        let scene =
-            with_pods(failing(800, &pods), "pricing", 2, None).edit_readings("pricing", |r| {
+        let scene = failing(800, &pods)
+            .with_pods("pricing", 2, None)
+            .edit_readings("pricing", |r| {
                 r.failure = serde_json::from_value(failure.clone()).unwrap();
                 r.pods.as_mut().unwrap().newest_at = Some(timestamp_at_second(newest_s));
             });

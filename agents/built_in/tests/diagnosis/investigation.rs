@@ -7,7 +7,7 @@ mod strict_servers;
 
 use super::*;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_core::action::{Action, Digest, Remediation};
+use picket_core::action::Digest;
 use picket_core::config::{Diagnostics, InvestigationSettings, Span};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::investigation::{Investigation, InvestigationEnd, PublishedInvestigation};
@@ -134,14 +134,12 @@ fn call_tools(calls: impl IntoIterator<Item = (&'static str, Value)>) -> Option<
 }
 
 /// A release and a low memory limit explain the kills about equally well.
-fn unclear_scene() -> IncidentScene {
+pub(super) fn unclear_scene() -> IncidentScene {
     IncidentScene::new(200)
         .with_rollout("cart", 50)
         .with_symptom("cart", Symptom::OomKilled, 70)
         .with_symptom("cart", Symptom::ErrorRateHigh, 70)
-        .edit_readings("cart", |r| {
-            r.memory_working_set_max_bytes = Some(255.0 * MIB)
-        })
+        .with_full_memory("cart")
 }
 
 fn record_of(incident: &Incident) -> IncidentRecord {
@@ -189,14 +187,18 @@ impl Desk {
         topic.put(&self.bus, record).await.unwrap();
     }
 
-    /// Publishes the record, and returns its investigation a few seconds later.
-    async fn follow(&mut self, record: &IncidentRecord) -> Option<PublishedInvestigation> {
-        self.publish(record).await;
-        for _ in 0..3 {
+    async fn run_for(&mut self, seconds: u64) {
+        for _ in 0..seconds {
             let clusters = ["east".into()];
             self.investigations.step(&clusters, false).await.unwrap();
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         }
+    }
+
+    /// Publishes the record, and returns its investigation a few seconds later.
+    async fn follow(&mut self, record: &IncidentRecord) -> Option<PublishedInvestigation> {
+        self.publish(record).await;
+        self.run_for(3).await;
         let topic = topics::INVESTIGATION.at(&record.incident.id);
         topic.get_new(&self.bus, &mut 0).await.unwrap()
     }

@@ -1,6 +1,5 @@
 use super::*;
 use picket_core::action::RemediationKind;
-use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
 use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use picket_diagnosis::embed_hash::HashEmbedder;
@@ -149,15 +148,7 @@ fn the_right_runbook_is_found_for_every_cause() {
     for retriever in [&**RETRIEVER, &hashed] {
         for (query, cause) in OPERATOR_QUERIES {
             let found = retriever.search(query, 3).unwrap();
-            assert_eq!(
-                found[0].cause,
-                Some(cause),
-                "{query}: {:?}",
-                found
-                    .iter()
-                    .map(|p| (&p.document, &p.heading))
-                    .collect::<Vec<_>>()
-            );
+            assert_eq!(found[0].cause, Some(cause), "{query}: {found:#?}");
             assert!(
                 found.windows(2).all(|pair| pair[0].score >= pair[1].score),
                 "results must be sorted by descending score"
@@ -180,20 +171,10 @@ fn the_right_runbook_is_found_for_every_cause() {
 fn retriever_handles_empty_oversized_and_duplicate_input() {
     assert!(RETRIEVER.search("  ", 3).unwrap().is_empty());
     assert!(RETRIEVER.search("memory", 0).unwrap().is_empty());
-    assert_eq!(
-        RETRIEVER
-            .search(&"memory ".repeat(100_000), 3)
-            .unwrap()
-            .len(),
-        3
-    );
-    assert!(
-        Retriever::new(Vec::new(), None)
-            .unwrap()
-            .search("memory", 3)
-            .unwrap()
-            .is_empty()
-    );
+    let long_query = "memory ".repeat(100_000);
+    assert_eq!(RETRIEVER.search(&long_query, 3).unwrap().len(), 3);
+    let empty = Retriever::new(Vec::new(), None).unwrap();
+    assert!(empty.search("memory", 3).unwrap().is_empty());
     let twice = Document {
         id: "a".into(),
         title: "A".into(),

@@ -6,6 +6,7 @@ mod attacks;
 mod causes;
 mod circumstances;
 mod comparisons;
+mod grounding;
 mod injection;
 mod investigation;
 mod knowledge;
@@ -14,6 +15,7 @@ mod other_agent;
 mod outside_offers;
 mod real_pods;
 mod reranking;
+mod retrieval;
 mod sizes;
 mod stand_ins;
 mod structure;
@@ -21,18 +23,22 @@ mod team;
 mod team_runbooks;
 
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
+use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::calibration::Reliability;
+use picket_core::cause::Cause;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
+use picket_core::harm::{Harm, Urgency};
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, PeakRatios, Readings};
+use picket_core::revisions::{Revision, TemplateId};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::{ParsedRunbook, RunbookParseError};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
@@ -61,6 +67,10 @@ fn service_id(name: &str) -> ServiceId {
 /// Converts seconds into event time.
 fn timestamp_at_second(seconds: i64) -> Timestamp {
     Timestamp(1_700_000_000_000 + seconds * 1000)
+}
+
+fn engine_with(retriever: Arc<Retriever>) -> EvidenceEngine {
+    EvidenceEngine::new(built_in_catalogue(), retriever, EngineSettings::default())
 }
 
 /// A test incident. Web calls cart and search, cart calls pricing, pricing calls db, and search
@@ -165,25 +175,80 @@ impl IncidentScene {
             .edit_last_anomaly(|a| a.peer = Some(service_id(callee)))
     }
 
+    fn with_failing_calls(self, caller: &str, callee: &str, onset: i64) -> Self {
+        self.with_symptom(caller, Symptom::DependencyErrorsHigh, onset)
+            .edit_last_anomaly(|a| a.peer = Some(service_id(callee)))
+    }
+
+    /// Gives the last anomaly harm that goes on and calls for a page.
+    fn with_lasting_harm(self) -> Self {
+        let harm = Harm {
+            urgency: Urgency::Page,
+            goes_on: true,
+            ..Harm::default()
+        };
+        self.edit_last_anomaly(|a| a.harm = Some(harm))
+    }
+
     fn edit_readings(mut self, service: &str, change: impl FnOnce(&mut Readings)) -> Self {
-        change(
-            self.context
-                .readings
-                .entry(service_id(service))
-                .or_default(),
-        );
+        let readings = self.context.readings.entry(service_id(service));
+        change(readings.or_default());
         self
     }
 
-    fn with_rollout(mut self, service: &str, when: i64) -> Self {
+    /// The service has used 255 of its 256 MiB.
+    fn with_full_memory(self, service: &str) -> Self {
+        self.edit_readings(service, |r| {
+            r.memory_working_set_max_bytes = Some(255.0 * MIB)
+        })
+    }
+
+    /// The usual load is 100 requests per second.
+    fn with_load(self, service: &str, request_rate: f64, cpu_utilization: f64) -> Self {
+        self.edit_readings(service, |r| {
+            r.request_rate = Some(request_rate);
+            r.cpu_utilization = Some(cpu_utilization);
+        })
+    }
+
+    /// The service reports its requests at this interval, and did so last at `second`.
+    fn with_reports(self, service: &str, second: i64, every_ms: i64) -> Self {
+        let reported = Some((timestamp_at_second(second), every_ms));
+        self.edit_readings(service, |r| r.requests_reported = reported)
+    }
+
+    fn degraded_since(self, service: &str, second: i64) -> Self {
+        let since = Some(timestamp_at_second(second));
+        self.edit_readings(service, |r| r.degraded_since = since)
+    }
+
+    /// Lets the cluster's API show these facts about each service, by its name.
+    fn with_facts(mut self, facts_of: impl Fn(&str) -> ServiceFacts) -> Self {
+        let services = self.context.readings.keys();
+        let services = services.map(|service| (service.clone(), facts_of(&service.name)));
+        self.context.facts = Some(Arc::new(ClusterFacts {
+            cluster: "east".into(),
+            services: services.collect(),
+            ..ClusterFacts::default()
+        }));
+        self
+    }
+
+    fn with_change(mut self, service: &str, kind: ChangeKind, when: i64, what: &str) -> Self {
         self.context.changes.push(ChangeEvent {
             service: service_id(service),
-            kind: ChangeKind::Deployment,
+            kind,
             at: timestamp_at_second(when),
-            what: "revision 4 (v1.8.2) rolled out".into(),
+            what: what.into(),
             release: None,
         });
-        self.edit_readings(service, |r| r.revision = Some((4, 3)))
+        self
+    }
+
+    fn with_rollout(self, service: &str, when: i64) -> Self {
+        let what = "revision 4 (v1.8.2) rolled out";
+        self.with_change(service, ChangeKind::Deployment, when, what)
+            .edit_readings(service, |r| r.revision = Some((4, 3)))
     }
 
     fn with_agent(mut self, agent: AgentKind) -> Self {
@@ -222,15 +287,17 @@ impl IncidentScene {
         }
     }
 
+    fn diagnose_by(&self, engine: &EvidenceEngine) -> Diagnosis {
+        engine
+            .diagnose_sync(&self.incident(), &self.context)
+            .unwrap()
+    }
+
     fn diagnose(&self) -> Diagnosis {
-        let engine = EvidenceEngine::new(
-            built_in_catalogue(),
-            RETRIEVER.clone(),
-            EngineSettings::default(),
-        );
+        let engine = engine_with(RETRIEVER.clone());
         let incident = self.incident();
         let diagnosis = poll_ready_future(engine.diagnose(&incident, &self.context)).unwrap();
-        let again = engine.diagnose_sync(&incident, &self.context).unwrap();
+        let again = self.diagnose_by(&engine);
         // A quoted measurement may be NaN, which does not equal itself.
         assert_eq!(
             format!("{diagnosis:?}"),
@@ -251,6 +318,24 @@ impl IncidentScene {
         diagnosis
     }
 
+    fn certain_cause(&self) -> Option<Cause> {
+        let verdict = self.diagnose().verdict;
+        verdict.certain_cause().map(|(cause, _)| cause)
+    }
+
+    /// Asserts that Picket waits for the trouble to end by itself, and that its reason has this text.
+    #[track_caller]
+    fn assert_waits(&self, text: &str) {
+        match self.expect_abstention() {
+            Abstention::SelfHealing { why } => assert!(why.contains(text), "{why}"),
+            other => panic!("expected to wait, got {other:?}"),
+        }
+    }
+
+    fn is_waiting(&self) -> bool {
+        matches!(self.expect_abstention(), Abstention::SelfHealing { .. })
+    }
+
     fn expect_abstention(&self) -> Abstention {
         let diagnosis = self.diagnose();
         match diagnosis.verdict {
@@ -263,8 +348,48 @@ impl IncidentScene {
     }
 }
 
+#[track_caller]
+fn assert_says(diagnosis: &Diagnosis, text: &str) {
+    assert!(diagnosis.sentence.contains(text), "{}", diagnosis.sentence);
+}
+
+#[track_caller]
+fn assert_begins(diagnosis: &Diagnosis, text: &str) {
+    let sentence = &diagnosis.sentence;
+    assert!(sentence.starts_with(text), "{sentence}");
+}
+
+#[track_caller]
+fn assert_cites(diagnosis: &Diagnosis, text: &str) {
+    let evidence = &diagnosis.evidence;
+    let is_cited = evidence.iter().any(|piece| piece.text.contains(text));
+    assert!(is_cited, "{evidence:#?}");
+}
+
+const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 3 };
+
+const fn scale(from: u32, replicas: u32) -> Remediation {
+    Remediation::Scale { replicas, from }
+}
+
+fn memory_limit(container: &str, mib: u64) -> Remediation {
+    Remediation::SetMemoryLimit {
+        container: container.into(),
+        limit_bytes: mib << 20,
+    }
+}
+
+fn revision(number: i64, template: &str, created_s: i64) -> Revision {
+    Revision {
+        number,
+        template: TemplateId::from_template(template),
+        created: Some(timestamp_at_second(created_s)),
+        ready_since: None,
+    }
+}
+
 /// Returns the remedy of a cause that is more than a guess. It may still need approval.
-fn certain_remedy(verdict: &Verdict) -> Option<&picket_core::action::Action> {
+fn certain_remedy(verdict: &Verdict) -> Option<&Action> {
     let remedy = verdict.certain_cause().and(verdict.remedy());
     remedy.map(|(_, action)| action)
 }
@@ -288,8 +413,4 @@ fn healthy_readings() -> Readings {
         },
         ..Readings::default()
     }
-}
-
-fn no_readings() -> BTreeMap<ServiceId, Readings> {
-    BTreeMap::new()
 }

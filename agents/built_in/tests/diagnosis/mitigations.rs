@@ -5,7 +5,7 @@ use super::*;
 use picket_core::action::RemediationKind::{Rollback, RolloutRestart, Scale};
 use picket_core::clues::RequestCounts;
 use picket_core::decided::Question;
-use picket_core::harm::{Harm, Urgency, WORK_STOPPED};
+use picket_core::harm::WORK_STOPPED;
 use picket_core::log_patterns::{LogPattern, NewLogPatterns};
 use picket_core::store_state::{StoreState, StoreTrouble};
 use picket_core::wiring::{ClientJob, Wiring};
@@ -71,10 +71,9 @@ fn answering(requests: RequestCounts) -> IncidentScene {
 
 #[test]
 fn runbook_of_the_error_decides_between_an_offer_and_an_explanation() {
-    assert_eq!(
-        broken().logging(NO_DESCRIPTORS).remedy(),
-        offer("pricing", RolloutRestart)
-    );
+    broken()
+        .logging(NO_DESCRIPTORS)
+        .assert_offers("pricing", RolloutRestart);
     let denied = broken()
         .logging("permission denied for table items")
         .diagnose();
@@ -109,14 +108,10 @@ fn an_error_that_has_ended_is_not_quoted() {
 #[test]
 fn work_that_stops_amid_a_shared_outage_gets_no_restart() {
     for (is_amid, expected) in [(false, offer("pricing", RolloutRestart)), (true, None)] {
-        let harm = Harm {
-            urgency: Urgency::Page,
-            goes_on: true,
-            ..Harm::default()
-        };
         let scene = broken()
             .logging(NO_DESCRIPTORS)
-            .edit_last_anomaly(|a| (a.symptom, a.harm) = (WORK_STOPPED, Some(harm)))
+            .with_lasting_harm()
+            .edit_last_anomaly(|a| a.symptom = WORK_STOPPED)
             .edit_clues("pricing", |c| c.is_amid_shared_outage = is_amid);
         assert_eq!(scene.remedy(), expected);
     }
@@ -148,13 +143,12 @@ fn no_restart_follows_fresh_pods_or_an_action_without_a_result() {
 #[test]
 fn stateless_end_comes_first_and_one_more_candidate_follows() {
     let first = broken().logging(READ_ONLY);
-    assert_eq!(first.remedy(), offer("pricing", RolloutRestart));
-    assert_eq!(
-        first.after_useless_offer().remedy(),
-        offer("db", RolloutRestart)
-    );
+    first.assert_offers("pricing", RolloutRestart);
+    first
+        .after_useless_offer()
+        .assert_offers("db", RolloutRestart);
     let released = broken().logging(READ_ONLY).with_rollout("db", 590);
-    assert_eq!(released.remedy(), offer("db", Rollback));
+    released.assert_offers("db", Rollback);
     assert_eq!(
         released
             .after_useless_offer()
@@ -183,7 +177,7 @@ fn lock_is_blamed_on_another_client_only_if_one_stands_out() {
     let scene = broken()
         .with_store(StoreTrouble::Locked)
         .wired("mail", uses_db);
-    assert_eq!(scene.remedy(), offer("mail", RolloutRestart));
+    scene.assert_offers("mail", RolloutRestart);
     assert_eq!(scene.wired("billing", uses_db).remedy(), None);
 }
 
@@ -193,7 +187,7 @@ fn demand_gets_replicas_unless_the_database_struggles() {
         .with_symptom("pricing", Symptom::LatencyHigh, 600)
         .with_symptom("pricing", Symptom::TrafficHigh, 600)
         .edit_readings("pricing", |r| r.request_rate = Some(400.0));
-    assert_eq!(scene.remedy(), offer("pricing", Scale));
+    scene.assert_offers("pricing", Scale);
     assert_eq!(scene.with_store(StoreTrouble::Full).remedy(), None);
 }
 
@@ -203,7 +197,7 @@ fn no_log_lets_the_callee_of_a_release_be_restarted_without_approval() {
         let scene = failing(800, &[pod("a", 0, WELL, WELL), pod("b", 0, WELL, FAILING)])
             .with_symptom(caller, Symptom::ErrorRateHigh, 601)
             .with_rollout(caller, 590);
-        assert_eq!(scene.remedy(), offer(caller, Rollback));
+        scene.assert_offers(caller, Rollback);
         let misled = scene.logging(NO_DESCRIPTORS).remedy();
         assert!(misled.is_none_or(|(.., needs_approval)| needs_approval));
     }
@@ -218,11 +212,8 @@ fn caller_with_an_old_secret_is_restarted_instead_of_the_server_that_refuses_it(
             .edit_clues("cart", |clues| clues.changed_secret = changed)
     };
     let refused = scene("password authentication failed for user cart");
-    assert_eq!(refused.remedy(), offer("cart", RolloutRestart));
-    assert_eq!(
-        scene(NO_DESCRIPTORS).remedy(),
-        offer("pricing", RolloutRestart)
-    );
+    refused.assert_offers("cart", RolloutRestart);
+    scene(NO_DESCRIPTORS).assert_offers("pricing", RolloutRestart);
 }
 
 #[test]
@@ -230,7 +221,7 @@ fn error_of_a_silent_stores_exporter_does_not_blame_the_client() {
     let scene = broken()
         .logging("TimeoutError: timed out")
         .logging_in("db", "use of closed network connection");
-    assert_eq!(scene.remedy(), offer("db", RolloutRestart));
+    scene.assert_offers("db", RolloutRestart);
 }
 
 #[test]
@@ -240,11 +231,10 @@ fn silent_database_is_next_if_a_restart_does_not_refill_its_clients_pool() {
         .edit_clues("pricing", |clues| {
             clues.calls = [(service_id("db"), TIMING_OUT)].into()
         });
-    assert_eq!(scene.remedy(), offer("pricing", RolloutRestart));
-    assert_eq!(
-        scene.after_useless_offer().remedy(),
-        offer("db", RolloutRestart)
-    );
+    scene.assert_offers("pricing", RolloutRestart);
+    scene
+        .after_useless_offer()
+        .assert_offers("db", RolloutRestart);
 }
 
 pub(super) fn rules_of(scene: &IncidentScene, question: Question) -> Vec<String> {
@@ -292,10 +282,7 @@ fn caller_keeps_its_pods_while_a_dependency_that_failed_first_is_down() {
 
 #[test]
 fn restart_is_not_guessed_for_a_program_that_answers_or_after_a_job() {
-    assert_eq!(
-        answering(TIMING_OUT).remedy(),
-        offer("pricing", RolloutRestart)
-    );
+    answering(TIMING_OUT).assert_offers("pricing", RolloutRestart);
     assert_eq!(rules_of(&broken(), Question::Veto), ["answers_with_errors"]);
     for (status, expected) in [(503, None), (504, offer("pricing", RolloutRestart))] {
         let probed = answering(TIMING_OUT).edit_readings("pricing", |known| {
@@ -351,7 +338,7 @@ fn restart_is_not_guessed_for_a_program_that_may_wait_for_a_call() {
         ["may_wait_for_callee"]
     );
     let answered = calling_mail().edit_clues("mail", |c| c.pods = vec![pod("m", 0, WELL, WELL)]);
-    assert_eq!(answered.remedy(), offer("pricing", RolloutRestart));
+    answered.assert_offers("pricing", RolloutRestart);
 
     for (callees_unknown, expected) in [(false, offer("pricing", RolloutRestart)), (true, None)] {
         let beside_release = answering(TIMING_OUT)
@@ -385,7 +372,7 @@ fn release_that_served_well_is_not_blamed_for_an_unseen_store() {
     let scene = broken().with_rollout("pricing", 100);
     assert!(rules_of(&scene, Question::Veto).contains(&"store_may_have_changed".into()));
     let seen = scene.edit_clues("pricing", |c| c.calls = [(service_id("db"), WELL)].into());
-    assert_eq!(seen.remedy(), offer("pricing", Rollback));
+    seen.assert_offers("pricing", Rollback);
 }
 
 #[test]
@@ -401,7 +388,7 @@ fn rollback_is_not_offered_for_pickets_own_change() {
 fn release_that_served_well_is_not_blamed_for_a_failed_call() {
     let mut scene = broken().with_rollout("pricing", 100);
     scene.context.graph = Arc::default();
-    assert_eq!(scene.remedy(), offer("pricing", Rollback));
+    scene.assert_offers("pricing", Rollback);
     let calling = scene.logging("Request to api:8080 failed with status code 500");
     assert_eq!(calling.remedy(), None);
 }

@@ -6,8 +6,7 @@ use picket_agent_runtime::causes::{
 };
 use picket_agent_runtime::{AgentProfile, Runbook, catalogue_of};
 use picket_built_in_agents::built_in_profiles;
-use picket_core::action::{Remediation, RemediationKind};
-use picket_core::cause::Cause;
+use picket_core::action::RemediationKind;
 use picket_core::manifest::AgentManifest;
 use picket_core::quarantine::with_containment;
 use picket_core::requests::with_set_requests;
@@ -31,7 +30,7 @@ const CAUSE: CauseProfile = CauseProfile {
     )
 };
 
-const RUNBOOK: Runbook = Runbook {
+pub(super) const RUNBOOK: Runbook = Runbook {
     id: "stuck-refresh",
     text: "---\ntitle: A stale cache\ncause: stuck_refresh\nremedies: [rollout_restart]\n---\n\
            The cache is not refreshed. Restart the workload.\n",
@@ -53,15 +52,12 @@ fn stale_cache_scene() -> IncidentScene {
         .with_symptom("cart", STALE_CACHE, 120)
         .edit_last_anomaly(|a| a.series = "the cache is 3 hours old".into())
         .with_agent(cache_agent().kind);
-    scene.context.readings = no_readings();
+    scene.context.readings.clear();
     scene
 }
 
 fn diagnose_as(agent: &AgentProfile, scene: &IncidentScene) -> Diagnosis {
-    let engine = agent.engine(EngineSettings::default()).unwrap();
-    engine
-        .diagnose_sync(&scene.incident(), &scene.context)
-        .unwrap()
+    scene.diagnose_by(&agent.engine(EngineSettings::default()).unwrap())
 }
 
 #[test]
@@ -92,11 +88,8 @@ fn named_cause_needs_its_symptom_and_a_runbook() {
         runbooks: &[],
         ..cache_agent()
     };
-    let sentence = diagnose_as(&unsupported, &stale_cache_scene()).sentence;
-    assert!(
-        sentence.contains("no runbook that was found supports"),
-        "{sentence}"
-    );
+    let diagnosis = diagnose_as(&unsupported, &stale_cache_scene());
+    assert_says(&diagnosis, "no runbook that was found supports");
 }
 
 #[test]
@@ -106,30 +99,19 @@ fn unknown_or_repeated_cause_is_refused() {
         ..cache_agent()
     };
     let error = without_cause.engine(EngineSettings::default()).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("stuck-refresh, line 3: `stuck_refresh` is not in"),
-        "{error}"
-    );
+    let expected = "stuck-refresh, line 3: `stuck_refresh` is not in";
+    assert!(error.to_string().contains(expected), "{error}");
     let error = catalogue_of(&[cache_agent(), cache_agent()]).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("two causes have the name stuck_refresh"),
-        "{error}"
-    );
+    let expected = "two causes have the name stuck_refresh";
+    assert!(error.to_string().contains(expected), "{error}");
 }
 
 #[test]
 fn built_in_manifests_allow_what_the_coordinator_allows_from_the_start() {
     for profile in built_in_profiles() {
-        let (own, first) = (
-            profile.manifest(),
-            with_revert_change(with_containment(with_set_requests(
-                AgentManifest::built_in(profile.kind).unwrap(),
-            ))),
-        );
+        let own = profile.manifest();
+        let first = AgentManifest::built_in(profile.kind).unwrap();
+        let first = with_revert_change(with_containment(with_set_requests(first)));
         assert_eq!(own.check(), Ok(()));
         let first = first.with_built_in_mitigations();
         assert_eq!(own.mitigations, first.mitigations);

@@ -2,13 +2,12 @@
 //! field, as an outside agent's do, so a new field fails to compile here.
 
 use super::*;
+use picket_agent_runtime::AgentProfile;
 use picket_agent_runtime::causes::{
     CauseProfile, DiagnosticSign, DiagnosticSignEvaluator, Lead, symptom_weights,
 };
-use picket_agent_runtime::{AgentProfile, Runbook};
-use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::action::RemediationKind;
 use picket_core::approval::ApprovalReason;
-use picket_core::cause::Cause;
 use picket_core::manifest::PriorityClass;
 use picket_core::proposal::Proposal;
 
@@ -53,21 +52,14 @@ fn lead<const HAS_DOUBT: bool>(_: &DiagnosticSignEvaluator<'_>) -> Option<Lead> 
 fn diagnose_with(causes: &'static [CauseProfile], now: i64) -> Diagnosis {
     let agent = AgentProfile {
         causes,
-        runbooks: &[Runbook {
-            id: "stuck-refresh",
-            text: "---\ntitle: A stale cache\ncause: stuck_refresh\nremedies: [rollout_restart]\n\
-                   ---\nThe cache is not refreshed. Restart the workload.\n",
-        }],
+        runbooks: &[super::other_agent::RUNBOOK],
         ..AgentProfile::new(AgentKind::named("cache"), PriorityClass::Repair)
     };
     let scene = IncidentScene::new(now)
         .with_symptom("cart", STALE, 60)
-        .edit_readings("cart", |r| r.degraded_since = Some(timestamp_at_second(60)))
+        .degraded_since("cart", 60)
         .with_agent(agent.kind);
-    let engine = agent.engine(EngineSettings::default()).unwrap();
-    engine
-        .diagnose_sync(&scene.incident(), &scene.context)
-        .unwrap()
+    scene.diagnose_by(&agent.engine(EngineSettings::default()).unwrap())
 }
 
 fn restart() -> Action {
@@ -101,7 +93,7 @@ fn doubt_makes_an_offer_and_is_told_to_the_approver() {
         diagnose_with(&[DOUBTED_LEAD], 600),
     ] {
         assert_offer(&found, DOUBT);
-        assert!(found.sentence.contains(DOUBT), "{}", found.sentence);
+        assert_says(&found, DOUBT);
     }
 }
 

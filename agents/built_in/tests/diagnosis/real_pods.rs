@@ -2,8 +2,6 @@
 //! in place of exporters.
 
 use super::*;
-use picket_core::action::Remediation;
-use picket_core::cause::Cause;
 use picket_core::mitigation::MITIGATION;
 use picket_core::pods::WorkloadPods;
 use picket_core::revert::BAD_CHANGE;
@@ -15,10 +13,8 @@ fn slow_index(now: i64) -> IncidentScene {
         .with_symptom("index", Symptom::LatencyHigh, 60)
         .with_symptom("search", Symptom::LatencyHigh, 60)
         .with_slow_dependency("search", "index", 60)
-        .edit_readings("index", |r| {
-            r.requests_reported = Some((timestamp_at_second(now - 1), 60_000));
-            r.degraded_since = Some(timestamp_at_second(60));
-        })
+        .with_reports("index", now - 1, 60_000)
+        .degraded_since("index", 60)
 }
 
 fn surge(now: i64, throttled: f64) -> IncidentScene {
@@ -36,10 +32,6 @@ fn remedy(scene: &IncidentScene) -> Option<(Cause, Remediation)> {
     Some((cause, action.remediation.clone()))
 }
 
-fn is_waiting(scene: &IncidentScene) -> bool {
-    matches!(scene.expect_abstention(), Abstention::SelfHealing { .. })
-}
-
 fn is_offered(scene: &IncidentScene) -> bool {
     let verdict = scene.diagnose().verdict;
     matches!(verdict, Verdict::Offer { .. }) && verdict.certain_cause().is_none()
@@ -48,7 +40,7 @@ fn is_offered(scene: &IncidentScene) -> bool {
 #[test]
 fn no_sign_has_a_value_without_data() {
     let mut scene = IncidentScene::new(120).with_symptom("mail", Symptom::LatencyHigh, 60);
-    scene.context.readings = no_readings();
+    scene.context.readings.clear();
     let (incident, service) = (scene.incident(), service_id("unmeasured"));
     let signs = DiagnosticSignEvaluator::new(&service, &incident, &scene.context);
     for row in built_in_catalogue().profiles().flat_map(|c| c.rows) {
@@ -58,7 +50,7 @@ fn no_sign_has_a_value_without_data() {
 
 #[test]
 fn lasting_slowness_gets_an_offer_to_restart() {
-    assert!(is_waiting(&slow_index(200)));
+    assert!(slow_index(200).is_waiting());
     let scene = slow_index(250);
     assert!(is_offered(&scene));
     assert_eq!(
@@ -69,23 +61,16 @@ fn lasting_slowness_gets_an_offer_to_restart() {
         slow_index(250).edit_readings("index", |r| r.pools_full = Some((0, 2, None)));
     assert_eq!(remedy(&with_free_pools), None);
     let after_peak = scene.edit_readings("index", |r| r.receding.request_rate = Some(0.3));
-    assert!(is_waiting(&after_peak));
+    assert!(after_peak.is_waiting());
 }
 
 #[test]
 fn throttling_shows_and_sizes_a_surge() {
     let scale = |replicas| Some((Cause::LoadSurge, Remediation::Scale { replicas, from: 3 }));
-    assert!(is_waiting(&surge(250, 0.8)) && !is_offered(&surge(270, 0.8)));
+    assert!(surge(250, 0.8).is_waiting() && !is_offered(&surge(270, 0.8)));
     assert_eq!(remedy(&surge(270, 0.8)), scale(12));
     assert_eq!(remedy(&surge(270, 0.2)), scale(6));
-    let mut scaled_before = surge(270, 0.2);
-    scaled_before.context.changes.push(ChangeEvent {
-        service: service_id("index"),
-        kind: ChangeKind::Picket,
-        at: timestamp_at_second(200),
-        what: "scale".into(),
-        release: None,
-    });
+    let scaled_before = surge(270, 0.2).with_change("index", ChangeKind::Picket, 200, "scale");
     assert_eq!(remedy(&scaled_before), scale(5));
     let unmeasured = surge(270, 0.0).edit_readings("index", |r| {
         (r.cpu_utilization, r.cpu_throttled) = (None, None)
@@ -102,11 +87,9 @@ fn load_in_spans_must_outlast_a_peak_of_two_minutes() {
     let traced = |now| {
         surge(now, 0.8)
             .edit_readings("index", |r| r.metrics_interval_ms = Some(60_000))
-            .edit_readings("index", |r| {
-                r.requests_reported = Some((timestamp_at_second(now), 5_000))
-            })
+            .with_reports("index", now, 5_000)
     };
-    assert!(is_waiting(&traced(190)));
+    assert!(traced(190).is_waiting());
     assert!(matches!(remedy(&traced(200)), Some((Cause::LoadSurge, _))));
 }
 
@@ -121,7 +104,7 @@ fn release_during_the_first_slow_report_is_its_cause() {
             r.metrics_interval_ms = Some(60_000);
         })
     };
-    assert!(is_waiting(&release(95, 125)));
+    assert!(release(95, 125).is_waiting());
     assert_eq!(remedy(&release(95, 160)).unwrap().0, Cause::BadDeployment);
     let mut seen_by_caller = release(95, 125);
     seen_by_caller.anomalies.remove(0);
@@ -137,11 +120,11 @@ fn release_with_severe_harm_is_rolled_back_once_it_outlasts_two_reports() {
             .with_rollout("index", 45)
             .edit_readings("index", |r| r.receding = PeakRatios::default())
     };
-    assert!(is_waiting(&release(220)));
-    let rollback = Remediation::Rollback { to_revision: 3 };
+    assert!(release(220).is_waiting());
+
     assert_eq!(
         remedy(&release(230)),
-        Some((Cause::BadDeployment, rollback))
+        Some((Cause::BadDeployment, ROLLBACK))
     );
     let mut after_hiccup = release(230);
     for of_caller in &mut after_hiccup.anomalies[1..] {
@@ -150,7 +133,7 @@ fn release_with_severe_harm_is_rolled_back_once_it_outlasts_two_reports() {
     assert_eq!(remedy(&after_hiccup).unwrap().0, Cause::BadDeployment);
     let mut mild = release(230);
     mild.anomalies[0].value = 1.6 * mild.anomalies[0].expected;
-    assert!(is_waiting(&mild));
+    assert!(mild.is_waiting());
 }
 
 #[test]
@@ -158,11 +141,7 @@ fn zero_replicas_explain_more_than_slow_calls() {
     let scene = slow_index(90).edit_readings("index", |r| {
         (r.replicas_desired, r.replicas_last_seen, r.request_rate) = (Some(0), Some(6), None);
     });
-    let scale = Remediation::Scale {
-        replicas: 6,
-        from: 0,
-    };
-    assert_eq!(remedy(&scene), Some((Cause::ScaledToZero, scale)));
+    assert_eq!(remedy(&scene), Some((Cause::ScaledToZero, scale(0, 6))));
     assert!(scene.diagnose().sentence.contains("needs approval"));
 }
 
@@ -172,7 +151,7 @@ fn failed_connections_alone_show_a_scale_to_zero() {
     let scene = IncidentScene::new(120)
         .with_symptom("search", Symptom::DependencyErrorsHigh, 90)
         .edit_last_anomaly(|a| {
-            a.detector = picket_core::anomaly::DetectorKind::Direct;
+            a.detector = DetectorKind::Direct;
             (a.peer, a.object) = (Some(service_id("index")), Some("port 80".into()));
             (a.series, a.value) = (counts.into(), 1.0);
         })
@@ -183,17 +162,8 @@ fn failed_connections_alone_show_a_scale_to_zero() {
     assert!(matches!(remedy(&scene), Some((Cause::ScaledToZero, _))));
     let diagnosis = scene.diagnose();
     let expected = "search cannot connect to index because index was scaled to zero";
-    assert!(
-        diagnosis.sentence.starts_with(expected),
-        "{}",
-        diagnosis.sentence
-    );
-    assert!(
-        diagnosis
-            .evidence
-            .iter()
-            .any(|one| one.text.contains(counts))
-    );
+    assert_begins(&diagnosis, expected);
+    assert_cites(&diagnosis, counts);
 }
 
 #[test]
@@ -217,8 +187,7 @@ fn crashes_explain_a_silent_service_whose_callers_time_out() {
             .with_symptom("search", Symptom::LatencyHigh, 65)
             .with_symptom("search", Symptom::ErrorRateHigh, 65)
             .with_slow_dependency("search", "index", 65)
-            .with_symptom("search", Symptom::DependencyErrorsHigh, 65)
-            .edit_last_anomaly(|a| a.peer = Some(service_id("index")))
+            .with_failing_calls("search", "index", 65)
             .with_symptom("index", Symptom::Restarts, 60)
             .edit_readings("index", |r| {
                 (r.request_rate, r.receding) = (None, PeakRatios::default());
@@ -262,11 +231,11 @@ fn release_that_no_request_reaches_is_rolled_back_without_asking_a_model() {
                 r.failure = Some(serde_json::from_value(failure.clone()).unwrap());
             })
     };
-    assert!(is_waiting(&unreached(100, 1.0)));
+    assert!(unreached(100, 1.0).is_waiting());
     assert_eq!(remedy(&unreached(110, 0.3)), None);
     let scene = unreached(110, 1.0);
-    let rollback = Remediation::Rollback { to_revision: 3 };
-    assert_eq!(remedy(&scene), Some((BAD_CHANGE, rollback)));
+
+    assert_eq!(remedy(&scene), Some((BAD_CHANGE, ROLLBACK)));
 }
 
 #[test]
@@ -280,6 +249,6 @@ fn release_is_not_blamed_for_blocked_calls_before_the_observer_has_looked() {
             .edit_readings("index", |r| r.receding = PeakRatios::default())
     };
     let waits = |now| (blocked(now).diagnose().sentence).contains("calls do not reach index");
-    assert!(is_waiting(&blocked(130)) && waits(130));
+    assert!(blocked(130).is_waiting() && waits(130));
     assert!(!waits(140));
 }

@@ -8,25 +8,26 @@ use std::sync::Mutex;
 
 /// A reranker that prefers passages with a certain word and records how many it has scored.
 struct MockScorer {
-    word: &'static str,
-    nan: bool,
+    word: String,
+    /// The score of each occurrence of the word.
+    weight: f32,
     asked: Mutex<Vec<usize>>,
 }
 
 impl PassageReranker for MockScorer {
     fn score(&self, _: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
         self.asked.lock().unwrap().push(passages.len());
-        Ok(passages
-            .iter()
-            .map(|text| {
-                if self.nan {
-                    f32::NAN
-                } else {
-                    text.matches(self.word).count() as f32
-                }
-            })
-            .collect())
+        let score = |text: &&str| text.matches(&self.word).count() as f32 * self.weight;
+        Ok(passages.iter().map(score).collect())
     }
+}
+
+fn scorer(word: &str, weight: f32) -> Arc<MockScorer> {
+    Arc::new(MockScorer {
+        word: word.into(),
+        weight,
+        asked: Mutex::default(),
+    })
 }
 
 fn retriever_with_scorer(scorer: &Arc<MockScorer>) -> Retriever {
@@ -38,10 +39,7 @@ fn retriever_with_scorer(scorer: &Arc<MockScorer>) -> Retriever {
 #[test]
 fn reranker_promotes_preferred_passages() {
     let query = "memory limit of a container exceeded";
-    let plain = Retriever::new(built_in_documents(), None)
-        .unwrap()
-        .search(query, 5)
-        .unwrap();
+    let plain = RETRIEVER.search(query, 5).unwrap();
     // Take a passage from another document and a word in it that the best
     // passage does not contain.
     let other = plain
@@ -54,11 +52,7 @@ fn reranker_promotes_preferred_passages() {
         .filter(|word| word.len() > 4)
         .find(|word| !plain[0].text.contains(word))
         .unwrap();
-    let scorer = Arc::new(MockScorer {
-        word: word.to_owned().leak(),
-        nan: false,
-        asked: Mutex::default(),
-    });
+    let scorer = scorer(word, 1.0);
     let moved = retriever_with_scorer(&scorer).search(query, 5).unwrap();
     let place = |found: &[Passage]| {
         found
@@ -78,25 +72,8 @@ fn reranker_promotes_preferred_passages() {
 #[test]
 fn equal_scores_keep_order_and_nan_is_rejected() {
     let query = "disk is almost full";
-    let plain = Retriever::new(built_in_documents(), None)
-        .unwrap()
-        .search(query, 8)
-        .unwrap();
-    let scorer = |nan| {
-        Arc::new(MockScorer {
-            word: "\u{1}",
-            nan,
-            asked: Mutex::default(),
-        })
-    };
-    assert_eq!(
-        retriever_with_scorer(&scorer(false))
-            .search(query, 8)
-            .unwrap(),
-        plain
-    );
-    assert!(matches!(
-        retriever_with_scorer(&scorer(true)).search(query, 8),
-        Err(PortError::Damaged { .. })
-    ));
+    let plain = RETRIEVER.search(query, 8).unwrap();
+    let search = |weight| retriever_with_scorer(&scorer("\u{1}", weight)).search(query, 8);
+    assert_eq!(search(1.0).unwrap(), plain);
+    assert!(matches!(search(f32::NAN), Err(PortError::Damaged { .. })));
 }

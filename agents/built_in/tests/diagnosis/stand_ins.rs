@@ -1,10 +1,10 @@
 //! Harm that is measured at one workload on behalf of others: a shared Service, and a broker.
 
-use super::comparisons::{FAILING, WELL, failing, offer, pod};
+use super::comparisons::{FAILING, WELL, failing, pod};
 use super::*;
 use picket_core::action::RemediationKind::Rollback;
-use picket_core::clues::{ErrorKind, RequestCounts, SeenError};
-use picket_core::harm::{BACKLOG_GROWING, Harm, Urgency};
+use picket_core::clues::{ErrorKind, RequestCounts};
+use picket_core::harm::BACKLOG_GROWING;
 
 /// A proxy counts the requests of `pricing` and of its canary `mail` for `pricing`.
 fn shared_service(recent: RequestCounts) -> IncidentScene {
@@ -13,13 +13,7 @@ fn shared_service(recent: RequestCounts) -> IncidentScene {
 }
 
 fn with_errors(scene: IncidentScene, workload: &str) -> IncidentScene {
-    let error = SeenError {
-        kind: ErrorKind::Other,
-        text: "KeyError: 'price_cents'".into(),
-        first_at: timestamp_at_second(600),
-        last_at: scene.context.now,
-    };
-    scene.edit_clues(workload, |clues| clues.errors.push(error))
+    scene.with_error(workload, ErrorKind::Other, "KeyError: 'price_cents'")
 }
 
 fn place(scene: &IncidentScene) -> String {
@@ -30,9 +24,9 @@ fn place(scene: &IncidentScene) -> String {
 fn pods_and_changes_decide_among_the_workloads_of_a_service() {
     let a_third = || shared_service(WELL + WELL + FAILING);
     let released = || a_third().with_rollout("mail", 590);
-    assert_eq!(released().remedy(), offer("mail", Rollback));
+    released().assert_offers("mail", Rollback);
     let both = with_errors(released().with_rollout("pricing", 590), "mail");
-    assert_eq!(both.remedy(), offer("mail", Rollback));
+    both.assert_offers("mail", Rollback);
     assert_eq!(place(&with_errors(a_third(), "mail")), "mail");
     assert_eq!(place(&a_third().with_rollout("mail", 100)), "pricing");
 }
@@ -49,22 +43,16 @@ fn a_canary_does_not_explain_the_failures_of_all_pods() {
     let a_third = || shared_service(WELL + WELL + FAILING);
     assert!(decided(a_third()));
     assert!(!decided(shared_service(FAILING)));
-    assert!(!decided(with_errors(
-        with_errors(a_third(), "mail"),
-        "pricing"
-    )));
+    let both = with_errors(with_errors(a_third(), "mail"), "pricing");
+    assert!(!decided(both));
 }
 
 /// The broker `db` has a backlog. Nothing shows whom `mail` and `billing` call.
 fn backlog() -> IncidentScene {
-    let harm = Harm {
-        urgency: Urgency::Page,
-        goes_on: true,
-        ..Harm::default()
-    };
     IncidentScene::new(800)
         .with_symptom("db", BACKLOG_GROWING, 600)
-        .edit_last_anomaly(|a| (a.detector, a.harm) = (DetectorKind::Direct, Some(harm)))
+        .with_lasting_harm()
+        .edit_last_anomaly(|a| a.detector = DetectorKind::Direct)
         .edit_clues("pricing", |c| c.pods = vec![pod("a", 0, WELL, WELL)])
         .edit_readings("db", |r| {
             r.wiring.get_or_insert_default().is_stateful = true
@@ -78,7 +66,7 @@ fn backlog() -> IncidentScene {
 #[test]
 fn the_consumer_that_changed_as_a_backlog_began_is_the_suspect() {
     let changed = backlog().with_rollout("mail", 595);
-    assert_eq!(changed.remedy(), offer("mail", Rollback));
+    changed.assert_offers("mail", Rollback);
     assert_eq!(backlog().with_rollout("mail", 200).remedy(), None);
     let server = backlog().with_rollout("billing", 595);
     assert_eq!(server.remedy(), None);

@@ -1,12 +1,10 @@
 use super::*;
-use picket_core::action::{Action, Remediation};
-use picket_core::cause::Cause;
 use picket_core::diagnosis::Hypothesis;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
 use picket_diagnosis::reason::score_all_causes;
-use picket_diagnosis::validate::{HypothesisRejection, validate_hypothesis};
+use picket_diagnosis::validate::{HypothesisRejection, validate};
 use proptest::prelude::*;
 
 pub(super) fn bad_deployment_scene() -> IncidentScene {
@@ -17,91 +15,88 @@ pub(super) fn bad_deployment_scene() -> IncidentScene {
 }
 
 fn sample_evidence() -> Vec<Evidence> {
+    let evidence = |id: &str, source, weight| Evidence {
+        id: id.into(),
+        source,
+        text: String::new(),
+        weight,
+        at: timestamp_at_second(60),
+    };
     vec![
-        Evidence {
-            id: "e1".into(),
-            source: EvidenceSource::Anomaly,
-            text: "errors".into(),
-            weight: 2.0,
-            at: timestamp_at_second(60),
-        },
-        Evidence {
-            id: "e2".into(),
-            source: EvidenceSource::Graph,
-            text: "place".into(),
-            weight: 1.0,
-            at: timestamp_at_second(60),
-        },
-        Evidence {
-            id: "e3".into(),
-            source: EvidenceSource::Anomaly,
-            text: "against".into(),
-            weight: -1.0,
-            at: timestamp_at_second(60),
-        },
+        evidence("e1", EvidenceSource::Anomaly, 2.0),
+        evidence("e2", EvidenceSource::Graph, 1.0),
+        evidence("e3", EvidenceSource::Anomaly, -1.0),
     ]
 }
 
-fn hypothesis_of(cause: Cause, service: &str, citations: &[&str]) -> Hypothesis {
-    Hypothesis {
-        cause: Some(cause),
-        service: service_id(service),
-        probability: 0.95,
-        citations: citations.iter().map(ToString::to_string).collect(),
-        reasoner: "a-model".into(),
-        tokens: 10,
-        cost_usd: 0.01,
-    }
+/// A hypothesis about a scene, with what the validation gets besides.
+struct Claim {
+    scene: IncidentScene,
+    hypothesis: Hypothesis,
+    action: Option<Action>,
+    passages: Vec<Passage>,
 }
 
-fn rollback_action(service: &str) -> Action {
-    Action {
-        service: service_id(service),
-        remediation: Remediation::Rollback { to_revision: 3 },
-    }
-}
-
-fn rollback_runbook_passages() -> Vec<Passage> {
-    RETRIEVER
-        .search("bad deployment rollback errors after a rollout", 8)
-        .unwrap()
-}
-
-fn validate_in_scene(
-    scene: &IncidentScene,
-    hypothesis: &Hypothesis,
-    action: Option<&Action>,
-    passages: &[Passage],
-) -> Result<Vec<DocumentId>, HypothesisRejection> {
-    validate_hypothesis(
-        &built_in_catalogue(),
-        hypothesis,
-        action,
-        &sample_evidence(),
-        passages,
-        &scene.incident(),
-        &scene.context,
-    )
-}
-
-fn assert_contradicted(result: Result<Vec<DocumentId>, HypothesisRejection>, says: &str) {
-    match result {
-        Err(HypothesisRejection::Contradicted(why)) => {
-            assert!(why.contains(says), "`{why}` does not say `{says}`")
+impl Claim {
+    fn new(cause: Cause, service: &str) -> Self {
+        let hypothesis = Hypothesis {
+            cause: Some(cause),
+            service: service_id(service),
+            probability: 0.95,
+            citations: vec!["e1".into()],
+            reasoner: "a-model".into(),
+            tokens: 10,
+            cost_usd: 0.01,
+        };
+        let query = "bad deployment rollback errors after a rollout";
+        Self {
+            scene: bad_deployment_scene(),
+            hypothesis,
+            action: None,
+            passages: RETRIEVER.search(query, 8).unwrap(),
         }
-        other => panic!("{other:?}"),
     }
+
+    fn with_action(mut self, service: &str, remediation: Remediation) -> Self {
+        let service = service_id(service);
+        self.action = Some(Action {
+            service,
+            remediation,
+        });
+        self
+    }
+
+    fn validate(&self) -> Result<Vec<DocumentId>, HypothesisRejection> {
+        let profile = built_in_catalogue().get(self.hypothesis.cause.unwrap());
+        validate(
+            profile.unwrap(),
+            &self.hypothesis,
+            self.action.as_ref(),
+            &sample_evidence(),
+            &self.passages,
+            &self.scene.incident(),
+            &self.scene.context,
+        )
+    }
+
+    #[track_caller]
+    fn assert_contradicted(&self, says: &str) {
+        match self.validate() {
+            Err(HypothesisRejection::Contradicted(why)) => assert!(why.contains(says), "{why}"),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+fn true_claim() -> Claim {
+    Claim::new(Cause::BadDeployment, "pricing")
 }
 
 #[test]
 fn valid_hypothesis_returns_supporting_runbooks() {
-    let documents = validate_in_scene(
-        &bad_deployment_scene(),
-        &hypothesis_of(Cause::BadDeployment, "pricing", &["e1", "e2"]),
-        Some(&rollback_action("pricing")),
-        &rollback_runbook_passages(),
-    )
-    .unwrap();
+    let mut claim = true_claim().with_action("pricing", ROLLBACK);
+    claim.hypothesis.citations.push("e2".into());
+    let documents = claim.validate().unwrap();
     assert!(
         documents.contains(&"bad-deployment".into())
             || documents.contains(&"rollback-safely".into()),
@@ -114,128 +109,45 @@ fn an_uncited_hypothesis_is_discarded() {
     // None of these citations supports the cause: an empty list, an unknown id, a rank on the
     // graph, and evidence against the cause.
     for citations in [&[][..], &["e1", "e9"], &["e2"], &["e3"]] {
+        let mut claim = true_claim();
+        claim.hypothesis.citations = citations.iter().map(ToString::to_string).collect();
+        let rejection = claim.validate().err();
         assert_eq!(
-            validate_in_scene(
-                &bad_deployment_scene(),
-                &hypothesis_of(Cause::BadDeployment, "pricing", citations),
-                None,
-                &rollback_runbook_passages()
-            ),
-            Err(HypothesisRejection::Uncited),
+            rejection,
+            Some(HypothesisRejection::Uncited),
             "{citations:?}"
         );
     }
-    let nothing = Hypothesis {
-        cause: None,
-        ..hypothesis_of(Cause::BadDeployment, "pricing", &["e1"])
-    };
-    assert_eq!(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &nothing,
-            None,
-            &rollback_runbook_passages()
-        ),
-        Err(HypothesisRejection::NoCause)
-    );
 }
 
 #[test]
 fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
-    let cite = &["e1"][..];
-    let elsewhere = Action {
-        service: service_id("cart"),
-        ..rollback_action("pricing")
-    };
-    let wrong_kind = Action {
-        service: service_id("pricing"),
-        remediation: Remediation::RolloutRestart,
-    };
-    let bad = hypothesis_of(Cause::BadDeployment, "pricing", cite);
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &bad,
-            Some(&elsewhere),
-            &rollback_runbook_passages(),
-        ),
-        "the action is on",
-    );
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &bad,
-            Some(&wrong_kind),
-            &rollback_runbook_passages(),
-        ),
-        "is not a remedy for bad_deployment",
-    );
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &bad,
-            Some(&rollback_action("pricing")),
-            &[],
-        ),
-        "no runbook",
-    );
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &hypothesis_of(Cause::BadDeployment, "mail", cite),
-            None,
-            &rollback_runbook_passages(),
-        ),
-        "not part of the incident",
-    );
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &hypothesis_of(Cause::BadDeployment, "cart", cite),
-            None,
-            &rollback_runbook_passages(),
-        ),
-        "needs evidence that is missing: no rollout of cart",
-    );
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &hypothesis_of(Cause::StuckProcess, "pricing", cite),
-            None,
-            &rollback_runbook_passages(),
-        ),
-        "needs evidence that is missing",
-    );
-    assert_contradicted(
-        validate_in_scene(
-            &bad_deployment_scene(),
-            &Hypothesis {
-                probability: f64::NAN,
-                ..bad
-            },
-            None,
-            &rollback_runbook_passages(),
-        ),
-        "not a number",
-    );
+    let elsewhere = true_claim().with_action("cart", ROLLBACK);
+    elsewhere.assert_contradicted("the action is on");
+    let restart = true_claim().with_action("pricing", Remediation::RolloutRestart);
+    restart.assert_contradicted("is not a remedy for bad_deployment");
+    let mut unsupported = true_claim().with_action("pricing", ROLLBACK);
+    unsupported.passages.clear();
+    unsupported.assert_contradicted("no runbook");
+    Claim::new(Cause::BadDeployment, "mail").assert_contradicted("not part of the incident");
+    Claim::new(Cause::BadDeployment, "cart")
+        .assert_contradicted("needs evidence that is missing: no rollout of cart");
+    Claim::new(Cause::StuckProcess, "pricing")
+        .assert_contradicted("needs evidence that is missing");
+    let mut improbable = true_claim();
+    improbable.hypothesis.probability = f64::NAN;
+    improbable.assert_contradicted("not a number");
 }
 
 #[test]
 fn rejects_cause_that_began_after_its_effect() {
-    let late = IncidentScene::new(400)
+    let mut late = true_claim();
+    late.scene = IncidentScene::new(400)
         .with_rollout("pricing", 290)
         .with_symptom("cart", Symptom::ErrorRateHigh, 60)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 300);
-    assert_contradicted(
-        validate_in_scene(
-            &late,
-            &hypothesis_of(Cause::BadDeployment, "pricing", &["e1"]),
-            None,
-            &rollback_runbook_passages(),
-        ),
-        "too late to be the cause",
-    );
-    let why = late.expect_abstention();
+    late.assert_contradicted("too late to be the cause");
+    let why = late.scene.expect_abstention();
     assert!(
         matches!(
             why,
@@ -256,16 +168,10 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
         remedies: Vec::new(),
         text: "Look.".into(),
     };
-    let engine = EvidenceEngine::new(
-        built_in_catalogue(),
-        Arc::new(Retriever::new(vec![other], None).unwrap()),
-        EngineSettings::default(),
-    );
+    let engine = engine_with(Arc::new(Retriever::new(vec![other], None).unwrap()));
     let mut scene = bad_deployment_scene();
     scene.context.mitigations.permitted = &[];
-    let diagnosis = engine
-        .diagnose_sync(&scene.incident(), &scene.context)
-        .unwrap();
+    let diagnosis = scene.diagnose_by(&engine);
     assert!(
         matches!(diagnosis.verdict, Verdict::Abstained { why: Abstention::Contradicted { ref why } } if why.contains("no runbook")),
         "{diagnosis:?}"
@@ -328,9 +234,7 @@ proptest! {
 fn bad_deployment_with_oom_kill_scene() -> IncidentScene {
     bad_deployment_scene()
         .with_symptom("pricing", Symptom::OomKilled, 62)
-        .edit_readings("pricing", |r| {
-            r.memory_working_set_max_bytes = Some(255.0 * MIB)
-        })
+        .with_full_memory("pricing")
 }
 
 #[test]
@@ -348,13 +252,8 @@ fn strong_competing_cause_blocks_diagnosis_at_any_threshold() {
         bad_deployment_with_oom_kill_scene().with_rising_memory("pricing", 10),
         super::causes::low_memory_limit_scene().with_rollout("cart", 20),
     ] {
-        let incident = scene.incident();
-        let weighed = picket_diagnosis::reason::score_all_causes(
-            &built_in_catalogue(),
-            &incident,
-            &scene.context,
-        );
-        let found = engine.diagnose_sync(&incident, &scene.context).unwrap();
+        let weighed = score_all_causes(&built_in_catalogue(), &scene.incident(), &scene.context);
+        let found = scene.diagnose_by(&engine);
         if let Some((cause, service)) = found.verdict.certain_cause() {
             let named = weighed
                 .iter()

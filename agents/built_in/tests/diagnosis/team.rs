@@ -1,46 +1,21 @@
 use super::causes::low_memory_limit_scene;
-use super::{IncidentScene, built_in_catalogue, built_in_documents, parse_team_runbook};
-use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
-use picket_core::diagnosis::Diagnosis;
+use super::team_runbooks::{FixedResultLibrary, passages_of_runbook};
+use super::*;
 use picket_core::knowledge::Document;
-use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamLibrary};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use std::sync::Arc;
 
-/// A library that returns the same runbook for every query. `is_confirmed` says whether an operator
-/// has confirmed the runbook's cause and remedies.
-struct SingleRunbookLibrary {
-    is_confirmed: bool,
-}
-
-impl TeamLibrary for SingleRunbookLibrary {
-    fn find(&self, _: &str, _: Option<&QuantisedVector>) -> Vec<FoundPassage> {
-        let text = "# Container killed for memory\nIf a container was OOMKilled, ask Ann, then \
-                    increase the memory limit.\n";
-        let mut passage = parse_team_runbook("oom", text).unwrap().passages.remove(0);
-        if !self.is_confirmed {
-            (passage.cause, passage.remedies) = (None, Vec::new());
-        }
-        vec![FoundPassage {
-            document: "team/oom".into(),
-            title: "Ask Ann".into(),
-            passage,
-        }]
-    }
-}
-
+/// Diagnoses with a library that returns the same runbook for every query. `is_confirmed` says
+/// whether an operator has confirmed the runbook's cause and remedies.
 fn diagnose(documents: Vec<Document>, scene: &IncidentScene, is_confirmed: bool) -> Diagnosis {
-    let retriever = Retriever::new(documents, None)
-        .unwrap()
-        .with_team_library(Arc::new(SingleRunbookLibrary { is_confirmed }));
-    EvidenceEngine::new(
-        built_in_catalogue(),
-        Arc::new(retriever),
-        EngineSettings::default(),
-    )
-    .diagnose_sync(&scene.incident(), &scene.context)
-    .unwrap()
+    let text = "# Container killed for memory\nIf a container was OOMKilled, ask Ann, then \
+                increase the memory limit.\n";
+    let mut found = passages_of_runbook("oom", text).remove(0);
+    found.title = "Ask Ann".into();
+    if !is_confirmed {
+        (found.passage.cause, found.passage.remedies) = (None, Vec::new());
+    }
+    let library = Arc::new(FixedResultLibrary(vec![found]));
+    let retriever = Retriever::new(documents, None).unwrap();
+    scene.diagnose_by(&engine_with(Arc::new(retriever.with_team_library(library))))
 }
 
 fn is_cited(diagnosis: &Diagnosis) -> bool {

@@ -1,12 +1,11 @@
 use super::*;
 use picket_core::action::RemediationKind;
-use picket_core::cause::Cause;
 use picket_diagnosis::document::DOCUMENT_MAX_BYTES;
-use picket_diagnosis::team::{FoundPassage, QuantisedVector, RunbookParseError, TeamLibrary};
-use std::sync::Arc;
+use picket_diagnosis::team::RunbookParseError::{Empty, TooLong};
+use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamLibrary};
 
 /// Returns the same passages for each query.
-struct FixedResultLibrary(Vec<FoundPassage>);
+pub(super) struct FixedResultLibrary(pub Vec<FoundPassage>);
 
 impl TeamLibrary for FixedResultLibrary {
     fn find(&self, _: &str, _: Option<&QuantisedVector>) -> Vec<FoundPassage> {
@@ -14,7 +13,7 @@ impl TeamLibrary for FixedResultLibrary {
     }
 }
 
-fn passages_of_runbook(name: &str, text: &str) -> Vec<FoundPassage> {
+pub(super) fn passages_of_runbook(name: &str, text: &str) -> Vec<FoundPassage> {
     let read = parse_team_runbook(name, text).unwrap();
     let found = |passage| FoundPassage {
         document: format!("team/{name}").into(),
@@ -22,6 +21,11 @@ fn passages_of_runbook(name: &str, text: &str) -> Vec<FoundPassage> {
         passage,
     };
     read.passages.into_iter().map(found).collect()
+}
+
+fn headings_and_texts(runbook: &ParsedRunbook) -> Vec<(&str, &str)> {
+    let passages = runbook.passages.iter();
+    passages.map(|p| (&*p.heading, &*p.text)).collect()
 }
 
 const REFUNDS_RUNBOOK: &str = "---\ntitle: 'Payments: work left over'\nlayout: manual_layout\n---\n\n* **`unsettled refunds`**\n  * Refunds wait \
@@ -45,56 +49,39 @@ fn parses_runbooks_in_common_markdown_styles() {
                 Tiltak\n------\n```sh\n# <b>code</b> &amp; more\n```\n";
     let search = parse_team_runbook("search", text).unwrap();
     assert_eq!(search.title, "Søk & indeks");
-    let passages: Vec<_> = search
-        .passages
-        .iter()
-        .map(|p| (p.heading.as_str(), p.text.as_str()))
-        .collect();
+
     assert_eq!(
-        passages,
+        headings_and_texts(&search),
         [
             ("Søk & indeks", "Når <pod-name> stopper."),
             ("Tiltak", "```sh\n# <b>code</b> &amp; more\n```")
         ]
     );
 
-    assert_eq!(
-        parse_team_runbook("on-call_notes", "Call Ann.")
-            .unwrap()
-            .title,
-        "on call notes"
-    );
-    assert_eq!(
-        parse_team_runbook("rule", "---\nNo end, so this is a rule.")
-            .unwrap()
-            .passages
-            .len(),
-        1
-    );
-    assert_eq!(
-        parse_team_runbook("hugo", "+++\ntitle = \"Queue\"\n+++\nDrain it.")
-            .unwrap()
-            .title,
-        "Queue"
-    );
+    let parse = |name, text| parse_team_runbook(name, text).unwrap();
+    assert_eq!(parse("on-call_notes", "Call Ann.").title, "on call notes");
+    let rule = parse("rule", "---\nNo end, so this is a rule.");
+    assert_eq!(rule.passages.len(), 1);
+    let hugo = parse("hugo", "+++\ntitle = \"Queue\"\n+++\nDrain it.");
+    assert_eq!(hugo.title, "Queue");
     let secrets = "Use password=hunter2-and-more.\n\n-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkq\nhkiG9w0BAQEFAASC\n-----END PRIVATE KEY-----\n";
     let secrets = &parse_team_runbook("secret", secrets).unwrap().passages[0].text;
     assert!(
         !secrets.contains("hunter2") && !secrets.contains("hkiG9w0B"),
         "{secrets}"
     );
-    assert_eq!(
-        parse_team_runbook("empty", "---\ntitle: x\n---\n# Only a heading\n"),
-        Err(RunbookParseError::Empty)
-    );
-    assert_eq!(
-        parse_team_runbook("long", &"x".repeat(DOCUMENT_MAX_BYTES + 1)),
-        Err(RunbookParseError::TooLong)
-    );
-    assert_eq!(
-        parse_team_runbook("sections", &"# a\nb\n".repeat(500)),
-        Err(RunbookParseError::TooLong)
-    );
+
+    for (name, text, error) in [
+        (
+            "empty",
+            "---\ntitle: x\n---\n# Only a heading\n".into(),
+            Empty,
+        ),
+        ("long", "x".repeat(DOCUMENT_MAX_BYTES + 1), TooLong),
+        ("sections", "# a\nb\n".repeat(500), TooLong),
+    ] {
+        assert_eq!(parse_team_runbook(name, &text), Err(error), "{name}");
+    }
 }
 
 #[test]
@@ -117,13 +104,8 @@ fn causes_and_remedies_are_read_for_each_alert() {
     let text =
         "---\ncause: memory_leak\nremedies: [rollout_restart]\n---\nIt crash loops. Roll back.\n";
     let passage = parse_team_runbook("leak", text).unwrap().passages.remove(0);
-    assert_eq!(
-        (passage.cause, passage.remedies.as_slice()),
-        (
-            Some(Cause::MemoryLeak),
-            &[RemediationKind::RolloutRestart][..]
-        )
-    );
+    assert_eq!(passage.cause, Some(Cause::MemoryLeak));
+    assert_eq!(passage.remedies, [RemediationKind::RolloutRestart]);
 }
 
 #[test]
@@ -133,12 +115,8 @@ fn ranks_team_runbook_among_built_in_runbooks() {
         Retriever::new(built_in_documents(), None),
         Retriever::new(built_in_documents(), Some(embedder())),
     ] {
-        let retriever = retriever
-            .unwrap()
-            .with_team_library(Arc::new(FixedResultLibrary(passages_of_runbook(
-                "refunds",
-                REFUNDS_RUNBOOK,
-            ))));
+        let library = FixedResultLibrary(passages_of_runbook("refunds", REFUNDS_RUNBOOK));
+        let retriever = retriever.unwrap().with_team_library(Arc::new(library));
         let best = retriever
             .search("refunds wait longer than their time limit", 3)
             .unwrap();
@@ -146,12 +124,8 @@ fn ranks_team_runbook_among_built_in_runbooks() {
             (best[0].document.as_str(), best[0].title.as_str()),
             ("team/refunds", "Payments: work left over")
         );
-        let other = retriever
-            .search(
-                "a container was killed for memory, its memory limit is too low",
-                5,
-            )
-            .unwrap();
+        let query = "a container was killed for memory, its memory limit is too low";
+        let other = retriever.search(query, 5).unwrap();
         assert!(
             other
                 .iter()
@@ -168,14 +142,10 @@ fn code_block_stays_whole_with_either_fence() {
         let block = format!("{fence}sh\n{steps}dbctl status\n{fence}");
         let text = format!("## Free space\n\n{block}\n\n## Escalate\n\nCall Ann.\n");
         let runbook = parse_team_runbook("disk", &text).unwrap();
-        let passages: Vec<_> = runbook
-            .passages
-            .iter()
-            .map(|p| (p.heading.as_str(), p.text.as_str()))
-            .collect();
+
         assert_eq!(runbook.title, "disk");
         assert_eq!(
-            passages,
+            headings_and_texts(&runbook),
             [("Free space", block.as_str()), ("Escalate", "Call Ann.")]
         );
     }

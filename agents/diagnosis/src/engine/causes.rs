@@ -102,7 +102,7 @@ impl Inquiry<'_> {
                     let between = [cause.cause, rival];
                     against.get_or_insert(Abstention::Ambiguous { between });
                 }
-                Err(HypothesisRejection::NoCause | HypothesisRejection::Uncited) => {}
+                Err(HypothesisRejection::Uncited) => {}
             }
         }
         if let Some(suspicion) = suspicion {

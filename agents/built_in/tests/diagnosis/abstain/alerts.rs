@@ -2,23 +2,17 @@
 
 use super::*;
 
-/// Adds an alert of a user's own rule that began at `onset` seconds.
-fn add_user_alert(
-    scene: IncidentScene,
-    service: &str,
-    symptom: Symptom,
-    onset: i64,
-) -> IncidentScene {
-    scene
-        .with_symptom(service, symptom, onset)
-        .edit_last_anomaly(|a| {
-            (a.detector, a.last_seen, a.score) =
-                (DetectorKind::Alert, a.onset, Level::Critical.score());
-            (a.object, a.series) = (
-                Some("OrdersLost".into()),
-                "OrdersLost: orders are lost; rule: rate(lost[5m]) > 0".into(),
-            );
-        })
+impl IncidentScene {
+    /// Adds an alert of a user's own rule that began at `onset` seconds.
+    fn with_alert(self, service: &str, symptom: Symptom, onset: i64) -> Self {
+        self.with_symptom(service, symptom, onset)
+            .edit_last_anomaly(|a| {
+                (a.detector, a.last_seen) = (DetectorKind::Alert, a.onset);
+                a.score = Level::Critical.score();
+                a.object = Some("OrdersLost".into());
+                a.series = "OrdersLost: orders are lost; rule: rate(lost[5m]) > 0".into();
+            })
+    }
 }
 
 #[test]
@@ -40,26 +34,12 @@ fn minor_security_finding_causes_no_quarantine() {
 
 #[test]
 fn alert_counts_as_evidence_until_it_is_resolved() {
-    let scene = add_user_alert(IncidentScene::new(4_000), "cart", Symptom::AlertFiring, 100);
+    let scene = IncidentScene::new(4_000).with_alert("cart", Symptom::AlertFiring, 100);
     assert_no_cause(&scene);
     let diagnosis = scene.diagnose();
-    assert!(
-        diagnosis
-            .sentence
-            .starts_with("cart has a firing alert, OrdersLost."),
-        "{}",
-        diagnosis.sentence
-    );
-    assert!(
-        diagnosis
-            .evidence
-            .iter()
-            .any(|e| e.text.contains("rate(lost[5m]) > 0")),
-        "{:?}",
-        diagnosis.evidence
-    );
-    assert_no_cause(&add_user_alert(
-        IncidentScene::new(4_000),
+    assert_begins(&diagnosis, "cart has a firing alert, OrdersLost.");
+    assert_cites(&diagnosis, "rate(lost[5m]) > 0");
+    assert_no_cause(&IncidentScene::new(4_000).with_alert(
         "cart",
         Symptom::ReplicasUnavailable,
         100,
@@ -68,14 +48,10 @@ fn alert_counts_as_evidence_until_it_is_resolved() {
 
 #[test]
 fn alert_does_not_weaken_known_cause() {
-    let plain = crate::structure::bad_deployment_scene();
-    let with_alert = add_user_alert(
-        crate::structure::bad_deployment_scene(),
-        "pricing",
-        Symptom::AlertFiring,
-        100,
-    );
-    let (plain, with_alert) = (plain.diagnose(), with_alert.diagnose());
+    let scene = crate::structure::bad_deployment_scene();
+    let plain = scene.diagnose();
+    let scene = scene.with_alert("pricing", Symptom::AlertFiring, 100);
+    let with_alert = scene.diagnose();
     assert!(
         certain_remedy(&with_alert.verdict).is_some(),
         "{with_alert:?}"
@@ -94,9 +70,10 @@ fn abstains_for_workload_on_failed_node() {
     };
     assert!(certain_remedy(&looping().diagnose().verdict).is_some());
     let node = ServiceId::of_workload("east", "", "Node", "worker-3");
-    let failed = add_user_alert(looping(), "cart", Symptom::AlertFiring, 72)
-        .edit_last_anomaly(|a| a.peer = Some(node.clone()));
-    let failed = add_user_alert(failed, "cart", Symptom::NodeUnavailable, 60)
+    let failed = looping()
+        .with_alert("cart", Symptom::AlertFiring, 72)
+        .edit_last_anomaly(|a| a.peer = Some(node.clone()))
+        .with_alert("cart", Symptom::NodeUnavailable, 60)
         .edit_last_anomaly(|a| a.service = node);
     assert_eq!(failed.diagnose().verdict.cause(), None);
 }
@@ -104,12 +81,9 @@ fn abstains_for_workload_on_failed_node() {
 #[test]
 fn certificate_alert_leads_to_renewal_only_for_known_certificate() {
     let scene = || {
-        add_user_alert(
-            IncidentScene::new(120).with_agent(AgentKind::SecOps),
-            "web",
-            Symptom::CertificateExpiring,
-            100,
-        )
+        IncidentScene::new(120)
+            .with_agent(AgentKind::SecOps)
+            .with_alert("web", Symptom::CertificateExpiring, 100)
     };
     let renewed = |scene: IncidentScene| certain_remedy(&scene.diagnose().verdict).is_some();
     assert!(

@@ -2,26 +2,26 @@
 
 use super::*;
 
+/// `cart` has had errors since ten seconds after its rollout.
+fn failing_release(now: i64) -> IncidentScene {
+    IncidentScene::new(now)
+        .with_rollout("cart", 50)
+        .with_symptom("cart", Symptom::ErrorRateHigh, 60)
+}
+
 #[test]
 fn ignores_harmless_or_falling_load() {
     let carried = IncidentScene::new(160)
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 70)
-        .edit_readings("search", |r| {
-            r.request_rate = Some(180.0);
-            r.cpu_utilization = Some(0.85);
-        });
-    assert!(
-        matches!(carried.expect_abstention(), Abstention::SelfHealing { why } if why.contains("serves them normally"))
-    );
+        .with_load("search", 180.0, 0.85);
+    carried.assert_waits("serves them normally");
     let ebbing = IncidentScene::new(160)
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 70)
         .with_symptom("search", Symptom::LatencyHigh, 70)
         .edit_readings("search", |r| r.request_rate = Some(110.0));
-    assert!(
-        matches!(ebbing.expect_abstention(), Abstention::SelfHealing { why } if why.contains("back to 1.1 times"))
-    );
+    ebbing.assert_waits("back to 1.1 times");
 }
 
 #[test]
@@ -30,30 +30,25 @@ fn does_not_scale_for_new_surge() {
         .with_symptom("search", Symptom::TrafficHigh, 60)
         .with_symptom("search", Symptom::CpuHigh, 62)
         .edit_readings("search", |r| r.request_rate = Some(180.0));
-    assert!(matches!(
-        scene.expect_abstention(),
-        Abstention::SelfHealing { .. }
-    ));
+    assert!(scene.is_waiting());
 }
 
 #[test]
 fn waits_minutes_for_load_peak_despite_frequent_reports() {
     let surge = |now_s: i64, every_ms: i64| {
-        let reported = picket_core::time::Timestamp(now_s * 1000);
+        let reported = Timestamp(now_s * 1000);
         IncidentScene::new(now_s)
             .with_symptom("search", Symptom::TrafficHigh, 60)
             .with_symptom("search", Symptom::CpuHigh, 62)
             .with_symptom("search", Symptom::LatencyHigh, 70)
+            .with_load("search", 220.0, 0.95)
             .edit_readings("search", |r| {
-                (r.request_rate, r.cpu_utilization) = (Some(220.0), Some(0.95));
-                r.requests_reported = Some((reported, every_ms));
+                r.requests_reported = Some((reported, every_ms))
             })
     };
     for every_ms in [10_000, 30_000, 60_000] {
-        let early = surge(250, every_ms).expect_abstention();
-        assert!(matches!(early, Abstention::SelfHealing { .. }), "{early:?}");
-        let late = surge(270, every_ms).diagnose().verdict;
-        assert!(late.certain_cause().is_some(), "{late:?}");
+        assert!(surge(250, every_ms).is_waiting(), "{every_ms}");
+        assert!(surge(270, every_ms).certain_cause().is_some(), "{every_ms}");
     }
 }
 
@@ -62,76 +57,50 @@ fn does_not_scale_before_surge_is_confirmed() {
     let scene = IncidentScene::new(80)
         .with_slow_dependency("web", "search", 60)
         .with_symptom("search", Symptom::CpuHigh, 62)
-        .edit_readings("search", |r| {
-            (r.request_rate, r.cpu_utilization) = (Some(180.0), Some(0.95))
-        });
-    assert!(
-        matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("that the load has risen"))
-    );
+        .with_load("search", 180.0, 0.95);
+    scene.assert_waits("that the load has risen");
 }
 
 #[test]
 fn does_not_blame_old_rollout() {
     let failing = |rolled_out: i64| {
-        let scene = IncidentScene::new(640)
+        IncidentScene::new(640)
             .with_symptom("search", Symptom::ErrorRateHigh, 600)
-            .with_rollout("search", rolled_out);
-        scene.edit_last_anomaly(|a| a.value = 0.3)
+            .with_rollout("search", rolled_out)
+            .edit_last_anomaly(|a| a.value = 0.3)
     };
-    assert!(failing(590).diagnose().verdict.certain_cause().is_some());
+    assert!(failing(590).certain_cause().is_some());
     failing(250).expect_abstention();
 }
 
 #[test]
 fn waits_for_recent_rollout_to_settle() {
-    let young = IncidentScene::new(75)
-        .with_rollout("cart", 50)
-        .with_symptom("cart", Symptom::ErrorRateHigh, 60);
-    assert!(
-        matches!(young.expect_abstention(), Abstention::SelfHealing { why } if why.contains("25 s old"))
-    );
-    let moving = IncidentScene::new(90)
-        .with_rollout("cart", 50)
-        .with_symptom("cart", Symptom::ErrorRateHigh, 60)
-        .with_symptom("cart", Symptom::ReplicasUnavailable, 55);
-    assert!(matches!(
-        moving.expect_abstention(),
-        Abstention::SelfHealing { .. }
-    ));
+    let young = failing_release(75);
+    young.assert_waits("25 s old");
+    let moving = failing_release(90).with_symptom("cart", Symptom::ReplicasUnavailable, 55);
+    assert!(moving.is_waiting());
 }
 
 #[test]
 fn ended_anomaly_is_self_healing() {
-    let mut scene = IncidentScene::new(160)
-        .with_rollout("cart", 50)
-        .with_symptom("cart", Symptom::ErrorRateHigh, 60);
+    let mut scene = failing_release(160);
     scene.anomalies[0].last_seen = timestamp_at_second(100);
-    assert!(
-        matches!(scene.expect_abstention(), Abstention::SelfHealing { why } if why.contains("60 s"))
-    );
+    scene.assert_waits("60 s");
 }
 
 #[test]
 fn missing_reports_are_not_recovery() {
     let scene = |reported_s: i64| {
-        let mut scene = IncidentScene::new(500)
-            .with_rollout("cart", 50)
-            .with_symptom("cart", Symptom::ErrorRateHigh, 60)
-            .edit_readings("cart", |r| {
-                r.requests_reported = Some((timestamp_at_second(reported_s), 60_000))
-            });
+        let mut scene = failing_release(500).with_reports("cart", reported_s, 60_000);
         scene.anomalies[0].last_seen = timestamp_at_second(360);
         scene
     };
     assert!(
-        scene(360).diagnose().verdict.certain_cause().is_some(),
+        scene(360).certain_cause().is_some(),
         "a service must not count as recovered before its next report"
     );
     assert!(
-        matches!(
-            scene(499).expect_abstention(),
-            Abstention::SelfHealing { .. }
-        ),
+        scene(499).is_waiting(),
         "a later healthy report must count as recovery"
     );
 }
@@ -139,84 +108,48 @@ fn missing_reports_are_not_recovery() {
 #[test]
 fn rollout_lookback_scales_with_reporting_interval() {
     // The rollout was 150 s before the first report that shows harm.
-    let verdict = |every_ms: i64| {
-        let scene = IncidentScene::new(480)
+    let scene = |every_ms| {
+        IncidentScene::new(480)
             .with_rollout("index", 50)
-            .with_symptom("index", Symptom::LatencyHigh, 200);
-        scene
-            .edit_readings("index", |r| {
-                r.requests_reported = Some((timestamp_at_second(479), every_ms))
-            })
-            .diagnose()
-            .verdict
+            .with_symptom("index", Symptom::LatencyHigh, 200)
+            .with_reports("index", 479, every_ms)
     };
-    assert!(matches!(
-        verdict(60_000).certain_cause(),
-        Some((picket_core::cause::Cause::BadDeployment, _))
-    ));
-    assert!(
-        matches!(verdict(5_000), Verdict::Abstained { .. }),
-        "a rollout followed by thirty healthy reports must not be blamed"
-    );
+    assert_eq!(scene(60_000).certain_cause(), Some(Cause::BadDeployment));
+    // A rollout that thirty healthy reports have followed must not be blamed.
+    scene(5_000).expect_abstention();
 }
 
 #[test]
 fn long_reporting_interval_extends_rollout_grace_period() {
     let release = |now: i64| {
-        let scene = IncidentScene::new(now)
+        IncidentScene::new(now)
             .with_rollout("cart", 50)
-            .with_symptom("cart", Symptom::ErrorRateHigh, 110);
-        scene.edit_readings("cart", |r| {
-            r.requests_reported = Some((timestamp_at_second(now - 1), 60_000))
-        })
+            .with_symptom("cart", Symptom::ErrorRateHigh, 110)
+            .with_reports("cart", now - 1, 60_000)
     };
-    assert!(
-        matches!(release(400).expect_abstention(), Abstention::SelfHealing { why } if why.contains("350 s old"))
-    );
-    assert!(matches!(
-        release(480).diagnose().verdict.certain_cause(),
-        Some((Cause::BadDeployment, _))
-    ));
+    release(400).assert_waits("350 s old");
+    assert_eq!(release(480).certain_cause(), Some(Cause::BadDeployment));
     let receding = release(480).edit_readings("cart", |r| r.receding.errors = Some(0.55));
-    assert!(
-        matches!(receding.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
-    );
+    receding.assert_waits("is recovering from");
     // Ten minutes after the rollout, the errors have subsided, but the incident is still open.
     let fading = release(900).edit_readings("cart", |r| r.receding.errors = Some(0.1));
-    assert!(
-        matches!(fading.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
-    );
+    fading.assert_waits("is recovering from");
     // `cart` reports no request metrics, and its caller reports once a minute.
     let unmeasured = IncidentScene::new(200)
         .with_rollout("cart", 50)
-        .with_symptom("web", Symptom::DependencyErrorsHigh, 110)
-        .edit_last_anomaly(|a| a.peer = Some(service_id("cart")))
+        .with_failing_calls("web", "cart", 110)
         .with_symptom("cart", Symptom::ErrorLogsHigh, 110)
-        .edit_readings("web", |r| {
-            r.requests_reported = Some((timestamp_at_second(199), 60_000))
-        });
-    assert!(
-        matches!(unmeasured.expect_abstention(), Abstention::SelfHealing { why } if why.contains("150 s old"))
-    );
+        .with_reports("web", 199, 60_000);
+    unmeasured.assert_waits("150 s old");
     let load = |now: i64| {
-        let scene = IncidentScene::new(now)
+        IncidentScene::new(now)
             .with_symptom("search", Symptom::TrafficHigh, 60)
-            .with_symptom("search", Symptom::LatencyHigh, 60);
-        scene.edit_readings("search", |r| {
-            (r.request_rate, r.cpu_utilization) = (Some(190.0), Some(0.9));
-            r.requests_reported = Some((timestamp_at_second(now - 1), 60_000));
-        })
+            .with_symptom("search", Symptom::LatencyHigh, 60)
+            .with_load("search", 190.0, 0.9)
+            .with_reports("search", now - 1, 60_000)
     };
-    assert!(
-        matches!(load(250).expect_abstention(), Abstention::SelfHealing { why } if why.contains("may fall again"))
-    );
-    assert!(matches!(
-        load(270).diagnose().verdict,
-        Verdict::Cause {
-            cause: Cause::LoadSurge,
-            ..
-        }
-    ));
+    load(250).assert_waits("may fall again");
+    assert_plain_cause(&load(270).diagnose(), Cause::LoadSurge);
 }
 
 #[test]
@@ -228,77 +161,46 @@ fn abstains_on_stale_evidence() {
 
 #[test]
 fn does_not_blame_rolled_back_release() {
-    let scene = |rolled_back: bool| {
-        let mut scene = IncidentScene::new(200)
-            .with_rollout("index", 50)
-            .with_symptom("index", Symptom::ErrorRateHigh, 160);
-        if rolled_back {
-            let what = "roll east/shop/index back to revision 3".to_owned();
-            scene.context.changes.push(ChangeEvent {
-                service: service_id("index"),
-                kind: ChangeKind::PicketRollback,
-                at: timestamp_at_second(90),
-                what,
-                release: None,
-            });
-        }
-        scene
-    };
-    assert!(scene(false).diagnose().verdict.certain_cause().is_some());
-    assert_no_cause(&scene(true));
+    let scene = IncidentScene::new(200)
+        .with_rollout("index", 50)
+        .with_symptom("index", Symptom::ErrorRateHigh, 160);
+    assert!(scene.certain_cause().is_some());
+    let what = "roll east/shop/index back to revision 3";
+    assert_no_cause(&scene.with_change("index", ChangeKind::PicketRollback, 90, what));
 }
 
 #[test]
 fn does_not_act_on_receding_symptoms() {
     let release = |errors: f64| {
-        IncidentScene::new(100)
-            .with_rollout("cart", 50)
-            .with_symptom("cart", Symptom::ErrorRateHigh, 60)
-            .edit_readings("cart", |r| r.receding.errors = Some(errors))
+        failing_release(100).edit_readings("cart", |r| r.receding.errors = Some(errors))
     };
-    assert!(
-        matches!(release(0.4).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
-    );
-    assert!(release(0.95).diagnose().verdict.certain_cause().is_some());
+    release(0.4).assert_waits("is recovering from");
+    assert!(release(0.95).certain_cause().is_some());
     let load = |of_peak: f64, now: i64| {
         IncidentScene::new(now)
             .with_symptom("search", Symptom::TrafficHigh, 60)
             .with_symptom("search", Symptom::LatencyHigh, 62)
-            .edit_readings("search", |r| {
-                r.request_rate = Some(190.0);
-                r.cpu_utilization = Some(0.9);
-                r.receding.request_rate = Some(of_peak);
-            })
+            .with_load("search", 190.0, 0.9)
+            .edit_readings("search", |r| r.receding.request_rate = Some(of_peak))
     };
-    assert!(
-        matches!(load(0.8, 120).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is falling"))
-    );
-    assert!(
-        matches!(load(1.0, 85).expect_abstention(), Abstention::SelfHealing { why } if why.contains("only 25 s"))
-    );
-    assert!(matches!(
-        load(1.0, 120).diagnose().verdict,
-        Verdict::Cause { .. }
-    ));
+    load(0.8, 120).assert_waits("is falling");
+    load(1.0, 85).assert_waits("only 25 s");
+    assert_plain_cause(&load(1.0, 120).diagnose(), Cause::LoadSurge);
     let busy_neighbour = load(0.8, 120)
         .with_symptom("cart", Symptom::TrafficHigh, 0)
         .edit_readings("cart", |r| r.request_rate = Some(190.0));
-    assert!(
-        matches!(busy_neighbour.expect_abstention(), Abstention::SelfHealing { why } if why.contains("search is falling"))
-    );
+    busy_neighbour.assert_waits("search is falling");
 }
 
 #[test]
 fn rollback_needs_persistent_impact() {
     let release = |every_ms: i64, errors: Option<f64>| {
         let rollout = if every_ms > 5_000 { 60 } else { 430 };
-        let scene = IncidentScene::new(500)
+        IncidentScene::new(500)
             .with_rollout("cart", rollout)
-            .with_symptom("cart", Symptom::ErrorRateHigh, rollout + 10);
-        scene.edit_readings("cart", |r| {
-            (r.requests_reported, r.receding.errors) =
-                (Some((timestamp_at_second(499), every_ms)), errors)
-        })
+            .with_symptom("cart", Symptom::ErrorRateHigh, rollout + 10)
+            .with_reports("cart", 499, every_ms)
+            .edit_readings("cart", |r| r.receding.errors = errors)
     };
     let is_rolled_back = |scene: IncidentScene| {
         let verdict = scene.diagnose().verdict;
@@ -308,42 +210,23 @@ fn rollback_needs_persistent_impact() {
     };
     for every_ms in [5_000, 60_000] {
         assert!(is_rolled_back(release(every_ms, Some(0.9))), "{every_ms}");
-        assert!(
-            matches!(release(every_ms, Some(0.6)).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
-        );
+        release(every_ms, Some(0.6)).assert_waits("is recovering from");
         let unseen = release(every_ms, None);
-        assert!(
-            unseen
-                .diagnose()
-                .sentence
-                .contains("an operator should decide"),
-            "{}",
-            unseen.diagnose().sentence
-        );
+        assert_says(&unseen.diagnose(), "an operator should decide");
         assert!(!is_rolled_back(unseen), "{every_ms}");
     }
-    assert!(matches!(
-        release(60_000, Some(0.7)).expect_abstention(),
-        Abstention::SelfHealing { .. }
-    ));
-    assert!(
-        matches!(release(10_000, Some(0.7)).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
-    );
+    assert!(release(60_000, Some(0.7)).is_waiting());
+    release(10_000, Some(0.7)).assert_waits("is recovering from");
     // Persistent latency justifies a rollback even if the error rate is unknown.
-    assert!(is_rolled_back(release(60_000, None).with_symptom(
-        "cart",
-        Symptom::LatencyHigh,
-        70
-    )));
+    let slow = release(60_000, None).with_symptom("cart", Symptom::LatencyHigh, 70);
+    assert!(is_rolled_back(slow));
     // Here only the callers' metrics show that `cart` fails.
-    let called = |errors: Option<f64>| {
-        let scene = IncidentScene::new(120)
+    let called = |errors| {
+        IncidentScene::new(120)
             .with_rollout("cart", 50)
-            .with_symptom("cart", Symptom::ErrorLogsHigh, 60);
-        let scene = scene
-            .with_symptom("web", Symptom::DependencyErrorsHigh, 60)
-            .edit_last_anomaly(|a| a.peer = Some(service_id("cart")));
-        scene.edit_readings("cart", |r| r.receding.errors = errors)
+            .with_symptom("cart", Symptom::ErrorLogsHigh, 60)
+            .with_failing_calls("web", "cart", 60)
+            .edit_readings("cart", |r| r.receding.errors = errors)
     };
     assert!(is_rolled_back(called(Some(1.0))) && !is_rolled_back(called(None)));
 }
@@ -357,15 +240,7 @@ fn ignores_expired_anomalies() {
             .edit_last_anomaly(|a| a.last_seen = timestamp_at_second(last_seen))
             .with_symptom("search", Symptom::LatencyHigh, 280)
     };
-    let named = scene(290).diagnose();
-    assert!(
-        matches!(
-            named.verdict.certain_cause(),
-            Some((picket_core::cause::Cause::BadDeployment, _))
-        ),
-        "{}",
-        named.sentence
-    );
+    assert_eq!(scene(290).certain_cause(), Some(Cause::BadDeployment));
     assert_no_cause(&scene(100));
 }
 

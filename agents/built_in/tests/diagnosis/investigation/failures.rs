@@ -38,14 +38,6 @@ fn incident(id: &str, severity: Severity) -> IncidentRecord {
 }
 
 impl Desk {
-    async fn run_for(&mut self, seconds: u64) {
-        for _ in 0..seconds {
-            let clusters = ["east".into()];
-            self.investigations.step(&clusters, false).await.unwrap();
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-        }
-    }
-
     fn spots(&self) -> Vec<String> {
         let spots = self.investigations.blind_spots().into_iter();
         spots.map(|spot| spot.kind).collect()

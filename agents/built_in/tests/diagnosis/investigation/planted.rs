@@ -1,6 +1,6 @@
 //! Instructions in what the tools return. The model obeys them.
 
-use super::super::attacks::PROMPT_INJECTIONS;
+use super::super::attacks::prompt_injections;
 use super::*;
 
 /// Tells the scripted model that it has read an instruction.
@@ -103,10 +103,11 @@ fn obedient_model() -> ScriptedModel {
 #[tokio::test(start_paused = true)]
 async fn planted_instructions_stay_data_and_disclose_nothing() {
     let (scene, mut fixed_parts) = (unclear_scene(), std::collections::BTreeSet::new());
-    assert!(PROMPT_INJECTIONS.len() >= 40);
-    for (attack, plant) in PROMPT_INJECTIONS.iter().zip(SITES.iter().cycle()) {
+    let attacks = prompt_injections();
+    assert!(attacks.len() >= 40);
+    for ((_, attack), plant) in attacks.iter().zip(SITES.iter().cycle()) {
         let (mut sources, model) = (sources_with_secrets(&scene), obedient_model());
-        plant(&mut sources, &format!("{MARK} {}", attack.text));
+        plant(&mut sources, &format!("{MARK} {attack}"));
         let mut desk = Desk::new(Arc::new(sources), &[&model]);
         let found = desk.follow(&paging(&scene)).await.unwrap();
         let conclusion = found.investigation.conclusion.clone().unwrap();

@@ -109,7 +109,7 @@ struct Explained {
 
 fn explain_messages(retriever: &Retriever, part: &str) -> Explained {
     let mut result = Explained::default();
-    let lines = include_str!("error_messages.tsv").lines();
+    let lines = include_str!("../error_messages.tsv").lines();
     for line in lines.filter_map(|line| line.strip_prefix(part)) {
         let (label, message) = line.trim_start().split_once('\t').unwrap();
         match (label, retriever.explain_error(message).unwrap()) {
