@@ -94,19 +94,10 @@ async fn alert_opens_incident_for_its_subject() {
             Symptom::AlertFiring,
         ),
     ] {
-        let mut watch = DetectionPipeline::new();
-        watch.replay_signals(
-            post_to_gateway(
-                "/alertmanager",
-                &read_data_file(&format!("cases/{case}/alert.json")),
-            )
-            .await,
-        );
-        assert_eq!(
-            watch.opened,
-            [(service.to_owned(), vec![symptom])],
-            "{case}"
-        );
+        let alert = read_data_file(&format!("cases/{case}/alert.json"));
+        let watch = DetectionPipeline::after(post_to_gateway("/alertmanager", &alert).await);
+        let expected = (service.to_owned(), vec![symptom]);
+        assert_eq!(watch.opened, [expected], "{case}");
     }
 }
 

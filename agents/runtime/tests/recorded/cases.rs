@@ -6,56 +6,33 @@ use picket_core::anomaly::Symptom;
 
 #[test]
 fn accepts_empty_lists_and_newer_fields() {
-    assert_eq!(
-        read_signals("cases/04-attribute-with-an-empty-list/spans.json")[0]
-            .resource()
-            .service
-            .name,
-        "recommendation"
-    );
-    assert_eq!(
-        read_signals("cases/06-entity-without-a-schema/metrics.json")[0]
-            .resource()
-            .service
-            .name,
-        "cart"
-    );
+    for (file, service) in [
+        (
+            "cases/04-attribute-with-an-empty-list/spans.json",
+            "recommendation",
+        ),
+        ("cases/06-entity-without-a-schema/metrics.json", "cart"),
+    ] {
+        assert_eq!(read_signals(file)[0].resource().service.name, service);
+    }
 }
 
 #[test]
 fn attributes_crash_loop_event_to_deployment() {
-    let mut watch = DetectionPipeline::new();
-    watch.replay_signals(read_signals(
-        "cases/07-event-of-the-events-receiver/event.json",
-    ));
-    assert_eq!(
-        watch.opened,
-        [("events-a/checkout".to_owned(), vec![Symptom::CrashLoop])]
-    );
+    let signals = read_signals("cases/07-event-of-the-events-receiver/event.json");
+    DetectionPipeline::after(signals).assert_opened("events-a/checkout", Symptom::CrashLoop);
 }
 
 #[test]
 fn detects_leak_in_pod_with_sidecar() {
-    let mut watch = DetectionPipeline::new();
-    watch.replay_signals(read_signals_by_line(
-        "cases/11-leak-beside-a-sidecar/leak.jsonl",
-    ));
-    assert_eq!(
-        watch.opened,
-        [("sidecars/orders".to_owned(), vec![Symptom::MemoryHigh])]
-    );
+    let signals = read_signals_by_line("cases/11-leak-beside-a-sidecar/leak.jsonl");
+    DetectionPipeline::after(signals).assert_opened("sidecars/orders", Symptom::MemoryHigh);
 }
 
 #[test]
 fn restarts_of_a_pod_belong_to_its_workload() {
-    let mut watch = DetectionPipeline::new();
-    watch.replay_signals(read_signals_by_line(
-        "cases/17-pod-without-its-owner/restarts.jsonl",
-    ));
-    assert_eq!(
-        watch.opened,
-        [("owners/cart".to_owned(), vec![Symptom::Restarts])]
-    );
+    let signals = read_signals_by_line("cases/17-pod-without-its-owner/restarts.jsonl");
+    DetectionPipeline::after(signals).assert_opened("owners/cart", Symptom::Restarts);
 }
 
 #[test]

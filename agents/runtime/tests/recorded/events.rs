@@ -43,12 +43,8 @@ fn attributes_event_object_to_workload() {
         summarise_events_in_file("k8sobjects-events")[0],
         "default/test-k8sobjects-receiver TestEvent "
     );
-    let mut watch = DetectionPipeline::new();
-    watch.replay_signals(read_signals("otel/logs/built-kubelet-events.json"));
-    assert_eq!(
-        watch.opened,
-        [("shop/checkout".to_owned(), vec![Symptom::CrashLoop])]
-    );
+    let watch = DetectionPipeline::after(read_signals("otel/logs/built-kubelet-events.json"));
+    watch.assert_opened("shop/checkout", Symptom::CrashLoop);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Checks that every recorded metric point is read as the expected quantity, value and workload, or
 //! has a stated reason for being unused.
 
-use super::expected::{EXPECTED_METRICS, EXPECTED_WORKLOADS, ExpectedMetricUse};
+use super::expected::{EXPECTED_WORKLOADS, MEASURED_METRICS, REQUEST_METRICS, UNUSED_METRICS};
 use super::{detector, parse_otlp_request, read_data_file, workload_name};
 use picket_core::signal::Signal;
 use picket_detection::measure::{MetricMeaning, interpret_metric};
@@ -69,29 +69,23 @@ fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
             .flat_map(|scope| json_array(scope, "metrics"))
         {
             let name = metric["name"].as_str().unwrap();
-            let expectation = EXPECTED_METRICS
-                .iter()
-                .find(|(known, _)| *known == name)
-                .unwrap_or_else(|| panic!("{name} is missing from EXPECTED_METRICS"))
-                .1;
+            let measured = MEASURED_METRICS.iter().find(|(known, _)| *known == name);
+            let is_call = REQUEST_METRICS.contains(&name);
+            assert!(
+                measured.is_some() || is_call || UNUSED_METRICS.contains(&name),
+                "{name} is missing from expected.rs"
+            );
             let points = ["gauge", "sum", "histogram"]
                 .iter()
                 .flat_map(|kind| json_array(&metric[*kind], "dataPoints"));
             for point in points {
                 all += 1;
-                match expectation {
-                    ExpectedMetricUse::Value(measure) => {
-                        let value = parse_otlp_number(&point["asDouble"])
-                            .or_else(|| parse_otlp_number(&point["asInt"]))
-                            .or_else(|| parse_otlp_number(&point["sum"]));
-                        rows.push(format!(
-                            "{} {measure:?} {}",
-                            expected_workload(&resource["resource"]),
-                            value.unwrap()
-                        ));
-                    }
-                    ExpectedMetricUse::Calls => calls += 1,
-                    ExpectedMetricUse::Nothing(reason) => assert!(!reason.is_empty()),
+                calls += usize::from(is_call);
+                if let Some((_, measure)) = measured {
+                    let mut numbers = ["asDouble", "asInt", "sum"].into_iter();
+                    let value = numbers.find_map(|key| parse_otlp_number(&point[key]));
+                    let workload = expected_workload(&resource["resource"]);
+                    rows.push(format!("{workload} {measure:?} {}", value.unwrap()));
                 }
             }
         }

@@ -1,8 +1,8 @@
 //! Replays recorded telemetry through detection and correlation, using the recorded timestamps.
 
-use super::{detector, parse_otlp_request, read_data_file, read_signals};
+use super::{detector, parse_otlp_request, read_data_file, read_signals, short_name};
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::anomaly::Symptom;
 use picket_core::diagnosis::Verdict;
 use picket_core::graph::ServiceGraph;
 use picket_core::ports::DiagnosisContext;
@@ -59,6 +59,18 @@ impl DetectionPipeline {
         }
     }
 
+    pub fn after(signals: Vec<Signal>) -> Self {
+        let mut pipeline = Self::new();
+        pipeline.replay_signals(signals);
+        pipeline
+    }
+
+    /// Asserts that exactly one incident has opened, with only this symptom.
+    #[track_caller]
+    pub fn assert_opened(&self, workload: &str, symptom: Symptom) {
+        assert_eq!(self.opened, [(workload.to_owned(), vec![symptom])]);
+    }
+
     /// Replays signals in timestamp order and updates the baselines every five seconds.
     pub fn replay_signals(&mut self, mut signals: Vec<Signal>) {
         signals.sort_by_key(Signal::at);
@@ -90,7 +102,7 @@ impl DetectionPipeline {
     pub fn services_with_open_incidents(&self) -> Vec<String> {
         self.correlator
             .open_incidents()
-            .map(|incident| format!("{}/{}", incident.service.namespace, incident.service.name))
+            .map(|incident| short_name(&incident.service))
             .collect()
     }
 
@@ -130,19 +142,20 @@ impl DetectionPipeline {
         self.correlator
             .set_monitored_services(self.detector.monitored_services(now));
         self.correlator.check_recoveries(&self.detector, now);
-        let name = |a: &Anomaly| format!("{}/{}", a.service.namespace, a.service.name);
-        self.seen
-            .extend(anomalies.iter().map(|a| (name(a), a.symptom)));
+
+        self.seen.extend(
+            anomalies
+                .iter()
+                .map(|a| (short_name(&a.service), a.symptom)),
+        );
         for event in self
             .correlator
             .ingest(&anomalies, &self.graph, None, now, now)
         {
             if let IncidentEvent::Opened(incident) = event {
                 self.first_opened.get_or_insert(now);
-                self.opened.push((
-                    format!("{}/{}", incident.service.namespace, incident.service.name),
-                    incident.symptoms(),
-                ));
+                self.opened
+                    .push((short_name(&incident.service), incident.symptoms()));
             }
         }
         self.ticks += 1;
@@ -156,39 +169,19 @@ impl DetectionPipeline {
 #[test]
 #[ignore = "needs PICKET_DATA"]
 fn detects_oom_kill_without_termination_reason() {
-    let mut watch = DetectionPipeline::new();
-    watch.replay_signals(read_signals("otel/metrics/built-oom-kill.json"));
-    assert!(
-        watch
-            .seen
-            .contains(&("shop/checkout".to_owned(), Symptom::OomKilled)),
-        "{:?}",
-        watch.seen
-    );
-    assert!(
-        watch
-            .opened
-            .iter()
-            .all(|(service, _)| service == "shop/checkout")
-            && !watch.opened.is_empty(),
-        "{:?}",
-        watch.opened
-    );
+    let watch = DetectionPipeline::after(read_signals("otel/metrics/built-oom-kill.json"));
+    let killed = ("shop/checkout".to_owned(), Symptom::OomKilled);
+    assert!(watch.seen.contains(&killed), "{:?}", watch.seen);
+    let opened: BTreeSet<_> = watch.opened.iter().map(|(name, _)| &**name).collect();
+    assert_eq!(opened, BTreeSet::from(["shop/checkout"]));
 }
 
 #[test]
 #[ignore = "needs PICKET_DATA"]
 fn attributes_expiring_certificate_to_host() {
-    let mut watch = DetectionPipeline::new();
-    watch.replay_signals(read_signals("otel/metrics/built-tlscheck.json"));
-    assert_eq!(
-        watch.opened,
-        [(
-            "/api.example.com".to_owned(),
-            vec![Symptom::CertificateExpiring]
-        )],
-        "a certificate that expires in two days must open an incident"
-    );
+    let watch = DetectionPipeline::after(read_signals("otel/metrics/built-tlscheck.json"));
+    // It expires in two days.
+    watch.assert_opened("/api.example.com", Symptom::CertificateExpiring);
     let lost: Vec<_> = watch
         .detector
         .unattributed_signals()

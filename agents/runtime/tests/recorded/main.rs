@@ -12,6 +12,7 @@ mod incidents;
 mod outage;
 mod spans;
 
+use picket_core::ids::ServiceId;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_detection::{DetectionSettings, Detector};
@@ -52,10 +53,14 @@ fn detector() -> Detector {
     Detector::new(DetectionSettings::default())
 }
 
+fn short_name(id: &ServiceId) -> String {
+    format!("{}/{}", id.namespace, id.name)
+}
+
 /// Returns a signal's workload as `namespace/name`, or the reason why it has none.
 fn workload_name(detector: &Detector, signal: &Signal) -> String {
     match detector.workload_of(signal) {
-        Ok(id) => format!("{}/{}", id.namespace, id.name),
+        Ok(id) => short_name(&id),
         Err(reason) => reason.as_str().to_owned(),
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the call graph and the service health that are derived from spans.
 
 use super::incidents::DetectionPipeline;
-use super::{detector, read_signals, workload_name};
+use super::{detector, read_signals, short_name, workload_name};
 use picket_core::anomaly::Symptom;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
@@ -11,21 +11,25 @@ use picket_detection::edges::CallEdgeFinder;
 use std::collections::BTreeMap;
 
 fn call_graph_edges(files: &[&str]) -> Vec<String> {
-    let (mut detector, mut finder, mut graph) = (
-        detector(),
-        CallEdgeFinder::default(),
-        ServiceGraph::default(),
-    );
+    let mut detector = detector();
+    let mut finder = CallEdgeFinder::default();
+    let mut graph = ServiceGraph::default();
     for signal in files.iter().flat_map(|file| read_signals(file)) {
         detector.observe(&signal);
         finder.observe(&signal, &mut graph, &detector);
     }
-    let name = |id: &ServiceId| format!("{}/{}", id.namespace, id.name);
+
     graph
         .snapshot()
         .calls
         .iter()
-        .map(|call| format!("{} → {}", name(&call.caller), name(&call.callee)))
+        .map(|call| {
+            format!(
+                "{} → {}",
+                short_name(&call.caller),
+                short_name(&call.callee)
+            )
+        })
         .collect()
 }
 
