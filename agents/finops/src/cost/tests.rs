@@ -168,9 +168,10 @@ fn a_bad_bill_names_the_cause() {
 
 #[test]
 fn a_shared_gpu_costs_what_the_card_costs() {
-    let costs = |labels: &Value, capacity: &Value, asked: &str| {
+    // Returns what the node's cards cost, and what a pod pays that asks for one unit.
+    let costs = |labels: Value, capacity: Value, asked: &str| {
         let (mut machine, mut user) = (node("a", ""), pod("lab", "train", "a", "0", "0"));
-        machine["metadata"]["labels"] = labels.clone();
+        machine["metadata"]["labels"] = labels;
         for (name, count) in capacity.as_object().unwrap() {
             machine["status"]["capacity"][name] = count.clone();
         }
@@ -184,79 +185,51 @@ fn a_shared_gpu_costs_what_the_card_costs() {
     let (small, large) = ("nvidia.com/mig-1g.5gb", "nvidia.com/mig-3g.20gb");
     let gfd = |count: &str, replicas: &str, product: &str| json!({"nvidia.com/gpu.count": count, "nvidia.com/gpu.replicas": replicas, "nvidia.com/gpu.product": product});
     let gke = json!({"cloud.google.com/gke-gpu-partition-size": "1g.5gb", "cloud.google.com/gke-max-shared-clients-per-gpu": "2"});
-    for (labels, capacity, asked, expected) in [
-        (json!({}), json!({gpu: "2"}), gpu, [1400.0, 700.0]),
-        (
-            json!({}),
-            json!({"amd.com/gpu": "1"}),
-            "amd.com/gpu",
-            [700.0, 700.0],
-        ),
-        (
-            gfd("1", "1", "Tesla-T4"),
-            json!({gpu: "1"}),
-            gpu,
-            [700.0, 700.0],
-        ),
-        // Time slicing and MPS have the same labels.
-        (
-            gfd("1", "10", "Tesla-T4-SHARED"),
-            json!({gpu: "10"}),
-            gpu,
-            [700.0, 70.0],
-        ),
-        (
-            gfd("2", "4", "Tesla-T4"),
-            json!({gpu: "0", shared: "8"}),
-            shared,
-            [1400.0, 175.0],
-        ),
-        (
-            gfd("2", "4", "Tesla-T4"),
-            json!({gpu: "1", shared: "4"}),
-            gpu,
-            [1400.0, 700.0],
-        ),
-        (json!({}), json!({shared: "4"}), shared, [700.0, 175.0]),
+    // Nodes that offer one resource. Time slicing and MPS have the same labels.
+    for (labels, units, expected) in [
+        (json!({}), "2", [1400.0, 700.0]),
+        (gfd("1", "1", "Tesla-T4"), "1", [700.0, 700.0]),
+        (gfd("1", "10", "Tesla-T4-SHARED"), "10", [700.0, 70.0]),
         (
             gfd("7", "1", "A100-SXM4-40GB-MIG-1g.5gb"),
-            json!({gpu: "7"}),
-            gpu,
+            "7",
             [700.0, 100.0],
         ),
         (
             gfd("16", "1", "A100-SXM4-40GB-MIG-3g.20gb"),
-            json!({gpu: "16"}),
-            gpu,
+            "16",
             [5600.0, 350.0],
         ),
         (
             gfd("32", "1", "A100-SXM4-40GB-MIG-1g.10gb"),
-            json!({gpu: "32"}),
-            gpu,
+            "32",
             [5600.0, 175.0],
         ),
         (
             gfd("8", "5", "NVIDIA-A30-MIG-1g.6gb-SHARED"),
-            json!({gpu: "40"}),
-            gpu,
+            "40",
             [1400.0, 35.0],
         ),
-        (
-            gfd("2", "1", "A100-SXM4-40GB"),
-            json!({gpu: "1", small: "4", large: "1"}),
-            large,
-            [1400.0, 300.0],
-        ),
-        (json!({}), json!({small: "7"}), small, [700.0, 100.0]),
-        (gke, json!({gpu: "14"}), gpu, [700.0, 50.0]),
+        (gke, "14", [700.0, 50.0]),
     ] {
-        assert_eq!(
-            costs(&labels, &capacity, asked),
-            expected,
-            "{labels} {capacity}"
-        );
+        let found = costs(labels.clone(), json!({gpu: units}), gpu);
+        assert_eq!(found, expected, "{labels}");
     }
+    for (resource, units, expected) in [
+        ("amd.com/gpu", "1", [700.0, 700.0]),
+        (shared, "4", [700.0, 175.0]),
+        (small, "7", [700.0, 100.0]),
+    ] {
+        let found = costs(json!({}), json!({resource: units}), resource);
+        assert_eq!(found, expected, "{resource}");
+    }
+    // Nodes that offer several.
+    let t4 = |capacity, asked| costs(gfd("2", "4", "Tesla-T4"), capacity, asked);
+    assert_eq!(t4(json!({gpu: "0", shared: "8"}), shared), [1400.0, 175.0]);
+    assert_eq!(t4(json!({gpu: "1", shared: "4"}), gpu), [1400.0, 700.0]);
+    let mixed = json!({gpu: "1", small: "4", large: "1"});
+    let found = costs(gfd("2", "1", "A100-SXM4-40GB"), mixed, large);
+    assert_eq!(found, [1400.0, 300.0]);
 }
 
 #[test]

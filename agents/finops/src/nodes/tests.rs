@@ -114,6 +114,8 @@ fn fields_of_a_pod_keep_its_node() {
     use BlockerKind::*;
     let term = |app| json!({"topologyKey": "host", "labelSelector": {"matchLabels": {"app": app}}});
     let required = |app| json!({"requiredDuringSchedulingIgnoredDuringExecution": [term(app)]});
+    let avoids = |app| ("spec.affinity.podAntiAffinity", required(app));
+    let joins = |app| ("spec.affinity.podAffinity", required(app));
     let spread = |skew| json!([{"topologyKey": "host", "labelSelector": {}, "maxSkew": skew, "whenUnsatisfiable": "DoNotSchedule"}]);
     let scratch = ("spec.volumes", json!([{"name": "tmp", "emptyDir": {}}]));
     let custom = ("metadata.ownerReferences", owned_by_database());
@@ -124,13 +126,7 @@ fn fields_of_a_pod_keep_its_node() {
             vec![annotated("karpenter.sh/do-not-disrupt", "true")],
             Some(Annotation),
         ),
-        (
-            vec![annotated(
-                "cluster-autoscaler.kubernetes.io/safe-to-evict",
-                "false",
-            )],
-            Some(Annotation),
-        ),
+        (vec![annotated(SAFE_TO_EVICT, "false")], Some(Annotation)),
         (
             vec![annotated(SAFE_TO_EVICT, "on-completion")],
             Some(Annotation),
@@ -160,19 +156,10 @@ fn fields_of_a_pod_keep_its_node() {
             vec![("spec.nodeSelector", json!({"host": "x"}))],
             Some(NodeSelector),
         ),
-        (
-            vec![("spec.affinity.podAntiAffinity", required("web"))],
-            Some(AntiAffinity),
-        ),
-        (
-            vec![("spec.affinity.podAntiAffinity", required("job"))],
-            None,
-        ),
-        (vec![("spec.affinity.podAffinity", required("web"))], None),
-        (
-            vec![("spec.affinity.podAffinity", required("job"))],
-            Some(Affinity),
-        ),
+        (vec![avoids("web")], Some(AntiAffinity)),
+        (vec![avoids("job")], None),
+        (vec![joins("web")], None),
+        (vec![joins("job")], Some(Affinity)),
         // The drained node counts as an empty place.
         (
             vec![("spec.topologySpreadConstraints", spread(1))],

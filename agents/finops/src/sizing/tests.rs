@@ -55,18 +55,29 @@ pub(super) fn hpa(percent: u32) -> Value {
     object("HorizontalPodAutoscaler", &spec)
 }
 
-/// Returns the advice for the first manifest, whose containers `app` and `proxy` have this history.
-pub(super) fn advice_for(manifests: &[Value], history: &ContainerHistory) -> WorkloadAdvice {
-    let kind = manifests[0]["kind"].as_str().unwrap();
+/// Returns the workload `cart` of this kind, whose containers all have this history.
+fn histories(
+    kind: &str,
+    containers: &[&str],
+    history: &ContainerHistory,
+) -> BTreeMap<ServiceId, WorkloadHistory> {
     let id = ServiceId::of_workload("east", "shop", kind, "cart");
-    let containers = ["app", "proxy"].map(|name| (name.to_owned(), history.clone()));
+    let containers = containers
+        .iter()
+        .map(|&name| (name.into(), history.clone()));
     let history = WorkloadHistory {
         workload: id.clone(),
         until: NOW,
-        containers: containers.into(),
+        containers: containers.collect(),
     };
+    [(id, history)].into()
+}
+
+/// Returns the advice for the first manifest, whose containers `app` and `proxy` have this history.
+pub(super) fn advice_for(manifests: &[Value], history: &ContainerHistory) -> WorkloadAdvice {
+    let kind = manifests[0]["kind"].as_str().unwrap();
+    let histories = histories(kind, &["app", "proxy"], history);
     let objects = ClusterObjects::of_manifests(manifests);
-    let histories = BTreeMap::from([(id, history)]);
     advise(&objects, &histories, |spec, _| spec.default, NOW).remove(0)
 }
 
@@ -85,24 +96,14 @@ fn every_pod_gets_advice_whatever_owns_it() {
         ("StrimziPodSet", "StrimziPodSet", None),
         ("Cluster", "StatefulSet", None),
     ] {
-        let id = ServiceId::of_workload("east", "shop", guess, "cart");
-        let history = WorkloadHistory {
-            workload: id.clone(),
-            until: NOW,
-            containers: [("app".to_owned(), usual())].into(),
-        };
+        let histories = histories(guess, &["app"], &usual());
         let mut other = workload("DaemonSet", &pod);
         (other["metadata"]["name"], other["status"]) =
             ("new".into(), json!({"desiredNumberScheduled": 6}));
         let own = pods(kind).into_iter().filter(|_| kind != "Rollout");
         let objects =
             ClusterObjects::of_manifests(&Vec::from_iter(own.chain(owner).chain([other])));
-        let all = advise(
-            &objects,
-            &[(id, history)].into(),
-            |spec, _| spec.default,
-            NOW,
-        );
+        let all = advise(&objects, &histories, |spec, _| spec.default, NOW);
         let advice = all
             .iter()
             .find(|one| one.workload == format!("shop/{kind}/cart"))
@@ -118,13 +119,7 @@ fn every_pod_gets_advice_whatever_owns_it() {
 
 #[test]
 fn the_usage_of_a_whole_pod_sizes_only_a_single_container() {
-    let id = ServiceId::new("east", "shop", "cart");
-    let history = WorkloadHistory {
-        workload: id.clone(),
-        until: NOW,
-        containers: [(WHOLE_POD.to_owned(), usual())].into(),
-    };
-    let histories = BTreeMap::from([(id, history)]);
+    let histories = histories("Deployment", &[WHOLE_POD], &usual());
     let advice_with = |containers: Value| {
         let manifest = workload("Deployment", &json!({"containers": containers}));
         let objects = ClusterObjects::of_manifests(&[manifest]);
@@ -360,13 +355,7 @@ fn autopilot_sets_floors_and_a_ratio() {
 
 #[test]
 fn a_step_lowers_only_what_the_autoscaler_certainly_ignores() {
-    let id = ServiceId::of_workload("east", "shop", "Deployment", "cart");
-    let history = WorkloadHistory {
-        workload: id.clone(),
-        until: NOW,
-        containers: [("app".to_owned(), usual())].into(),
-    };
-    let histories = BTreeMap::from([(id, history)]);
+    let histories = histories("Deployment", &["app"], &usual());
     let memory = "memory of app from 1Gi to 512Mi";
     let cpu = "CPU of app from 1 to 500m";
     for (metrics, expected) in [

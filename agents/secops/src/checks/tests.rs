@@ -56,10 +56,8 @@ fn verdicts_agree_with_the_cases_of_kubescape() {
         .arg("-C")
         .arg(folder.path());
     assert!(tar.status().unwrap().success());
-    let (claimed, library) = (
-        claimed_controls(),
-        read_json(&data_file("kubescape-controls.json")),
-    );
+    let claimed = claimed_controls();
+    let library = read_json(&data_file("kubescape-controls.json"));
     let (mut compared, mut wrong) = (Vec::new(), Vec::new());
     for control in array_at(&library, "/controls") {
         let id = control["controlID"].as_str().unwrap();
@@ -111,10 +109,8 @@ fn manual_lists_every_control_as_checked_or_not() {
     let ranges: Vec<_> = (cells.flat_map(|cell| cell.split(',')).map(str::trim))
         .map(|item| item.split_once(" to ").unwrap_or((item, item)))
         .collect();
-    let (claimed, library) = (
-        claimed_controls(),
-        read_json(&data_file("kubescape-controls.json")),
-    );
+    let claimed = claimed_controls();
+    let library = read_json(&data_file("kubescape-controls.json"));
     for control in array_at(&library, "/controls") {
         let id = control["controlID"].as_str().unwrap();
         let is_unchecked = ranges
@@ -166,7 +162,7 @@ fn controls_fail_and_pass_as_they_are_described() {
     let container = |fields| vec![workload(json!({}), fields)];
     let context = |fields: Value| container(json!({"securityContext": fields}));
     let bound_to = |group, role| vec![role, binding("RoleBinding", "role", ("Group", group))];
-    let bound = |group, resource, verb| bound_to("staff", role(group, resource, verb));
+
     let account = |mounts: Value| {
         object(
             "ServiceAccount",
@@ -195,126 +191,107 @@ fn controls_fail_and_pass_as_they_are_described() {
     };
     let seccomp = |kind: &str| pod(json!({"securityContext": {"seccompProfile": {"type": kind}}}));
     let rbac = "rbac.authorization.k8s.io";
-    let cases = [
-        (
-            "C-0002",
-            bound("", "pods/exec", "create"),
-            bound("", "pods", "create"),
-        ),
-        (
-            "C-0002",
-            bound("*", "*/exec", "get"),
-            bound("apps", "*", "*"),
-        ),
-        ("C-0012", config("db.password"), config("db.user")),
+
+    assert_control("C-0012", config("db.password"), config("db.user"));
+    let group = |role| bound_to("system:authenticated", role);
+    assert_control(
+        "C-0265",
+        group(role("", "secrets", "get")),
+        group(role("", "pods", "get")),
+    );
+    assert_control("C-0270", limit("memory"), limit("cpu"));
+    let within = |kind| with(limit("memory"), range(kind));
+    assert_control("C-0270", within("Pod"), within("Container"));
+    for control in ["C-0055", "C-0210"] {
+        assert_control(control, seccomp("Unconfined"), seccomp("RuntimeDefault"));
+    }
+    let mounting = |is: bool| pod(json!({"automountServiceAccountToken": is}));
+    assert_control("C-0034", pod(json!({})), mounting(false));
+    let by_account = with(pod(json!({})), account(false.into()));
+    assert_control("C-0034", vec![account(Value::Null)], by_account);
+    assert_control(
+        "C-0034",
+        with(mounting(true), account(false.into())),
+        vec![],
+    );
+    let sharing = |field: &str, is: bool| pod(json!({field: is}));
+    assert_control(
+        "C-0038",
+        sharing("hostPID", true),
+        sharing("hostNetwork", true),
+    );
+    assert_control(
+        "C-0038",
+        sharing("hostIPC", true),
+        sharing("hostIPC", false),
+    );
+
+    for (control, failing, passing) in [
         (
             "C-0013",
-            context(json!({"runAsNonRoot": true})),
-            context(json!({"runAsUser": 1, "runAsGroup": 1})),
-        ),
-        (
-            "C-0015",
-            bound("", "secrets", "list"),
-            bound("", "secrets", "delete"),
+            json!({"runAsNonRoot": true}),
+            json!({"runAsUser": 1, "runAsGroup": 1}),
         ),
         (
             "C-0016",
-            context(json!({})),
-            context(json!({"allowPrivilegeEscalation": false})),
+            json!({}),
+            json!({"allowPrivilegeEscalation": false}),
         ),
-        (
-            "C-0017",
-            context(json!({})),
-            context(json!({"readOnlyRootFilesystem": true})),
-        ),
-        (
-            "C-0034",
-            pod(json!({})),
-            pod(json!({"automountServiceAccountToken": false})),
-        ),
-        (
-            "C-0034",
-            vec![account(Value::Null)],
-            with(pod(json!({})), account(false.into())),
-        ),
-        (
-            "C-0034",
-            with(
-                pod(json!({"automountServiceAccountToken": true})),
-                account(false.into()),
-            ),
-            vec![],
-        ),
-        ("C-0035", bound("*", "*", "*"), bound("*", "*", "get")),
-        (
-            "C-0038",
-            pod(json!({"hostPID": true})),
-            pod(json!({"hostNetwork": true})),
-        ),
-        (
-            "C-0038",
-            pod(json!({"hostIPC": true})),
-            pod(json!({"hostIPC": false})),
-        ),
+        ("C-0017", json!({}), json!({"readOnlyRootFilesystem": true})),
         (
             "C-0046",
-            context(json!({"capabilities": {"add": ["SYS_ADMIN"]}})),
-            context(json!({"capabilities": {"add": ["NET_BIND_SERVICE"]}})),
+            json!({"capabilities": {"add": ["SYS_ADMIN"]}}),
+            json!({"capabilities": {"add": ["NET_BIND_SERVICE"]}}),
         ),
-        ("C-0055", seccomp("Unconfined"), seccomp("RuntimeDefault")),
         (
             "C-0055",
-            context(json!({})),
-            context(json!({"capabilities": {"drop": ["ALL"]}})),
+            json!({}),
+            json!({"capabilities": {"drop": ["ALL"]}}),
         ),
         (
             "C-0057",
-            context(json!({"privileged": true})),
-            context(json!({"privileged": false})),
+            json!({"privileged": true}),
+            json!({"privileged": false}),
         ),
+    ] {
+        assert_control(control, context(failing), context(passing));
+    }
+
+    // Each right is a group, a resource and a verb.
+    let bound = |[group, resource, verb]: [&str; 3]| bound_to("staff", role(group, resource, verb));
+    for (control, failing, passing) in [
         (
-            "C-0065",
-            bound("", "users", "impersonate"),
-            bound("", "users", "get"),
+            "C-0002",
+            ["", "pods/exec", "create"],
+            ["", "pods", "create"],
         ),
+        ("C-0002", ["*", "*/exec", "get"], ["apps", "*", "*"]),
+        ("C-0015", ["", "secrets", "list"], ["", "secrets", "delete"]),
+        ("C-0035", ["*", "*", "*"], ["*", "*", "get"]),
+        ("C-0065", ["", "users", "impersonate"], ["", "users", "get"]),
+        ("C-0191", [rbac, "roles", "bind"], [rbac, "roles", "get"]),
         (
             "C-0191",
-            bound(rbac, "roles", "bind"),
-            bound(rbac, "roles", "get"),
-        ),
-        (
-            "C-0191",
-            bound(rbac, "clusterroles", "escalate"),
-            bound("", "clusterroles", "escalate"),
-        ),
-        ("C-0210", seccomp("Unconfined"), seccomp("RuntimeDefault")),
-        (
-            "C-0265",
-            bound_to("system:authenticated", role("", "secrets", "get")),
-            bound_to("system:authenticated", role("", "pods", "get")),
-        ),
-        ("C-0270", limit("memory"), limit("cpu")),
-        (
-            "C-0270",
-            with(limit("memory"), range("Pod")),
-            with(limit("memory"), range("Container")),
+            [rbac, "clusterroles", "escalate"],
+            ["", "clusterroles", "escalate"],
         ),
         (
             "C-0282",
-            bound("", "serviceaccounts/token", "create"),
-            bound("", "serviceaccounts", "create"),
+            ["", "serviceaccounts/token", "create"],
+            ["", "serviceaccounts", "create"],
         ),
-    ];
-    for (control, failing, passing) in cases {
-        let fails = |objects: &[Value]| {
-            failed_controls(&ClusterObjects::of_manifests(objects)).contains(control)
-        };
-        assert_eq!(
-            (fails(&failing), fails(&passing)),
-            (true, false),
-            "{control}: {failing:?}"
-        );
+    ] {
+        assert_control(control, bound(failing), bound(passing));
     }
+}
+
+#[track_caller]
+fn assert_control(control: &str, failing: Vec<Value>, passing: Vec<Value>) {
+    let fails = |objects: &[Value]| {
+        failed_controls(&ClusterObjects::of_manifests(objects)).contains(control)
+    };
+    assert!(fails(&failing), "{control} must fail: {failing:?}");
+    assert!(!fails(&passing), "{control} must pass: {passing:?}");
 }
 
 fn only(check: Check, objects: &[Value]) -> Found {
@@ -357,13 +334,8 @@ fn workload_holds_rights_through_groups_and_aggregated_and_built_in_roles() {
             .find_in(&[workload(pod, json!({})), edit.clone()])
             .len()
     };
-    assert_eq!(
-        (
-            with_token(json!({})),
-            with_token(json!({"audience": "vault"}))
-        ),
-        (1, 0)
-    );
+    assert_eq!(with_token(json!({})), 1);
+    assert_eq!(with_token(json!({"audience": "vault"})), 0);
 }
 
 fn findings(check: &str, manifests: &[Value]) -> Vec<picket_core::finding::Finding> {

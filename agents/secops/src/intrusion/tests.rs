@@ -253,68 +253,39 @@ fn network_policies_and_a_missing_token_break_a_path() {
         deployment("payments", "ledger", false),
         binding("", "cluster-admin", "payments", "ledger"),
     ];
-    let admit =
-        |namespace, rule: Value| policy(namespace, json!({"podSelector": {}, "ingress": [rule]}));
+    let paths_with = |added: Value| path_texts(&[&base[..], &[added]].concat()).len();
+    let admit = |namespace, rule: Value| {
+        paths_with(policy(
+            namespace,
+            json!({"podSelector": {}, "ingress": [rule]}),
+        ))
+    };
     let api = json!({"matchLabels": {"app": "api"}});
-    for (added, path_count) in [
-        (admit("payments", json!({})), 2),
+    for (rule, path_count) in [
+        (json!({}), 2),
+        (json!({"from": [{"podSelector": api}]}), 1),
         (
-            admit("payments", json!({"from": [{"podSelector": api}]})),
-            1,
-        ),
-        (
-            admit(
-                "payments",
-                json!({"from": [{"podSelector": api, "namespaceSelector": {}}]}),
-            ),
+            json!({"from": [{"podSelector": api, "namespaceSelector": {}}]}),
             2,
         ),
-        (admit("payments", json!({"ports": [{"port": 80}]})), 1),
-        (
-            admit(
-                "payments",
-                json!({"ports": [{"port": 8000, "endPort": 9000}]}),
-            ),
-            2,
-        ),
-        (
-            admit("shop", json!({"from": [{"namespaceSelector": {}}]})),
-            0,
-        ),
-        (
-            admit(
-                "shop",
-                json!({"from": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": "http"}]}),
-            ),
-            2,
-        ),
-        (
-            policy(
-                "shop",
-                json!({"podSelector": {}, "policyTypes": ["Egress"]}),
-            ),
-            1,
-        ),
-        (
-            policy(
-                "shop",
-                json!({"podSelector": {"matchLabels": {"app": "other"}}}),
-            ),
-            2,
-        ),
-        (
-            object(
-                "ServiceAccount",
-                "payments",
-                "ledger",
-                json!({"automountServiceAccountToken": false}),
-            ),
-            1,
-        ),
+        (json!({"ports": [{"port": 80}]}), 1),
+        (json!({"ports": [{"port": 8000, "endPort": 9000}]}), 2),
     ] {
-        let all = [&base[..], std::slice::from_ref(&added)].concat();
-        assert_eq!(path_texts(&all).len(), path_count, "{added}");
+        assert_eq!(admit("payments", rule.clone()), path_count, "{rule}");
     }
+    assert_eq!(
+        admit("shop", json!({"from": [{"namespaceSelector": {}}]})),
+        0
+    );
+    let anyone = json!({"from": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": "http"}]});
+    assert_eq!(admit("shop", anyone), 2);
+    let no_egress = json!({"podSelector": {}, "policyTypes": ["Egress"]});
+    assert_eq!(paths_with(policy("shop", no_egress)), 1);
+    let other_pods = json!({"podSelector": {"matchLabels": {"app": "other"}}});
+    assert_eq!(paths_with(policy("shop", other_pods)), 2);
+    let no_token = json!({"automountServiceAccountToken": false});
+    let account = object("ServiceAccount", "payments", "ledger", no_token);
+    assert_eq!(paths_with(account), 1);
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use super::ALL;
 use picket_agent_runtime::{UsageResult, WorkloadUsage};
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::anomaly::Anomaly;
+use picket_core::anomaly::Symptom::{self, Idle};
 use picket_core::ids::ServiceId;
 use picket_core::policy::{HEADROOM_FACTOR, SettingValue, SettingValues};
 use picket_core::ports::Readings;
@@ -54,6 +55,10 @@ impl SimulatedWorkload {
             at: self.now,
             value,
         }));
+    }
+
+    fn summary_after_days(&mut self, days: f64) -> Vec<(Symptom, f64, f64, bool)> {
+        summarise_findings(&self.findings_after_days(days))
     }
 
     /// Lets the given number of days pass and returns the findings at their end.
@@ -136,7 +141,7 @@ fn service_without_request_metrics_is_never_idle() {
             silent
                 .findings_after_days(1.0)
                 .iter()
-                .all(|a| a.symptom != Symptom::Idle),
+                .all(|a| a.symptom != Idle),
             "day {day}"
         );
     }
@@ -152,37 +157,25 @@ fn workload_that_is_scaled_up_from_zero_is_watched_for_two_more_weeks() {
     };
     let found = find_waste(&mut quiet.detector, &service(), &at_zero, quiet.now);
     assert_eq!(summarise_findings(&found), []);
-    assert_eq!(
-        summarise_findings(&quiet.findings_after_days(1.5)),
-        [(Symptom::Idle, 1.0, 14.0, false)]
-    );
+    assert_eq!(quiet.summary_after_days(1.5), [(Idle, 1.0, 14.0, false)]);
 }
 
 #[test]
 fn idle_finding_is_actionable_after_two_weeks() {
     let mut quiet = SimulatedWorkload::new(Some(7));
-    assert_eq!(summarise_findings(&quiet.findings_after_days(0.9)), []);
-    assert_eq!(
-        summarise_findings(&quiet.findings_after_days(2.6)),
-        [(Symptom::Idle, 3.0, 14.0, false)]
-    );
-    assert_eq!(
-        summarise_findings(&quiet.findings_after_days(10.4)),
-        [(Symptom::Idle, 13.0, 14.0, false)]
-    );
-    assert_eq!(
-        summarise_findings(&quiet.findings_after_days(0.2)),
-        [(Symptom::Idle, 14.0, 14.0, true)]
-    );
+    assert_eq!(quiet.summary_after_days(0.9), []);
+    assert_eq!(quiet.summary_after_days(2.6), [(Idle, 3.0, 14.0, false)]);
+    assert_eq!(quiet.summary_after_days(10.4), [(Idle, 13.0, 14.0, false)]);
+    assert_eq!(quiet.summary_after_days(0.2), [(Idle, 14.0, 14.0, true)]);
     quiet.replicas = None;
     assert_eq!(
-        summarise_findings(&quiet.findings_after_days(0.1)),
+        quiet.summary_after_days(0.1),
         [],
         "a service with an unknown replica count must not be reported as idle"
     );
     quiet.replicas = Some(3);
     assert_eq!(
-        summarise_findings(&quiet.findings_after_days(0.1)),
+        quiet.summary_after_days(0.1),
         [],
         "a service must not be reported as idle unless all its pods report"
     );
@@ -194,18 +187,15 @@ fn idle_time_must_reach_three_times_the_longest_earlier_pause() {
     monthly.findings_after_days(10.0);
     monthly.served = Some(8);
     assert_eq!(
-        summarise_findings(&monthly.findings_after_days(9.0)),
+        monthly.summary_after_days(9.0),
         [],
         "a pause shorter than an earlier one must not be reported as idle"
     );
     assert_eq!(
-        summarise_findings(&monthly.findings_after_days(16.0)),
-        [(Symptom::Idle, 24.0, 30.0, false)]
+        monthly.summary_after_days(16.0),
+        [(Idle, 24.0, 30.0, false)]
     );
-    assert_eq!(
-        summarise_findings(&monthly.findings_after_days(6.0)),
-        [(Symptom::Idle, 30.0, 30.0, true)]
-    );
+    assert_eq!(monthly.summary_after_days(6.0), [(Idle, 30.0, 30.0, true)]);
 }
 
 #[test]

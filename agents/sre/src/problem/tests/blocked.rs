@@ -2,17 +2,7 @@
 
 use super::cluster::*;
 use picket_inventory::Kind;
-use serde_json::{Value, json};
-
-fn owned_object(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
-    json!({
-        "metadata": {
-            "namespace": "shop", "name": name, "creationTimestamp": seconds_ago_rfc3339(age_s),
-            "ownerReferences": [{"kind": kind, "name": owner, "controller": true}],
-        },
-        "status": status,
-    })
-}
+use serde_json::json;
 
 #[test]
 fn suggests_deleting_stuck_pod_only_after_template_changed() {
@@ -29,9 +19,8 @@ fn suggests_deleting_stuck_pod_only_after_template_changed() {
             "status": {"updateRevision": revision},
         });
         cluster.put(Kind::StatefulSet, &set);
-        let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
-        let crashing = pod_status("db", false, 7, &waiting, &terminated_state(1, "Error", 30));
-        let mut pod = owned_object("db-0", ("StatefulSet", "db"), 600, crashing);
+        let crashing = crashing_pod_status("db");
+        let mut pod = owned("db-0", ("StatefulSet", "db"), 600, crashing);
         pod["metadata"]["labels"] = json!({"controller-revision-hash": "db-bad"});
         pod["spec"] = json!({"nodeName": "node-1", "containers": [{"name": "db"}]});
         cluster.put(Kind::Pod, &pod);
@@ -54,16 +43,16 @@ fn advice_about_an_attached_volume_follows_the_pod_that_holds_it() {
     ] {
         let mut cluster = TestCluster::new();
         let mut add_pod = |name: &str, (set, deployment): (&str, &str), node: &str, status| {
-            let owner = owned_object(set, ("Deployment", deployment), 600, json!({}));
+            let owner = owned(set, ("Deployment", deployment), 600, json!({}));
             cluster.put(Kind::ReplicaSet, &owner);
-            let mut pod = owned_object(name, ("ReplicaSet", set), 600, status);
+            let mut pod = owned(name, ("ReplicaSet", set), 600, status);
             let volume = json!({"name": "data", "persistentVolumeClaim": {"claimName": "boards"}});
             pod["spec"] =
                 json!({"nodeName": node, "containers": [{"name": "app"}], "volumes": [volume]});
             cluster.put(Kind::Pod, &pod);
         };
         let creating = json!({"waiting": {"reason": "ContainerCreating"}});
-        let mut waiting = pod_status("app", false, 0, &creating, &json!({}));
+        let mut waiting = unready_pod_status("app", &creating);
         waiting["phase"] = "Pending".into();
         add_pod("new", ("boards-new", "boards"), "node-2", waiting);
         if let Some(owners) = holder {
@@ -72,7 +61,7 @@ fn advice_about_an_attached_volume_follows_the_pod_that_holds_it() {
         let event = json!({
             "metadata": {"namespace": "shop", "name": "attach"}, "type": "Warning",
             "involvedObject": {"kind": "Pod", "namespace": "shop", "name": "new"},
-            "reason": "FailedAttachVolume", "lastTimestamp": seconds_ago_rfc3339(500),
+            "reason": "FailedAttachVolume", "lastTimestamp": ago(500),
             "message": "Multi-Attach error for volume \"boards-disk\" Volume is already used by pod(s) held",
         });
         cluster.put(Kind::Event, &event);
@@ -86,7 +75,7 @@ fn pods_that_wait_in_an_init_container_name_the_dependency_that_is_down() {
     let mut cluster = TestCluster::new();
     let missing =
         json!({"waiting": {"reason": "ImagePullBackOff", "message": "rpc error: not found"}});
-    cluster.add_deployment("db", &[pod_status("db", false, 0, &missing, &json!({}))]);
+    cluster.add_deployment("db", &[unready_pod_status("db", &missing)]);
     let metadata = |name: &str| json!({"namespace": "shop", "name": name});
     let service = json!({"metadata": metadata("db"), "spec": {"selector": {"app": "db"}}});
     cluster.put(Kind::Service, &service);
@@ -97,11 +86,11 @@ fn pods_that_wait_in_an_init_container_name_the_dependency_that_is_down() {
             json!({"nodeName": "node-1", "initContainers": [wait], "containers": [{"name": name}]});
         let deployment = json!({"metadata": metadata(name), "spec": {"replicas": 1, "template": {"spec": spec}}});
         cluster.put(Kind::Deployment, &deployment);
-        let set = owned_object(name, ("Deployment", name), 900, json!({}));
+        let set = owned(name, ("Deployment", name), 900, json!({}));
         cluster.put(Kind::ReplicaSet, &set);
-        let running = json!({"running": {"startedAt": seconds_ago_rfc3339(890)}});
+        let running = json!({"running": {"startedAt": ago(890)}});
         let status = json!({"phase": "Pending", "initContainerStatuses": [{"name": "wait", "state": running}]});
-        let mut pod = owned_object(name, ("ReplicaSet", name), 900, status);
+        let mut pod = owned(name, ("ReplicaSet", name), 900, status);
         pod["spec"] = spec;
         cluster.put(Kind::Pod, &pod);
     }

@@ -1,18 +1,8 @@
 //! The causes behind a pod's status, in the words of the kubelet and the scheduler.
 
-use super::cluster::{
-    NOW, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339 as ago,
-};
+use super::cluster::*;
 use picket_inventory::{Impact, Kind, Problem};
 use serde_json::{Value, json};
-
-fn running(seconds: i64) -> Value {
-    json!({"running": {"startedAt": ago(seconds)}})
-}
-
-fn waiting(reason: &str, message: &str) -> Value {
-    json!({"waiting": {"reason": reason, "message": message}})
-}
 
 /// Returns the end of a run that lasted from and until this many seconds ago.
 fn ended(exit_code: i64, from: i64, until: i64) -> Value {
@@ -56,6 +46,11 @@ fn problem_of(pod: &Value, events: &[(&str, &str, &str)]) -> Option<Problem> {
 }
 
 #[track_caller]
+fn assert_well(pod: &Value, events: &[(&str, &str, &str)]) {
+    assert_eq!(problem_of(pod, events), None, "{pod}");
+}
+
+#[track_caller]
 fn assert_says(problem: Option<Problem>, reason: &str, summary: &str, next_step: &str) {
     let problem = problem.expect("a problem");
     assert!(
@@ -69,60 +64,39 @@ fn assert_says(problem: Option<Problem>, reason: &str, summary: &str, next_step:
 #[test]
 fn names_the_probe_or_hook_that_kills_a_container() {
     let pod = restarted(new_pod("web", 60, &running(5)), 1, ended(137, 55, 6));
-    let readiness = ("Warning", "Unhealthy", "Readiness probe failed: timeout");
-    for (events, summary, next_step) in [
-        (
-            [
-                (
-                    "Normal",
-                    "Killing",
-                    "Container app failed liveness probe, will be restarted",
-                ),
-                ("Warning", "Unhealthy", "Liveness probe failed: refused"),
-                readiness,
-            ],
-            "its liveness probe fails (1 restart): Liveness probe failed: refused",
-            "Correct the liveness probe",
-        ),
-        (
-            [
-                (
-                    "Normal",
-                    "Killing",
-                    "Container app failed startup probe, will be restarted",
-                ),
-                ("Warning", "Unhealthy", "Startup probe failed: refused"),
-                readiness,
-            ],
-            "its startup probe fails",
-            "failureThreshold",
-        ),
-        (
-            [
-                ("Normal", "Killing", "FailedPostStartHook"),
-                ("Warning", "FailedPostStartHook", "PostStartHook failed"),
-                readiness,
-            ],
-            "its postStart hook fails",
-            "postStart hook",
-        ),
-        (
-            [
-                ("Normal", "Killing", "Stopping container app"),
-                readiness,
-                readiness,
-            ],
-            "exit code 137",
-            "logs web -c app --previous",
-        ),
-    ] {
-        assert_says(
-            problem_of(&pod, &events),
-            "CrashLoopBackOff",
-            summary,
-            next_step,
-        );
-    }
+    let says = |killing, (reason, message), summary, next_step| {
+        let events = [
+            ("Normal", "Killing", killing),
+            ("Warning", reason, message),
+            ("Warning", "Unhealthy", "Readiness probe failed: timeout"),
+        ];
+        let problem = problem_of(&pod, &events);
+        assert_says(problem, "CrashLoopBackOff", summary, next_step);
+    };
+    says(
+        "Container app failed liveness probe, will be restarted",
+        ("Unhealthy", "Liveness probe failed: refused"),
+        "its liveness probe fails (1 restart): Liveness probe failed: refused",
+        "Correct the liveness probe",
+    );
+    says(
+        "Container app failed startup probe, will be restarted",
+        ("Unhealthy", "Startup probe failed: refused"),
+        "its startup probe fails",
+        "failureThreshold",
+    );
+    says(
+        "FailedPostStartHook",
+        ("FailedPostStartHook", "PostStartHook failed"),
+        "its postStart hook fails",
+        "postStart hook",
+    );
+    says(
+        "Stopping container app",
+        ("Unhealthy", "Readiness probe failed: timeout"),
+        "exit code 137",
+        "logs web -c app --previous",
+    );
 }
 
 #[test]
@@ -141,38 +115,21 @@ fn names_the_step_at_which_a_start_is_stuck() {
     let mount = |message| [("Warning", "FailedMount", message)];
     let missing =
         mount("MountVolume.SetUp failed for volume \"c\" : configmap \"prices\" not found");
-    assert_says(
-        problem_of(&pod, &missing),
-        "FailedMount",
-        "\"prices\" not found",
-        "Create",
-    );
-    assert_eq!(
-        problem_of(&pod, &mount("failed to sync configmap cache")),
-        None
-    );
+    let found = problem_of(&pod, &missing);
+    assert_says(found, "FailedMount", "\"prices\" not found", "Create");
+    assert_well(&pod, &mount("failed to sync configmap cache"));
     let mut own = pod.clone();
     own["metadata"]["labels"] = json!({"app.kubernetes.io/name": "picket"});
-    assert_eq!(
-        problem_of(&own, &mount("secret \"picket-hub-keys\" not found")),
-        None
-    );
+    assert_well(&own, &mount("secret \"picket-hub-keys\" not found"));
     pod["status"]["conditions"][0] = json!({"type": "PodReadyToStartContainers", "status": "True"});
-    assert_eq!(
-        problem_of(&pod, &missing),
-        None,
-        "the volume is mounted by now"
-    );
+    // The volume is mounted by now.
+    assert_well(&pod, &missing);
 
     let mut pod = new_pod("web", 200, &running(190));
     pod["status"]["containerStatuses"][0]["ready"] = json!(true);
     pod["status"]["conditions"][0]["reason"] = json!("ReadinessGatesNotReady");
-    assert_says(
-        problem_of(&pod, &[]),
-        "Unhealthy",
-        "a readiness gate",
-        "conditions",
-    );
+    let found = problem_of(&pod, &[]);
+    assert_says(found, "Unhealthy", "a readiness gate", "conditions");
 }
 
 #[test]
@@ -231,10 +188,7 @@ fn advice_for_an_unscheduled_pod_follows_the_obstacle() {
         assert_says(problem, "FailedScheduling", summary, next_step);
     }
     let scale_up = [("Normal", "TriggeredScaleUp", "pod triggered scale-up")];
-    assert_eq!(
-        problem_of(&pod(90, "Unschedulable", "Insufficient cpu"), &scale_up),
-        None
-    );
+    assert_well(&pod(90, "Unschedulable", "Insufficient cpu"), &scale_up);
 
     let mut gated = pod(900, "SchedulingGated", "Scheduling is blocked");
     gated["spec"]["schedulingGates"] = json!([{"name": "example.com/quota"}]);
@@ -247,19 +201,19 @@ fn advice_for_an_unscheduled_pod_follows_the_obstacle() {
     );
     gated["metadata"]["ownerReferences"] =
         json!([{"kind": "Job", "name": "train", "controller": true}]);
-    assert_eq!(problem_of(&gated, &[]), None, "a Job may wait in a queue");
+    // A Job may wait in a queue.
+    assert_well(&gated, &[]);
 }
 
 #[test]
 fn failed_pod_is_judged_by_its_reason() {
     let problem = |reason: &str, message: &str, condition: &str| {
-        let mut failed = pod_status("cart", false, 0, &ended(143, 900, 30), &json!({}));
+        let mut failed = unready_pod_status("cart", &ended(143, 900, 30));
         failed["phase"] = json!("Failed");
         (failed["reason"], failed["message"]) = (json!(reason), json!(message));
         failed["conditions"][0]["type"] = json!(condition);
         failed["conditions"][1]["lastTransitionTime"] = json!(ago(30));
-        let mut cluster = TestCluster::new();
-        cluster.add_deployment("cart", &[running_pod_status("cart"), failed]);
+        let mut cluster = TestCluster::with_cart(&[running_pod_status("cart"), failed]);
         // The Deployment needs only the pod that runs.
         let deployment =
             json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1}});
@@ -272,19 +226,11 @@ fn failed_pod_is_judged_by_its_reason() {
     );
     assert_eq!(problem("", "", "DisruptionTarget"), None);
     let own = "Usage of EmptyDir volume \"tmp\" exceeds the limit \"1Mi\". ";
-    assert_says(
-        problem("Evicted", own, "PodScheduled"),
-        "Evicted",
-        "EmptyDir",
-        "own storage limit",
-    );
+    let found = problem("Evicted", own, "PodScheduled");
+    assert_says(found, "Evicted", "EmptyDir", "own storage limit");
     let node = "The node was low on resource: memory.";
-    assert_says(
-        problem("Evicted", node, "DisruptionTarget"),
-        "Evicted",
-        "low on",
-        "describe node",
-    );
+    let found = problem("Evicted", node, "DisruptionTarget");
+    assert_says(found, "Evicted", "low on", "describe node");
     let rejected = problem("OutOfcpu", "", "PodScheduled");
     assert_says(
         rejected,
@@ -301,20 +247,17 @@ fn starting_pods_are_no_problem_but_failures_are_reported_at_once() {
         waiting("ContainerCreating", ""),
         waiting("ErrImagePull", "pull QPS exceeded"),
     ] {
-        assert_eq!(
-            problem_of(&new_pod("web", 200, &state), &[]),
-            None,
-            "{state}"
-        );
+        assert_well(&new_pod("web", 200, &state), &[]);
     }
     let silent = waiting("ImagePullBackOff", "Back-off pulling image \"app:2\"");
     let busy = "Failed to pull image \"app:2\": pull QPS exceeded";
     let events = [("Warning", "Failed", busy)];
-    assert_eq!(problem_of(&new_pod("web", 30, &silent), &events), None);
+    assert_well(&new_pod("web", 30, &silent), &events);
     let mut slow = new_pod("web", 400, &running(390));
     assert!(problem_of(&slow, &[]).is_some());
     slow["spec"]["containers"][0]["startupProbe"] = json!({"failureThreshold": 60});
-    assert_eq!(problem_of(&slow, &[]), None, "its probe allows ten minutes");
+    // Its probe allows ten minutes.
+    assert_well(&slow, &[]);
     for state in [ended(1, 3, 1), waiting("ErrImagePull", "not found")] {
         assert!(
             problem_of(&new_pod("web", 4, &state), &[]).is_some(),
@@ -323,11 +266,8 @@ fn starting_pods_are_no_problem_but_failures_are_reported_at_once() {
     }
     let mut initialized = new_pod("web", 60, &running(5));
     initialized["status"]["initContainerStatuses"] = json!([{"name": "wait", "restartCount": 3, "state": ended(0, 8, 7), "lastState": ended(1, 31, 30)}]);
-    assert_eq!(
-        problem_of(&initialized, &[]),
-        None,
-        "the init container has succeeded"
-    );
+    // The init container has succeeded.
+    assert_well(&initialized, &[]);
 }
 
 #[test]
@@ -342,14 +282,10 @@ fn pods_that_start_together_get_more_time() {
         cluster.put(Kind::Pod, &pod);
     }
     assert_eq!(cluster.problems(), []);
-    assert_eq!(
-        cluster
-            .0
-            .problems(crate::profile().problems, NOW.plus_ms(60_000))
-            .len(),
-        1,
-        "the last pod is stuck"
-    );
+    let later = cluster
+        .0
+        .problems(crate::profile().problems, NOW.plus_ms(60_000));
+    assert_eq!(later.len(), 1, "the last pod is stuck");
 }
 
 #[test]
@@ -389,46 +325,28 @@ fn crash_loop_lasts_from_its_first_crash_and_between_crashes() {
 
 #[test]
 fn autoscaler_is_judged_by_the_reasons_of_its_conditions() {
-    for (condition, status, reason, expected) in [
-        (
-            "ScalingLimited",
-            "True",
-            "TooManyReplicas",
-            Some("AutoscalerAtMaximum"),
-        ),
-        ("ScalingLimited", "True", "TooFewReplicas", None),
-        ("ScalingLimited", "True", "ScaleDownLimit", None),
-        ("ScalingActive", "False", "ScalingDisabled", None),
-        (
-            "ScalingActive",
-            "False",
-            "FailedGetResourceMetric",
-            Some("FailedGetMetrics"),
-        ),
-        (
-            "ScalingActive",
-            "False",
-            "AmbiguousSelector",
-            Some("AutoscalerCannotScale"),
-        ),
-        (
-            "AbleToScale",
-            "False",
-            "FailedUpdateScale",
-            Some("AutoscalerCannotScale"),
-        ),
-        ("AbleToScale", "False", "BackoffBoth", None),
-    ] {
+    let problem = |condition: &str, status: &str, reason: &str| {
         let mut cluster = TestCluster::new();
         let conditions = json!([{"type": condition, "status": status, "reason": reason, "lastTransitionTime": ago(600)}]);
-        cluster.put(Kind::HorizontalPodAutoscaler, &json!({"metadata": {"namespace": "shop", "name": "web"},
-            "spec": {"maxReplicas": 3}, "status": {"currentReplicas": 3, "conditions": conditions}}));
-        let found = cluster
-            .problems()
-            .pop()
-            .map(|problem| problem.reason.as_str());
-        assert_eq!(found, expected, "{reason}");
-    }
+        let mut autoscaler = object("web", json!({"maxReplicas": 3}));
+        autoscaler["status"] = json!({"currentReplicas": 3, "conditions": conditions});
+        cluster.put(Kind::HorizontalPodAutoscaler, &autoscaler);
+        Some(cluster.problems().pop()?.reason.as_str())
+    };
+    let limited = |reason| problem("ScalingLimited", "True", reason);
+    assert_eq!(limited("TooManyReplicas"), Some("AutoscalerAtMaximum"));
+    assert_eq!(limited("TooFewReplicas"), None);
+    assert_eq!(limited("ScaleDownLimit"), None);
+    let inactive = |reason| problem("ScalingActive", "False", reason);
+    assert_eq!(inactive("ScalingDisabled"), None);
+    assert_eq!(
+        inactive("FailedGetResourceMetric"),
+        Some("FailedGetMetrics")
+    );
+    assert_eq!(inactive("AmbiguousSelector"), Some("AutoscalerCannotScale"));
+    let unable = |reason| problem("AbleToScale", "False", reason);
+    assert_eq!(unable("FailedUpdateScale"), Some("AutoscalerCannotScale"));
+    assert_eq!(unable("BackoffBoth"), None);
 }
 
 #[test]

@@ -11,7 +11,7 @@ pub const NOW: Timestamp = Timestamp(1_767_603_600_000);
 pub const ONE_HOUR_AGO: &str = "2026-01-05T08:00:00Z";
 
 /// Returns the time this many seconds before [`NOW`], in the format of the API server.
-pub fn seconds_ago_rfc3339(seconds: i64) -> String {
+pub fn ago(seconds: i64) -> String {
     jiff::Timestamp::from_millisecond(NOW.0 - seconds * 1000)
         .unwrap()
         .to_string()
@@ -28,6 +28,17 @@ impl TestCluster {
             inventory.finish_list(kind, None, &BTreeSet::new());
         }
         Self(inventory)
+    }
+
+    /// Creates a cluster with the Deployment `cart`, which has one pod for each status.
+    pub fn with_cart(statuses: &[Value]) -> Self {
+        let mut cluster = Self::new();
+        cluster.add_deployment("cart", statuses);
+        cluster
+    }
+
+    pub fn remove(&mut self, kind: Kind, name: &str) {
+        self.0.remove(kind, &("shop".into(), name.into()));
     }
 
     pub fn put(&mut self, kind: Kind, object: &Value) {
@@ -68,11 +79,8 @@ impl TestCluster {
         let mut problems = self.problems();
         assert_eq!(problems.len(), 1, "{problems:#?}");
         let problem = problems.remove(0);
-        (
-            problem.workload.to_string(),
-            problem.reason.as_str(),
-            problem.summary,
-        )
+        let workload = problem.workload.to_string();
+        (workload, problem.reason.as_str(), problem.summary)
     }
 }
 
@@ -87,15 +95,38 @@ pub fn pod_status(name: &str, ready: bool, restarts: u32, state: &Value, last: &
 }
 
 pub fn running_pod_status(name: &str) -> Value {
-    pod_status(
-        name,
-        true,
-        0,
-        &json!({"running": {"startedAt": ONE_HOUR_AGO}}),
-        &json!({}),
-    )
+    pod_status(name, true, 0, &running(3600), &json!({}))
+}
+
+/// Returns the status of a pod that is not ready, and has never restarted.
+pub fn unready_pod_status(name: &str, state: &Value) -> Value {
+    pod_status(name, false, 0, state, &json!({}))
+}
+
+/// Returns the status of a pod that last crashed 20 seconds ago.
+pub fn crashing_pod_status(name: &str) -> Value {
+    let last = terminated_state(1, "Error", 20);
+    pod_status(name, false, 4, &waiting("CrashLoopBackOff", ""), &last)
+}
+
+pub fn running(seconds: i64) -> Value {
+    json!({"running": {"startedAt": ago(seconds)}})
+}
+
+pub fn waiting(reason: &str, message: &str) -> Value {
+    json!({"waiting": {"reason": reason, "message": message}})
+}
+
+pub fn object(name: &str, spec: Value) -> Value {
+    json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": spec})
+}
+
+pub fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
+    let owners = json!([{"kind": kind, "name": owner, "controller": true}]);
+    json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ago(age_s), "ownerReferences": owners},
+        "status": status})
 }
 
 pub fn terminated_state(exit_code: i64, reason: &str, seconds_ago: i64) -> Value {
-    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": seconds_ago_rfc3339(seconds_ago)}})
+    json!({"terminated": {"exitCode": exit_code, "reason": reason, "finishedAt": ago(seconds_ago)}})
 }

@@ -1,7 +1,6 @@
 //! When the runs of a CronJob are urgent, although Kubernetes deletes most of them.
 
-use super::cluster::{TestCluster, seconds_ago_rfc3339 as ago, terminated_state};
-use super::jobs::owned;
+use super::cluster::*;
 use picket_inventory::{Impact, Kind};
 use serde_json::{Value, json};
 
@@ -33,11 +32,7 @@ impl TestCluster {
                 "Pending",
                 json!({"waiting": {"reason": "ImagePullBackOff"}}),
             ),
-            _ => (
-                json!({"active": 1}),
-                "Running",
-                json!({"running": {"startedAt": ago(age_s)}}),
-            ),
+            _ => (json!({"active": 1}), "Running", running(age_s)),
         };
         let of_pod = json!({"phase": phase, "containerStatuses": [{"name": "app", "ready": end == "run", "state": state}]});
         self.put(Kind::Pod, &owned(&name, ("Job", &name), age_s, of_pod));
@@ -49,8 +44,7 @@ impl TestCluster {
 
     fn delete_run(&mut self, age_s: i64) {
         for kind in [Kind::Pod, Kind::Job] {
-            self.0
-                .remove(kind, &("shop".into(), format!("sync-{age_s}")));
+            self.remove(kind, &format!("sync-{age_s}"));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Routes that a Gateway refuses, and Gateways that stop serving their routes.
 
-use super::cluster::{NOW, ONE_HOUR_AGO, TestCluster};
-use super::relations::{object, shop};
+use super::cluster::*;
+use super::relations::{Edit, shop};
 use picket_core::anomaly::Symptom;
 use picket_core::change::WayBack;
 use picket_core::ids::ServiceId;
@@ -37,11 +37,6 @@ fn route(name: &str, refusal: Option<&str>) -> Value {
     route
 }
 
-fn with(mut object: Value, pointer: &str, value: Value) -> Value {
-    *object.pointer_mut(pointer).unwrap() = value;
-    object
-}
-
 /// Returns a Gateway with two working routes. The next changes are half a minute old.
 fn served() -> TestCluster {
     let mut cluster = shop(3000);
@@ -53,7 +48,15 @@ fn served() -> TestCluster {
     cluster
 }
 
-type Edit = fn(&mut TestCluster);
+fn refuse_route(cluster: &mut TestCluster, name: &str, reason: &str) {
+    cluster.put(Kind::HttpRoute, &route(name, Some(reason)));
+}
+
+fn edit_route(cluster: &mut TestCluster, refusal: Option<&str>, pointer: &str, value: Value) {
+    let mut cart = route("cart", refusal);
+    *cart.pointer_mut(pointer).unwrap() = value;
+    cluster.put(Kind::HttpRoute, &cart);
+}
 
 fn edit_gateway(cluster: &mut TestCluster, edit: fn(&mut Vec<Value>)) {
     let mut gateway = gateway();
@@ -71,10 +74,7 @@ fn a_broken_gateway_is_one_problem_and_the_suspect_of_its_victims() {
                         listener["allowedRoutes"]["namespaces"]["from"] = json!("Same");
                     }
                 });
-                c.put(
-                    Kind::HttpRoute,
-                    &route("cart", Some("NotAllowedByListeners")),
-                );
+                refuse_route(c, "cart", "NotAllowedByListeners");
             },
             "2 routes: the allowedRoutes of its listener http changed",
         ),
@@ -92,7 +92,8 @@ fn a_broken_gateway_is_one_problem_and_the_suspect_of_its_victims() {
         ),
         (
             |c| {
-                let mut closed = with(gateway(), "/spec/listeners/1/port", json!(444));
+                let mut closed = gateway();
+                closed["spec"]["listeners"][1]["port"] = json!(444);
                 closed["status"] = json!({"conditions": [condition("Accepted", Some("ListenersNotValid"))],
                     "listeners": [{"name": "https", "conditions": [condition("Accepted", Some("PortUnavailable"))]}]});
                 c.put(Kind::Gateway, &closed);
@@ -141,11 +142,9 @@ fn a_broken_gateway_is_one_problem_and_the_suspect_of_its_victims() {
 }
 
 fn unprogrammed(reason: &str) -> Value {
-    with(
-        gateway(),
-        "/status/conditions/0",
-        condition("Programmed", Some(reason)),
-    )
+    let mut gateway = gateway();
+    gateway["status"]["conditions"][0] = condition("Programmed", Some(reason));
+    gateway
 }
 
 #[test]
@@ -159,47 +158,23 @@ fn only_what_has_worked_is_down() {
             |c| c.put(Kind::Gateway, &unprogrammed("Invalid")),
             "public GatewayNotServing Down",
         ),
+        (|c| refuse_route(c, "cart", "UnsupportedValue"), REFUSED),
         (
-            |c| c.put(Kind::HttpRoute, &route("cart", Some("UnsupportedValue"))),
-            REFUSED,
-        ),
-        (
-            |c| c.put(Kind::HttpRoute, &route("new", Some("UnsupportedValue"))),
+            |c| refuse_route(c, "new", "UnsupportedValue"),
             "new RouteNotAccepted AtRisk",
         ),
         (
-            |c| {
-                c.put(
-                    Kind::HttpRoute,
-                    &with(route("cart", Some("Old")), "/metadata/generation", json!(2)),
-                )
-            },
+            |c| edit_route(c, Some("Old"), "/metadata/generation", json!(2)),
             "",
         ),
         (
-            |c| {
-                c.put(
-                    Kind::HttpRoute,
-                    &with(
-                        route("cart", None),
-                        "/spec/parentRefs/0/name",
-                        json!("pubilc"),
-                    ),
-                )
-            },
+            |c| edit_route(c, None, "/spec/parentRefs/0/name", json!("pubilc")),
             REFUSED,
         ),
         (
             |c| {
                 let denied = condition("ResolvedRefs", Some("RefNotPermitted"));
-                c.put(
-                    Kind::HttpRoute,
-                    &with(
-                        route("cart", None),
-                        "/status/parents/0/conditions/1",
-                        denied,
-                    ),
-                );
+                edit_route(c, None, "/status/parents/0/conditions/1", denied);
             },
             "server MissingBackend Down",
         ),
@@ -208,10 +183,7 @@ fn only_what_has_worked_is_down() {
                 c.0.history
                     .set_access(Kind::Gateway, None, &KindAccess::Refused);
                 c.0.remove(Kind::Gateway, &("edge".into(), "public".into()));
-                c.put(
-                    Kind::HttpRoute,
-                    &route("cart", Some("NotAllowedByListeners")),
-                );
+                refuse_route(c, "cart", "NotAllowedByListeners");
             },
             REFUSED,
         ),
@@ -241,10 +213,7 @@ fn a_restart_remembers_that_a_route_has_worked() {
     let (mut cluster, mut saved) = (served(), Vec::new());
     cluster.0.history.save(&mut saved).unwrap();
     cluster.0.history = picket_inventory::History::restore(&saved[..], [].into()).unwrap();
-    cluster.put(
-        Kind::HttpRoute,
-        &route("cart", Some("NotAllowedByListeners")),
-    );
+    refuse_route(&mut cluster, "cart", "NotAllowedByListeners");
     assert_eq!(cluster.headlines(), "server RouteNotAccepted Down");
 }
 

@@ -1,14 +1,8 @@
 //! Jobs that fail or never end, and CronJobs whose runs never succeed.
 
-use super::cluster::{TestCluster, seconds_ago_rfc3339 as ago, terminated_state};
+use super::cluster::*;
 use picket_inventory::Kind;
 use serde_json::{Value, json};
-
-pub fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
-    let owners = json!([{"kind": kind, "name": owner, "controller": true}]);
-    json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ago(age_s), "ownerReferences": owners},
-        "status": status})
-}
 
 /// Returns a cluster with the CronJob `sync`, and its Jobs by age and status.
 fn cron_job(spec: Value, success_s: i64, jobs: &[(i64, Value)]) -> TestCluster {
@@ -31,34 +25,22 @@ fn failed(condition: &str, reason: &str) -> Value {
 
 #[test]
 fn reports_runs_that_replace_each_other_or_never_end() {
-    let spec = |schedule, policy| json!({"schedule": schedule, "concurrencyPolicy": policy});
-    let young = [(20, json!({"active": 1}))];
-    let (workload, reason, summary) =
-        cron_job(spec("*/2 * * * *", "Replace"), 5 * 3600, &young).expect_single_problem();
-    assert_eq!(
-        (workload.as_str(), reason),
-        ("shop/CronJob/sync", "JobNotFinishing")
-    );
+    let running = |schedule: &str, policy: &str, success_s, age_s| {
+        let spec = json!({"schedule": schedule, "concurrencyPolicy": policy});
+        cron_job(spec, success_s, &[(age_s, json!({"active": 1}))])
+    };
+    let replacing = |schedule, success_s| running(schedule, "Replace", success_s, 20);
+    let (workload, reason, summary) = replacing("*/2 * * * *", 5 * 3600).expect_single_problem();
+    assert_eq!(workload, "shop/CronJob/sync");
+    assert_eq!(reason, "JobNotFinishing");
     assert_eq!(
         summary,
         "It is started again and again, and has not succeeded for 5 h"
     );
-    assert_eq!(
-        cron_job(spec("0 9 * * *", "Replace"), 86_000, &young).problems(),
-        []
-    );
-    assert_eq!(
-        cron_job(spec("*/2 * * * *", "Replace"), 100, &young).problems(),
-        []
-    );
+    assert_eq!(replacing("0 9 * * *", 86_000).problems(), []);
+    assert_eq!(replacing("*/2 * * * *", 100).problems(), []);
 
-    let blocking = |age_s| {
-        cron_job(
-            spec("* * * * *", "Forbid"),
-            age_s,
-            &[(age_s, json!({"active": 1}))],
-        )
-    };
+    let blocking = |age_s| running("* * * * *", "Forbid", age_s, age_s);
     assert_eq!(blocking(600).problems(), []);
     let summary = blocking(10_800).expect_single_problem().2;
     assert!(
@@ -126,7 +108,7 @@ fn names_the_sidecar_that_keeps_a_job_running() {
     ] {
         // The Job itself is unknown, and a Deployment has the same name.
         let mut cluster = TestCluster::new();
-        cluster.add_deployment("export", &[super::cluster::running_pod_status("export")]);
+        cluster.add_deployment("export", &[running_pod_status("export")]);
         let status = json!({"phase": "Running", "containerStatuses": containers});
         cluster.put(
             Kind::Pod,

@@ -1,39 +1,21 @@
-use super::cluster::{NOW, TestCluster, pod_status, running_pod_status, terminated_state};
+use super::cluster::*;
 use picket_inventory::ProblemTracker;
-use serde_json::json;
 
 #[test]
 fn marks_preexisting_problems() {
-    let crashing = |name: &str| {
-        pod_status(
-            name,
-            false,
-            4,
-            &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-            &terminated_state(1, "Error", 20),
-        )
-    };
     let mut cluster = TestCluster::new();
-    cluster.add_deployment("old", &[crashing("old")]);
+    cluster.add_deployment("old", &[crashing_pod_status("old")]);
     cluster.add_deployment("new", &[running_pod_status("new")]);
     let mut listing = ProblemTracker::default();
     listing.update(cluster.problems(), NOW);
-    cluster.add_deployment("new", &[crashing("new")]);
+    cluster.add_deployment("new", &[crashing_pod_status("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(10_000));
-    let before: Vec<_> = listing
-        .current_problems()
+    let listed = listing.current_problems();
+    let before: Vec<_> = listed
         .iter()
-        .map(|listed| {
-            (
-                listed.problem.workload.name.clone(),
-                listed.was_there_before,
-            )
-        })
+        .map(|listed| (&*listed.problem.workload.name, listed.was_there_before))
         .collect();
-    assert_eq!(
-        before,
-        [("new".to_owned(), false), ("old".to_owned(), true)]
-    );
+    assert_eq!(before, [("new", false), ("old", true)]);
     // A crash-looping container looks healthy for a moment after each restart.
     cluster.add_deployment("new", &[running_pod_status("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(20_000));

@@ -1,37 +1,17 @@
 //! A problem that several objects show is reported once.
 
-use super::cluster::{
-    ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
-    terminated_state,
-};
-use picket_core::time::Timestamp;
+use super::cluster::*;
 use picket_inventory::{Impact, Inventory, Kind};
 use serde_json::json;
 
-fn crash_loop_pod_status() -> serde_json::Value {
-    pod_status(
-        "cart",
-        false,
-        4,
-        &json!({"waiting": {"reason": "CrashLoopBackOff"}}),
-        &terminated_state(1, "Error", 20),
-    )
-}
-
 #[test]
 fn a_service_without_endpoints_is_evidence_for_its_workload() {
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", &[crash_loop_pod_status()]);
-    let service = |name: &str, app: &str| json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": {"selector": {"app": app}}});
+    let mut cluster = TestCluster::with_cart(&[crashing_pod_status("cart")]);
+    let service = |name, app: &str| object(name, json!({"selector": {"app": app}}));
     cluster.put(Kind::Service, &service("cart", "cart"));
-    let problem = cluster.problems().remove(0);
-    assert!(
-        problem
-            .evidence
-            .contains(&"Service cart has no ready pod".to_owned()),
-        "{:?}",
-        problem.evidence
-    );
+    let evidence = cluster.problems().remove(0).evidence;
+    let expected = "Service cart has no ready pod".to_owned();
+    assert!(evidence.contains(&expected), "{evidence:?}");
     cluster.put(Kind::Service, &service("old", "gone"));
     let names: Vec<_> = cluster
         .problems()
@@ -43,21 +23,11 @@ fn a_service_without_endpoints_is_evidence_for_its_workload() {
 
 #[test]
 fn failed_node_is_reported_as_one_problem() {
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment(
-        "cart",
-        &[pod_status(
-            "cart",
-            false,
-            0,
-            &json!({"running": {"startedAt": ONE_HOUR_AGO}}),
-            &json!({}),
-        )],
-    );
+    let mut cluster = TestCluster::with_cart(&[unready_pod_status("cart", &running(3600))]);
     cluster.put(
         Kind::Node,
         &json!({"metadata": {"name": "node-1"}, "status": {"conditions": [
-        {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status.", "lastTransitionTime": seconds_ago_rfc3339(100)}]}}),
+        {"type": "Ready", "status": "Unknown", "message": "Kubelet stopped posting node status.", "lastTransitionTime": ago(100)}]}}),
     );
     let problem = cluster.problems().remove(0);
     assert_eq!(
@@ -75,7 +45,7 @@ fn failed_node_is_reported_as_one_problem() {
 fn reports_exhausted_quota() {
     let mut cluster = TestCluster::new();
     cluster.put(Kind::Deployment, &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 2}, "status": {"conditions": [
-        {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods \"cart-1\" is forbidden", "lastTransitionTime": seconds_ago_rfc3339(100)}]}}));
+        {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods \"cart-1\" is forbidden", "lastTransitionTime": ago(100)}]}}));
     assert_eq!(cluster.expect_single_problem().1, "FailedCreate");
     cluster.put(Kind::ResourceQuota, &json!({"metadata": {"namespace": "shop", "name": "small"}, "status": {"hard": {"pods": "10", "limits.memory": "1Gi"}, "used": {"pods": "3", "limits.memory": "1024Mi"}}}));
     let (_, reason, summary) = cluster.expect_single_problem();
@@ -89,18 +59,15 @@ fn reports_exhausted_quota() {
 #[test]
 fn unbound_volume_claim_explains_pending_pod() {
     let mut cluster = TestCluster::new();
-    let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": seconds_ago_rfc3339(60)}]});
-    cluster.put(
-        Kind::StatefulSet,
-        &json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": {"replicas": 1}}),
-    );
+    let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": ago(60)}]});
+    cluster.put(Kind::StatefulSet, &object("db", json!({"replicas": 1})));
     cluster.put(Kind::Pod, &json!({"metadata": {"namespace": "shop", "name": "db-0", "ownerReferences": [{"kind": "StatefulSet", "name": "db", "controller": true}]},
         "spec": {"containers": [{"name": "db"}], "volumes": [{"persistentVolumeClaim": {"claimName": "data-db-0"}}]}, "status": pending}));
     cluster
         .put(Kind::PersistentVolumeClaim, &json!({"metadata": {"namespace": "shop", "name": "data-db-0"}, "status": {"phase": "Pending"}}));
     cluster.put(
         Kind::Event,
-        &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "ProvisioningFailed", "lastTimestamp": seconds_ago_rfc3339(10),
+        &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "ProvisioningFailed", "lastTimestamp": ago(10),
         "message": "storageclass \"fast\" not found", "involvedObject": {"kind": "PersistentVolumeClaim", "name": "data-db-0"}}),
     );
     let (workload, reason, summary) = cluster.expect_single_problem();
@@ -116,14 +83,10 @@ fn unbound_volume_claim_explains_pending_pod() {
 
 #[test]
 fn a_deployment_and_a_stateful_set_of_one_name_are_two_workloads() {
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", &[running_pod_status("cart")]);
-    cluster.put(
-        Kind::StatefulSet,
-        &json!({"metadata": {"namespace": "shop", "name": "cart"}, "spec": {"replicas": 1}}),
-    );
+    let mut cluster = TestCluster::with_cart(&[running_pod_status("cart")]);
+    cluster.put(Kind::StatefulSet, &object("cart", json!({"replicas": 1})));
     cluster.put(Kind::Pod, &json!({"metadata": {"namespace": "shop", "name": "cart-0", "ownerReferences": [{"kind": "StatefulSet", "name": "cart", "controller": true}]},
-        "spec": {"containers": [{"name": "cart"}]}, "status": crash_loop_pod_status()}));
+        "spec": {"containers": [{"name": "cart"}]}, "status": crashing_pod_status("cart")}));
     assert_eq!(cluster.0.workloads().len(), 2);
     assert_eq!(cluster.expect_single_problem().0, "shop/StatefulSet/cart");
 }
@@ -131,36 +94,16 @@ fn a_deployment_and_a_stateful_set_of_one_name_are_two_workloads() {
 #[test]
 fn reports_failed_job_until_next_success() {
     let mut cluster = TestCluster::new();
-    let job = |name: &str, created: i64, status: serde_json::Value| {
-        json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": seconds_ago_rfc3339(created),
-        "ownerReferences": [{"kind": "CronJob", "name": "report", "controller": true}]}, "status": status})
-    };
-    cluster.put(
-        Kind::CronJob,
-        &json!({"metadata": {"namespace": "shop", "name": "report"}}),
-    );
-    cluster.put(
-        Kind::Job,
-        &job(
-            "report-1",
-            600,
-            json!({"failed": 7, "conditions": [{"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded",
-        "message": "Job has reached the specified backoff limit", "lastTransitionTime": seconds_ago_rfc3339(100)}]}),
-        ),
-    );
+    let job = |name, age_s, status| owned(name, ("CronJob", "report"), age_s, status);
+    let cron_job = json!({"metadata": {"namespace": "shop", "name": "report"}});
+    cluster.put(Kind::CronJob, &cron_job);
+    let failed = json!({"failed": 7, "conditions": [{"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded",
+        "message": "Job has reached the specified backoff limit", "lastTransitionTime": ago(100)}]});
+    cluster.put(Kind::Job, &job("report-1", 600, failed));
     let (workload, reason, _) = cluster.expect_single_problem();
-    assert_eq!(
-        (workload.as_str(), reason),
-        ("shop/CronJob/report", "JobFailed")
-    );
-    cluster.put(
-        Kind::Job,
-        &job(
-            "report-2",
-            50,
-            json!({"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}),
-        ),
-    );
+    assert_eq!((&*workload, reason), ("shop/CronJob/report", "JobFailed"));
+    let complete = json!({"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]});
+    cluster.put(Kind::Job, &job("report-2", 50, complete));
     assert_eq!(cluster.problems(), []);
 }
 
@@ -176,8 +119,5 @@ fn reports_no_problems_for_kinds_that_were_not_read() {
         Kind::Service,
         &json!({"metadata": {"namespace": "shop", "name": "cart", "creationTimestamp": ONE_HOUR_AGO}, "spec": {"selector": {"app": "x"}}}),
     );
-    assert_eq!(
-        inventory.problems(crate::profile().problems, Timestamp(1_767_603_600_000)),
-        []
-    );
+    assert_eq!(inventory.problems(crate::profile().problems, NOW), []);
 }

@@ -1,53 +1,29 @@
 //! Problems that pods show.
 
-use super::cluster::{
-    NOW, ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
-    terminated_state,
-};
+use super::cluster::*;
 use picket_inventory::{Impact, Kind};
 use serde_json::{Value, json};
 
-fn waiting_state(reason: &str, message: &str) -> Value {
-    json!({"waiting": {"reason": reason, "message": message}})
-}
-
 fn single_problem_for_pods(pods: &[Value]) -> (String, &'static str, String) {
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", pods);
-    cluster.expect_single_problem()
+    TestCluster::with_cart(pods).expect_single_problem()
 }
 
 #[test]
 fn a_healthy_workload_has_no_problem() {
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment(
-        "cart",
-        &[running_pod_status("cart"), running_pod_status("cart")],
-    );
+    let cluster = TestCluster::with_cart(&[running_pod_status("cart"), running_pod_status("cart")]);
     assert_eq!(cluster.problems(), []);
     let workloads = cluster.0.workloads();
     assert_eq!(workloads.len(), 1);
-    assert_eq!(
-        (
-            workloads[0].workload.to_string(),
-            workloads[0].desired,
-            workloads[0].ready
-        ),
-        ("shop/Deployment/cart".into(), 2, 2)
-    );
+    assert_eq!(workloads[0].workload.to_string(), "shop/Deployment/cart");
+    assert_eq!((workloads[0].desired, workloads[0].ready), (2, 2));
 }
 
 #[test]
 fn crash_loop_reports_exit_code_and_message() {
     let mut last = terminated_state(1, "Error", 20);
     last["terminated"]["message"] = json!("\ndatabase refused\nat main.rs");
-    let pod = pod_status(
-        "cart",
-        false,
-        5,
-        &waiting_state("CrashLoopBackOff", "back-off"),
-        &last,
-    );
+    let state = waiting("CrashLoopBackOff", "back-off");
+    let pod = pod_status("cart", false, 5, &state, &last);
     let (workload, reason, summary) = single_problem_for_pods(std::slice::from_ref(&pod));
     assert_eq!(
         (workload.as_str(), reason),
@@ -63,56 +39,29 @@ fn crash_loop_reports_exit_code_and_message() {
         "{summary}"
     );
     // Between two crashes the container runs for a moment.
-    let runs = pod_status(
-        "cart",
-        true,
-        5,
-        &json!({"running": {"startedAt": seconds_ago_rfc3339(5)}}),
-        &terminated_state(1, "Error", 40),
-    );
+    let last = terminated_state(1, "Error", 40);
+    let runs = pod_status("cart", true, 5, &running(5), &last);
     assert_eq!(single_problem_for_pods(&[runs]).1, "CrashLoopBackOff");
 }
 
 #[test]
 fn reports_oom_kill_after_restart() {
-    let pod = pod_status(
-        "cart",
-        true,
-        1,
-        &json!({"running": {"startedAt": seconds_ago_rfc3339(60)}}),
-        &terminated_state(137, "OOMKilled", 61),
-    );
-    let (_, reason, summary) = single_problem_for_pods(&[pod]);
+    let restarted = |seconds_ago| {
+        let killed = terminated_state(137, "OOMKilled", seconds_ago + 1);
+        TestCluster::with_cart(&[pod_status("cart", true, 1, &running(seconds_ago), &killed)])
+    };
+    let (_, reason, summary) = restarted(60).expect_single_problem();
+    assert_eq!(reason, "OOMKilled");
     assert_eq!(
-        (reason, summary.as_str()),
-        (
-            "OOMKilled",
-            "Container cart used more than its memory limit of 256Mi and was killed (1 restart)"
-        )
+        summary,
+        "Container cart used more than its memory limit of 256Mi and was killed (1 restart)"
     );
-    let long_ago = pod_status(
-        "cart",
-        true,
-        1,
-        &json!({"running": {"startedAt": seconds_ago_rfc3339(9000)}}),
-        &terminated_state(137, "OOMKilled", 9001),
-    );
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", &[long_ago]);
-    assert_eq!(cluster.problems(), []);
+    assert_eq!(restarted(9000).problems(), []);
 }
 
 #[test]
 fn distinguishes_image_and_container_errors() {
-    let pod = |reason: &str| {
-        pod_status(
-            "cart",
-            false,
-            0,
-            &waiting_state(reason, "because"),
-            &json!({}),
-        )
-    };
+    let pod = |reason: &str| unready_pod_status("cart", &waiting(reason, "because"));
     for (state, reason) in [
         ("ErrImagePull", "ImagePullBackOff"),
         ("InvalidImageName", "ImagePullBackOff"),
@@ -128,18 +77,15 @@ fn distinguishes_image_and_container_errors() {
 fn unschedulable_pod_reports_scheduler_message() {
     let condition = |seconds| {
         json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-        "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})
+        "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": ago(seconds)}]})
     };
     let (_, reason, summary) = single_problem_for_pods(&[condition(30)]);
+    assert_eq!(reason, "FailedScheduling");
     assert_eq!(
-        (reason, summary.as_str()),
-        (
-            "FailedScheduling",
-            "No node fits: 0/3 nodes are available: 3 Insufficient cpu."
-        )
+        summary,
+        "No node fits: 0/3 nodes are available: 3 Insufficient cpu."
     );
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", &[condition(3)]);
+    let cluster = TestCluster::with_cart(&[condition(3)]);
     assert_eq!(
         cluster.problems(),
         [],
@@ -150,21 +96,11 @@ fn unschedulable_pod_reports_scheduler_message() {
 #[test]
 fn startup_has_longer_grace_than_lost_readiness() {
     let pod = |started: i64, since: i64| {
-        let mut pod = pod_status(
-            "cart",
-            false,
-            0,
-            &json!({"running": {"startedAt": seconds_ago_rfc3339(started)}}),
-            &json!({}),
-        );
-        pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(since));
+        let mut pod = unready_pod_status("cart", &running(started));
+        pod["conditions"][1]["lastTransitionTime"] = json!(ago(since));
         pod
     };
-    let is_listed = |pod: Value| {
-        let mut cluster = TestCluster::new();
-        cluster.add_deployment("cart", &[pod]);
-        !cluster.problems().is_empty()
-    };
+    let is_listed = |pod: Value| !TestCluster::with_cart(&[pod]).problems().is_empty();
     assert!(
         !is_listed(pod(90, 91)) && is_listed(pod(160, 161)),
         "a pod that was never ready must be reported only after the startup grace period"
@@ -177,18 +113,8 @@ fn startup_has_longer_grace_than_lost_readiness() {
 
 #[test]
 fn summary_includes_probe_failure() {
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment(
-        "cart",
-        &[pod_status(
-            "cart",
-            false,
-            0,
-            &json!({"running": {"startedAt": ONE_HOUR_AGO}}),
-            &json!({}),
-        )],
-    );
-    cluster.put(Kind::Event, &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "Unhealthy", "lastTimestamp": seconds_ago_rfc3339(10),
+    let mut cluster = TestCluster::with_cart(&[unready_pod_status("cart", &running(3600))]);
+    cluster.put(Kind::Event, &json!({"metadata": {"namespace": "shop", "name": "e"}, "type": "Warning", "reason": "Unhealthy", "lastTimestamp": ago(10),
         "message": "Readiness probe failed: HTTP probe failed with statuscode: 503", "involvedObject": {"kind": "Pod", "name": "cart-5d4f8-0"}}));
     let (_, reason, summary) = cluster.expect_single_problem();
     assert_eq!(reason, "Unhealthy");
@@ -202,35 +128,22 @@ fn summary_includes_probe_failure() {
 fn reports_evicted_pods_for_an_hour() {
     let evicted = |seconds| {
         json!({"phase": "Failed", "reason": "Evicted", "message": "The node was low on resource: memory.",
-        "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})
+        "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": ago(seconds)}]})
     };
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", &[running_pod_status("cart"), evicted(600)]);
-    assert_eq!(cluster.expect_single_problem().1, "Evicted");
-    let mut cluster = TestCluster::new();
-    cluster.add_deployment("cart", &[evicted(9000)]);
-    assert!(
-        cluster
-            .problems()
-            .iter()
-            .all(|problem| problem.reason != picket_inventory::ProblemReason::Evicted)
-    );
+    let (_, reason, _) = single_problem_for_pods(&[running_pod_status("cart"), evicted(600)]);
+    assert_eq!(reason, "Evicted");
+    for problem in TestCluster::with_cart(&[evicted(9000)]).problems() {
+        assert_ne!(problem.reason.as_str(), "Evicted");
+    }
 }
 
 #[test]
 fn recent_rollout_is_evidence_and_suggests_rollback() {
-    let mut cluster = TestCluster::new();
-    let mut pod = pod_status(
-        "cart",
-        false,
-        4,
-        &waiting_state("CrashLoopBackOff", ""),
-        &terminated_state(1, "Error", 20),
-    );
-    pod["conditions"][1]["lastTransitionTime"] = json!(seconds_ago_rfc3339(100));
-    cluster.add_deployment("cart", &[pod]);
+    let mut pod = crashing_pod_status("cart");
+    pod["conditions"][1]["lastTransitionTime"] = json!(ago(100));
+    let mut cluster = TestCluster::with_cart(&[pod]);
     cluster.put(Kind::ReplicaSet, &json!({
-        "metadata": {"namespace": "shop", "name": "cart-new", "creationTimestamp": seconds_ago_rfc3339(280), "annotations": {"deployment.kubernetes.io/revision": "2"},
+        "metadata": {"namespace": "shop", "name": "cart-new", "creationTimestamp": ago(280), "annotations": {"deployment.kubernetes.io/revision": "2"},
             "ownerReferences": [{"kind": "Deployment", "name": "cart", "controller": true}]},
         "spec": {"template": {"spec": {"containers": [{"image": "cart:3"}]}}},
     }));
@@ -240,13 +153,8 @@ fn recent_rollout_is_evidence_and_suggests_rollback() {
         problem.evidence,
         ["3 min before, its image was changed from cart:2 to cart:3"]
     );
-    assert!(
-        problem
-            .next_step
-            .ends_with("kubectl -n shop rollout undo deployment/cart"),
-        "{}",
-        problem.next_step
-    );
+    let undo = "kubectl -n shop rollout undo deployment/cart";
+    assert!(problem.next_step.ends_with(undo), "{problem:?}");
 }
 
 #[test]

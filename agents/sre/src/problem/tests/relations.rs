@@ -1,17 +1,9 @@
 //! Broken relations between objects, and the ordinary setups that look like them.
 
-use super::cluster::{
-    NOW, ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
-    terminated_state,
-};
-use picket_core::time::Timestamp;
+use super::cluster::*;
 use picket_inventory::{History, Kind, ProblemTracker};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-
-pub fn object(name: &str, spec: Value) -> Value {
-    json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": spec})
-}
 
 pub fn service(app: &str, target: Value) -> Value {
     object(
@@ -81,25 +73,22 @@ pub fn shop(seconds: i64) -> TestCluster {
     cluster.put(Kind::Ingress, &ingress("api"));
     cluster.put(Kind::HorizontalPodAutoscaler, &autoscaler("server"));
     cluster.set_endpoints(&["server"]);
-    cluster
-        .0
-        .history
-        .set_time(Timestamp(NOW.0 - seconds * 1000));
+    cluster.0.history.set_time(NOW.plus_ms(-seconds * 1000));
     cluster
 }
 
 #[test]
 fn deleting_a_service_that_was_just_added_is_no_problem() {
-    let (mut cluster, key) = (shop(20), ("shop".into(), "trial".into()));
+    let mut cluster = shop(20);
     cluster.add_server("worker", "worker", "worker:1", 8080);
     let mut trial = object("trial", json!({"selector": {"app": "worker"}}));
     trial["metadata"]["creationTimestamp"] = json!(NOW.plus_ms(-21_000).to_rfc3339());
     cluster.put(Kind::Service, &trial);
-    cluster.0.remove(Kind::Service, &key);
+    cluster.remove(Kind::Service, "trial");
     assert!(!cluster.headlines().contains("ServiceDeleted"));
 }
 
-type Edit = fn(&mut TestCluster);
+pub type Edit = fn(&mut TestCluster);
 
 #[test]
 fn a_change_that_cuts_a_workload_off_is_its_problem() {
@@ -123,7 +112,7 @@ fn a_change_that_cuts_a_workload_off_is_its_problem() {
             "Service api no longer selects",
         ),
         (
-            |c| c.0.remove(Kind::Service, &("shop".into(), "api".into())),
+            |c| c.remove(Kind::Service, "api"),
             "server ServiceDeleted Down",
             "Service api was deleted",
         ),
@@ -142,13 +131,8 @@ fn a_change_that_cuts_a_workload_off_is_its_problem() {
         let (mut settled, mut in_release) = (shop(20), shop(2));
         edit(&mut settled);
         edit(&mut in_release);
-        assert_eq!(
-            (
-                settled.headlines().as_str(),
-                in_release.headlines().as_str()
-            ),
-            (headline, "")
-        );
+        assert_eq!(settled.headlines(), headline);
+        assert_eq!(in_release.headlines(), "", "{summary}");
         let problem = settled.problems().remove(0);
         assert!(problem.summary.starts_with(summary), "{problem:?}");
     }
@@ -178,7 +162,7 @@ fn webhook(cluster: &mut TestCluster, policy: &str, service: &str) {
 }
 
 fn delete_with_finalizer(cluster: &mut TestCluster, finalizer: &str) {
-    let metadata = json!({"namespace": "shop", "name": "old", "deletionTimestamp": seconds_ago_rfc3339(200), "finalizers": [finalizer]});
+    let metadata = json!({"namespace": "shop", "name": "old", "deletionTimestamp": ago(200), "finalizers": [finalizer]});
     cluster.put(Kind::ConfigMap, &json!({"metadata": metadata}));
 }
 
@@ -222,13 +206,8 @@ fn standing_faults_are_risks_and_ordinary_setups_are_not() {
         ),
         (
             |c| {
-                c.put(
-                    Kind::HttpRoute,
-                    &object(
-                        "new",
-                        json!({"rules": [{"backendRefs": [{"name": "api", "port": 81}]}]}),
-                    ),
-                )
+                let spec = json!({"rules": [{"backendRefs": [{"name": "api", "port": 81}]}]});
+                c.put(Kind::HttpRoute, &object("new", spec));
             },
             "new MissingBackend AtRisk",
         ),
@@ -236,10 +215,7 @@ fn standing_faults_are_risks_and_ordinary_setups_are_not() {
         (|c| budget(c, 2), ""),
         (
             |c| {
-                c.0.remove(
-                    Kind::HorizontalPodAutoscaler,
-                    &("shop".into(), "auto".into()),
-                );
+                c.remove(Kind::HorizontalPodAutoscaler, "auto");
                 budget(c, 2);
             },
             "keep EvictionBlocked AtRisk",
@@ -286,7 +262,7 @@ fn a_broken_route_stays_down_and_a_moved_one_is_well() {
     cluster.add_server("green", "green", "api:2", 8080);
     let mut green = service("green", json!(8080));
     green["metadata"]["name"] = json!("green");
-    green["metadata"]["creationTimestamp"] = json!(seconds_ago_rfc3339(60));
+    green["metadata"]["creationTimestamp"] = json!(ago(60));
     cluster.put(Kind::Service, &green);
     cluster.put(Kind::Ingress, &ingress("green"));
     assert_eq!(cluster.headlines(), "");
@@ -295,14 +271,10 @@ fn a_broken_route_stays_down_and_a_moved_one_is_well() {
 #[test]
 fn a_route_that_came_after_the_deletion_has_never_worked() {
     let mut cluster = shop(5 * 3600);
-    cluster
-        .0
-        .remove(Kind::Ingress, &("shop".into(), "web".into()));
-    cluster
-        .0
-        .remove(Kind::Service, &("shop".into(), "api".into()));
+    cluster.remove(Kind::Ingress, "web");
+    cluster.remove(Kind::Service, "api");
     let mut late = ingress("api");
-    late["metadata"]["creationTimestamp"] = json!(seconds_ago_rfc3339(300));
+    late["metadata"]["creationTimestamp"] = json!(ago(300));
     cluster.0.history.set_time(NOW);
     cluster.put(Kind::Ingress, &late);
     assert_eq!(cluster.headlines(), "web MissingBackend AtRisk");
@@ -315,8 +287,7 @@ fn a_broken_route_is_new_beside_an_old_problem_of_the_pods() {
         let mut pod = object(&format!("server-{index}"), json!({"nodeName": "node-1"}));
         pod["metadata"]["ownerReferences"] =
             json!([{"kind": "StatefulSet", "name": "server", "controller": true}]);
-        let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
-        pod["status"] = pod_status("app", false, 4, &waiting, &terminated_state(1, "Error", 40));
+        pod["status"] = crashing_pod_status("app");
         cluster.put(Kind::Pod, &pod);
     }
     assert_eq!(cluster.headlines(), "server CrashLoopBackOff Down");
