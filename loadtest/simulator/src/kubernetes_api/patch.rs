@@ -1,25 +1,6 @@
-//! Implements JSON patch, merge patch, strategic merge patch and the merge of server-side apply.
+//! Applies JSON patches and strategic merge patches, and the merge of server-side apply.
 
 use serde_json::{Map, Value};
-
-/// JSON merge patch (RFC 7396).
-pub(super) fn merge_patch(target: &mut Value, patch: &Value) {
-    let Value::Object(patch) = patch else {
-        *target = patch.clone();
-        return;
-    };
-    for (key, value) in patch {
-        if value.is_null() {
-            ensure_map(target).remove(key);
-        } else {
-            merge_patch(
-                ensure_map(target).entry(key.clone()).or_insert(Value::Null),
-                value,
-            );
-        }
-    }
-    ensure_map(target);
-}
 
 /// Returns the value as a map. Replaces a value of another type with an empty map.
 fn ensure_map(value: &mut Value) -> &mut Map<String, Value> {
@@ -117,119 +98,10 @@ pub(super) enum PatchError {
 
 /// JSON patch (RFC 6902). Nothing is changed when any operation fails.
 pub(super) fn json_patch(target: &mut Value, patch: &Value) -> Result<(), PatchError> {
-    let operations = patch
-        .as_array()
-        .ok_or_else(|| PatchError::Malformed("a JSON patch is a list of operations".into()))?;
-    let mut made = target.clone();
-    for (index, operation) in operations.iter().enumerate() {
-        apply_operation(&mut made, operation).map_err(|error| match error {
-            PatchError::Malformed(why) => {
-                PatchError::Malformed(format!("operation {index}: {why}"))
-            }
-            PatchError::DoesNotApply(why) => {
-                PatchError::DoesNotApply(format!("operation {index}: {why}"))
-            }
-        })?;
-    }
-    *target = made;
-    Ok(())
-}
-
-fn apply_operation(target: &mut Value, operation: &Value) -> Result<(), PatchError> {
-    let text = |key: &str| {
-        operation
-            .get(key)
-            .and_then(Value::as_str)
-            .ok_or_else(|| PatchError::Malformed(format!("`{key}` is missing")))
-    };
-    let value = || {
-        operation
-            .get("value")
-            .cloned()
-            .ok_or_else(|| PatchError::Malformed("`value` is missing".into()))
-    };
-    let path = text("path")?;
-    let nowhere = |path: &str| PatchError::DoesNotApply(format!("{path} is missing"));
-    match text("op")? {
-        "add" => add_at_pointer(target, path, value()?).ok_or_else(|| nowhere(path)),
-        "remove" => remove_at_pointer(target, path)
-            .map(drop)
-            .ok_or_else(|| nowhere(path)),
-        "replace" => {
-            let value = value()?;
-            *target.pointer_mut(path).ok_or_else(|| nowhere(path))? = value;
-            Ok(())
-        }
-        "move" => {
-            let from = text("from")?;
-            if path.starts_with(&format!("{from}/")) {
-                return Err(PatchError::DoesNotApply(format!(
-                    "{from} cannot move into itself"
-                )));
-            }
-            let moved = remove_at_pointer(target, from).ok_or_else(|| nowhere(from))?;
-            add_at_pointer(target, path, moved).ok_or_else(|| nowhere(path))
-        }
-        "copy" => {
-            let from = text("from")?;
-            let copied = target.pointer(from).cloned().ok_or_else(|| nowhere(from))?;
-            add_at_pointer(target, path, copied).ok_or_else(|| nowhere(path))
-        }
-        "test" => {
-            let wanted = value()?;
-            let stored = target.pointer(path).ok_or_else(|| nowhere(path))?;
-            if *stored == wanted {
-                Ok(())
-            } else {
-                Err(PatchError::DoesNotApply(format!(
-                    "testing value {path} failed"
-                )))
-            }
-        }
-        other => Err(PatchError::Malformed(format!(
-            "unknown operation `{other}`"
-        ))),
-    }
-}
-
-fn parent_and_key<'a, 'p>(target: &'a mut Value, path: &'p str) -> Option<(&'a mut Value, String)> {
-    let (parent, last): (&'p str, &'p str) = path.rsplit_once('/')?;
-    Some((
-        target.pointer_mut(parent)?,
-        last.replace("~1", "/").replace("~0", "~"),
-    ))
-}
-
-fn add_at_pointer(target: &mut Value, path: &str, value: Value) -> Option<()> {
-    if path.is_empty() {
-        *target = value;
-        return Some(());
-    }
-    let (parent, key) = parent_and_key(target, path)?;
-    match parent {
-        Value::Object(map) => {
-            map.insert(key, value);
-        }
-        Value::Array(list) if key == "-" => list.push(value),
-        Value::Array(list) => {
-            let at: usize = key.parse().ok().filter(|at| *at <= list.len())?;
-            list.insert(at, value);
-        }
-        _ => return None,
-    }
-    Some(())
-}
-
-fn remove_at_pointer(target: &mut Value, path: &str) -> Option<Value> {
-    let (parent, key) = parent_and_key(target, path)?;
-    match parent {
-        Value::Object(map) => map.remove(&key),
-        Value::Array(list) => {
-            let at: usize = key.parse().ok().filter(|at| *at < list.len())?;
-            Some(list.remove(at))
-        }
-        _ => None,
-    }
+    let operations: json_patch::Patch = serde_json::from_value(patch.clone())
+        .map_err(|error| PatchError::Malformed(error.to_string()))?;
+    json_patch::patch(target, &operations)
+        .map_err(|error| PatchError::DoesNotApply(error.to_string()))
 }
 
 #[cfg(test)]
@@ -248,7 +120,7 @@ mod tests {
             object,
             json!({"containers": [{"name": "a", "image": "2", "args": ["z"]}, {"name": "c"}], "finalizers": ["g"]})
         );
-        merge_patch(
+        json_patch::merge(
             &mut object,
             &json!({"containers": [{"name": "only"}], "finalizers": null}),
         );

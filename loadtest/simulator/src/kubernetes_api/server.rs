@@ -299,7 +299,7 @@ impl WriteRequest<'_> {
         let apply: fn(&mut Value, &Value) -> Result<(), PatchError> = match content_type {
             "application/json-patch+json" => patch::json_patch,
             "application/merge-patch+json" => |target, change| {
-                patch::merge_patch(target, change);
+                json_patch::merge(target, change);
                 Ok(())
             },
             "application/strategic-merge-patch+json" => |target, change| {
