@@ -13,188 +13,154 @@ pub(super) struct Resource {
     pub has_status: bool,
 }
 
-const RBAC: &str = "rbac.authorization.k8s.io";
-const TRIVY: &str = "aquasecurity.github.io";
-const POLICY_REPORTS: &str = "wgpolicyk8s.io";
-const OPEN_REPORTS: &str = "openreports.io";
-const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
+/// A group and a version, under which resources are served.
+#[derive(Copy, Clone)]
+struct Api {
+    group: &'static str,
+    version: &'static str,
+}
+
+const CORE: Api = Api::new("", "v1");
+const APPS: Api = Api::new("apps", "v1");
+const BATCH: Api = Api::new("batch", "v1");
+const NETWORKING: Api = Api::new("networking.k8s.io", "v1");
+const CERT_MANAGER: Api = Api::new("cert-manager.io", "v1");
+const ACME: Api = Api::new("acme.cert-manager.io", "v1");
+const ADMISSION: Api = Api::new("admissionregistration.k8s.io", "v1");
+const CILIUM: Api = Api::new("cilium.io", "v2");
+const GATEWAY: Api = Api::new("gateway.networking.k8s.io", "v1");
+const RBAC: Api = Api::new("rbac.authorization.k8s.io", "v1");
+const TRIVY: Api = Api::new("aquasecurity.github.io", "v1alpha1");
+const POLICY_REPORTS: Api = Api::new("wgpolicyk8s.io", "v1alpha2");
+const OPEN_REPORTS: Api = Api::new("openreports.io", "v1alpha1");
+const KUBESCAPE: Api = Api::new("spdx.softwarecomposition.kubescape.io", "v1beta1");
 
 /// Every resource that is served.
 pub(super) const RESOURCES: [Resource; 58] = [
-    Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
-    Resource::cluster_scoped("", "v1", "nodes", "Node"),
-    Resource::cluster_scoped("", "v1", "persistentvolumes", "PersistentVolume"),
-    Resource::namespaced("", "v1", "pods", "Pod"),
-    Resource::namespaced("", "v1", "persistentvolumeclaims", "PersistentVolumeClaim"),
-    Resource::namespaced("", "v1", "resourcequotas", "ResourceQuota"),
-    Resource::namespaced("", "v1", "secrets", "Secret").without_status(),
-    Resource::namespaced("", "v1", "configmaps", "ConfigMap").without_status(),
-    Resource::namespaced("", "v1", "services", "Service"),
-    Resource::namespaced("", "v1", "events", "Event").without_status(),
-    Resource::namespaced("apps", "v1", "deployments", "Deployment"),
-    Resource::namespaced("apps", "v1", "replicasets", "ReplicaSet"),
-    Resource::namespaced("apps", "v1", "statefulsets", "StatefulSet"),
-    Resource::namespaced("apps", "v1", "daemonsets", "DaemonSet"),
-    Resource::namespaced("apps", "v1", "controllerrevisions", "ControllerRevision")
+    CORE.cluster_scoped("namespaces", "Namespace"),
+    CORE.cluster_scoped("nodes", "Node"),
+    CORE.cluster_scoped("persistentvolumes", "PersistentVolume"),
+    CORE.namespaced("pods", "Pod"),
+    CORE.namespaced("persistentvolumeclaims", "PersistentVolumeClaim"),
+    CORE.namespaced("resourcequotas", "ResourceQuota"),
+    CORE.namespaced("secrets", "Secret").without_status(),
+    CORE.namespaced("configmaps", "ConfigMap").without_status(),
+    CORE.namespaced("services", "Service"),
+    CORE.namespaced("events", "Event").without_status(),
+    APPS.namespaced("deployments", "Deployment"),
+    APPS.namespaced("replicasets", "ReplicaSet"),
+    APPS.namespaced("statefulsets", "StatefulSet"),
+    APPS.namespaced("daemonsets", "DaemonSet"),
+    APPS.namespaced("controllerrevisions", "ControllerRevision")
         .without_status(),
-    Resource::namespaced("batch", "v1", "jobs", "Job"),
-    Resource::namespaced("batch", "v1", "cronjobs", "CronJob"),
-    Resource::namespaced("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice")
+    BATCH.namespaced("jobs", "Job"),
+    BATCH.namespaced("cronjobs", "CronJob"),
+    Api::new("discovery.k8s.io", "v1")
+        .namespaced("endpointslices", "EndpointSlice")
         .without_status(),
-    Resource::namespaced(
-        "networking.k8s.io",
-        "v1",
-        "networkpolicies",
-        "NetworkPolicy",
-    )
-    .without_status(),
+    NETWORKING
+        .namespaced("networkpolicies", "NetworkPolicy")
+        .without_status(),
     // The simulated network plugin does not enforce these.
-    Resource::cluster_scoped(
-        "policy.networking.k8s.io",
-        "v1alpha2",
-        "clusternetworkpolicies",
-        "ClusterNetworkPolicy",
-    ),
-    Resource::namespaced(
-        "autoscaling",
-        "v2",
-        "horizontalpodautoscalers",
-        "HorizontalPodAutoscaler",
-    ),
-    Resource::namespaced(
-        "policy",
-        "v1",
-        "poddisruptionbudgets",
-        "PodDisruptionBudget",
-    ),
-    Resource::cluster_scoped(
-        "scheduling.k8s.io",
-        "v1",
-        "priorityclasses",
-        "PriorityClass",
-    )
-    .without_status(),
-    Resource::namespaced("cert-manager.io", "v1", "certificates", "Certificate"),
-    Resource::namespaced(
-        "cert-manager.io",
-        "v1",
-        "certificaterequests",
-        "CertificateRequest",
-    ),
-    Resource::namespaced("cert-manager.io", "v1", "issuers", "Issuer"),
-    Resource::cluster_scoped("cert-manager.io", "v1", "clusterissuers", "ClusterIssuer"),
-    Resource::namespaced("acme.cert-manager.io", "v1", "orders", "Order"),
-    Resource::namespaced("acme.cert-manager.io", "v1", "challenges", "Challenge"),
-    Resource::namespaced("argoproj.io", "v1alpha1", "rollouts", "Rollout"),
-    Resource::cluster_scoped(
-        "admissionregistration.k8s.io",
-        "v1",
-        "validatingwebhookconfigurations",
-        "ValidatingWebhookConfiguration",
-    )
-    .without_status(),
-    Resource::cluster_scoped(
-        "admissionregistration.k8s.io",
-        "v1",
-        "mutatingwebhookconfigurations",
-        "MutatingWebhookConfiguration",
-    )
-    .without_status(),
-    Resource::cluster_scoped("apiregistration.k8s.io", "v1", "apiservices", "APIService"),
-    Resource::namespaced("", "v1", "limitranges", "LimitRange").without_status(),
-    Resource::cluster_scoped("storage.k8s.io", "v1", "storageclasses", "StorageClass")
+    Api::new("policy.networking.k8s.io", "v1alpha2")
+        .cluster_scoped("clusternetworkpolicies", "ClusterNetworkPolicy"),
+    Api::new("autoscaling", "v2").namespaced("horizontalpodautoscalers", "HorizontalPodAutoscaler"),
+    Api::new("policy", "v1").namespaced("poddisruptionbudgets", "PodDisruptionBudget"),
+    Api::new("scheduling.k8s.io", "v1")
+        .cluster_scoped("priorityclasses", "PriorityClass")
         .without_status(),
-    Resource::namespaced(
-        "autoscaling.k8s.io",
-        "v1",
-        "verticalpodautoscalers",
-        "VerticalPodAutoscaler",
-    ),
-    Resource::namespaced(
-        "cilium.io",
-        "v2",
-        "ciliumnetworkpolicies",
-        "CiliumNetworkPolicy",
-    ),
-    Resource::cluster_scoped(
-        "cilium.io",
-        "v2",
+    CERT_MANAGER.namespaced("certificates", "Certificate"),
+    CERT_MANAGER.namespaced("certificaterequests", "CertificateRequest"),
+    CERT_MANAGER.namespaced("issuers", "Issuer"),
+    CERT_MANAGER.cluster_scoped("clusterissuers", "ClusterIssuer"),
+    ACME.namespaced("orders", "Order"),
+    ACME.namespaced("challenges", "Challenge"),
+    Api::new("argoproj.io", "v1alpha1").namespaced("rollouts", "Rollout"),
+    ADMISSION
+        .cluster_scoped(
+            "validatingwebhookconfigurations",
+            "ValidatingWebhookConfiguration",
+        )
+        .without_status(),
+    ADMISSION
+        .cluster_scoped(
+            "mutatingwebhookconfigurations",
+            "MutatingWebhookConfiguration",
+        )
+        .without_status(),
+    Api::new("apiregistration.k8s.io", "v1").cluster_scoped("apiservices", "APIService"),
+    CORE.namespaced("limitranges", "LimitRange")
+        .without_status(),
+    Api::new("storage.k8s.io", "v1")
+        .cluster_scoped("storageclasses", "StorageClass")
+        .without_status(),
+    Api::new("autoscaling.k8s.io", "v1")
+        .namespaced("verticalpodautoscalers", "VerticalPodAutoscaler"),
+    CILIUM.namespaced("ciliumnetworkpolicies", "CiliumNetworkPolicy"),
+    CILIUM.cluster_scoped(
         "ciliumclusterwidenetworkpolicies",
         "CiliumClusterwideNetworkPolicy",
     ),
-    Resource::namespaced("", "v1", "replicationcontrollers", "ReplicationController"),
-    Resource::namespaced("networking.k8s.io", "v1", "ingresses", "Ingress"),
-    Resource::namespaced("gateway.networking.k8s.io", "v1", "httproutes", "HTTPRoute"),
-    Resource::namespaced("gateway.networking.k8s.io", "v1", "gateways", "Gateway"),
-    Resource::cluster_scoped("networking.k8s.io", "v1", "ingressclasses", "IngressClass")
+    CORE.namespaced("replicationcontrollers", "ReplicationController"),
+    NETWORKING.namespaced("ingresses", "Ingress"),
+    GATEWAY.namespaced("httproutes", "HTTPRoute"),
+    GATEWAY.namespaced("gateways", "Gateway"),
+    NETWORKING
+        .cluster_scoped("ingressclasses", "IngressClass")
         .without_status(),
-    Resource::namespaced("", "v1", "serviceaccounts", "ServiceAccount").without_status(),
-    Resource::namespaced(RBAC, "v1", "roles", "Role").without_status(),
-    Resource::namespaced(RBAC, "v1", "rolebindings", "RoleBinding").without_status(),
-    Resource::cluster_scoped(RBAC, "v1", "clusterroles", "ClusterRole").without_status(),
-    Resource::cluster_scoped(RBAC, "v1", "clusterrolebindings", "ClusterRoleBinding")
+    CORE.namespaced("serviceaccounts", "ServiceAccount")
         .without_status(),
-    Resource::namespaced(
-        TRIVY,
-        "v1alpha1",
-        "vulnerabilityreports",
-        "VulnerabilityReport",
-    )
-    .without_status(),
-    Resource::namespaced(TRIVY, "v1alpha1", "configauditreports", "ConfigAuditReport")
+    RBAC.namespaced("roles", "Role").without_status(),
+    RBAC.namespaced("rolebindings", "RoleBinding")
         .without_status(),
-    Resource::namespaced(
-        TRIVY,
-        "v1alpha1",
-        "exposedsecretreports",
-        "ExposedSecretReport",
-    )
-    .without_status(),
-    Resource::namespaced(POLICY_REPORTS, "v1alpha2", "policyreports", "PolicyReport")
+    RBAC.cluster_scoped("clusterroles", "ClusterRole")
         .without_status(),
-    Resource::cluster_scoped(
-        POLICY_REPORTS,
-        "v1alpha2",
-        "clusterpolicyreports",
-        "ClusterPolicyReport",
-    )
-    .without_status(),
-    Resource::namespaced(OPEN_REPORTS, "v1alpha1", "reports", "Report").without_status(),
-    Resource::cluster_scoped(OPEN_REPORTS, "v1alpha1", "clusterreports", "ClusterReport")
+    RBAC.cluster_scoped("clusterrolebindings", "ClusterRoleBinding")
         .without_status(),
-    Resource::namespaced(
-        KUBESCAPE,
-        "v1beta1",
-        "vulnerabilitymanifests",
-        "VulnerabilityManifest",
-    )
-    .without_status(),
-    Resource::namespaced(
-        KUBESCAPE,
-        "v1beta1",
-        "workloadconfigurationscans",
-        "WorkloadConfigurationScan",
-    )
-    .without_status(),
-    Resource::namespaced(
-        KUBESCAPE,
-        "v1beta1",
-        "workloadconfigurationscansummaries",
-        "WorkloadConfigurationScanSummary",
-    )
-    .without_status(),
+    TRIVY
+        .namespaced("vulnerabilityreports", "VulnerabilityReport")
+        .without_status(),
+    TRIVY
+        .namespaced("configauditreports", "ConfigAuditReport")
+        .without_status(),
+    TRIVY
+        .namespaced("exposedsecretreports", "ExposedSecretReport")
+        .without_status(),
+    POLICY_REPORTS
+        .namespaced("policyreports", "PolicyReport")
+        .without_status(),
+    POLICY_REPORTS
+        .cluster_scoped("clusterpolicyreports", "ClusterPolicyReport")
+        .without_status(),
+    OPEN_REPORTS
+        .namespaced("reports", "Report")
+        .without_status(),
+    OPEN_REPORTS
+        .cluster_scoped("clusterreports", "ClusterReport")
+        .without_status(),
+    KUBESCAPE
+        .namespaced("vulnerabilitymanifests", "VulnerabilityManifest")
+        .without_status(),
+    KUBESCAPE
+        .namespaced("workloadconfigurationscans", "WorkloadConfigurationScan")
+        .without_status(),
+    KUBESCAPE
+        .namespaced(
+            "workloadconfigurationscansummaries",
+            "WorkloadConfigurationScanSummary",
+        )
+        .without_status(),
 ];
 
-impl Resource {
-    const fn namespaced(
-        group: &'static str,
-        version: &'static str,
-        plural: &'static str,
-        kind: &'static str,
-    ) -> Self {
-        Self {
-            group,
-            version,
+impl Api {
+    const fn new(group: &'static str, version: &'static str) -> Self {
+        Self { group, version }
+    }
+
+    const fn namespaced(self, plural: &'static str, kind: &'static str) -> Resource {
+        Resource {
+            group: self.group,
+            version: self.version,
             plural,
             kind,
             namespaced: true,
@@ -202,18 +168,15 @@ impl Resource {
         }
     }
 
-    const fn cluster_scoped(
-        group: &'static str,
-        version: &'static str,
-        plural: &'static str,
-        kind: &'static str,
-    ) -> Self {
-        Self {
+    const fn cluster_scoped(self, plural: &'static str, kind: &'static str) -> Resource {
+        Resource {
             namespaced: false,
-            ..Self::namespaced(group, version, plural, kind)
+            ..self.namespaced(plural, kind)
         }
     }
+}
 
+impl Resource {
     const fn without_status(self) -> Self {
         Self {
             has_status: false,
@@ -333,27 +296,19 @@ mod tests {
 
     #[test]
     fn parses_object_and_collection_paths() {
-        let place = ResourcePath::parse("/apis/apps/v1/namespaces/shop/deployments/cart").unwrap();
-        assert_eq!(
-            (
-                place.resource.kind,
-                place.namespace.as_deref(),
-                place.name.as_deref()
-            ),
-            ("Deployment", Some("shop"), Some("cart"))
-        );
-        assert_eq!(ResourcePath::parse("/api/v1/pods").unwrap().namespace, None);
-        assert_eq!(
-            ResourcePath::parse("/api/v1/namespaces/shop/pods/a/eviction")
-                .unwrap()
-                .rule_name(),
-            "pods/eviction"
-        );
-        let place = ResourcePath::parse("/api/v1/namespaces/shop").unwrap();
-        assert_eq!(
-            (place.resource.kind, place.namespace, place.name.as_deref()),
-            ("Namespace", None, Some("shop"))
-        );
+        let cart = "/apis/apps/v1/namespaces/shop/deployments/cart";
+        for (path, kind, namespace, name) in [
+            (cart, "Deployment", Some("shop"), Some("cart")),
+            ("/api/v1/pods", "Pod", None, None),
+            ("/api/v1/namespaces/shop", "Namespace", None, Some("shop")),
+        ] {
+            let place = ResourcePath::parse(path).unwrap();
+            assert_eq!(place.resource.kind, kind, "{path}");
+            assert_eq!(place.namespace.as_deref(), namespace, "{path}");
+            assert_eq!(place.name.as_deref(), name, "{path}");
+        }
+        let eviction = ResourcePath::parse("/api/v1/namespaces/shop/pods/a/eviction");
+        assert_eq!(eviction.unwrap().rule_name(), "pods/eviction");
         for nothing in [
             "/",
             "/api/v1",
