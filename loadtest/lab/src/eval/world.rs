@@ -24,9 +24,7 @@ use picket_loadtest::scenario::{
     EARN_SCENARIO_DAY_S, Scenario, plan_faults, plan_faults_with_slowdown,
 };
 use picket_loadtest::truth::TruthRecord;
-use picket_otlp::{
-    normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
-};
+use picket_mesh_simulation::due_batches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -218,24 +216,9 @@ impl SimulatedWorld {
 
     fn publish_telemetry(&mut self, now: Timestamp) -> anyhow::Result<()> {
         for (name, sim) in &self.clusters {
-            let telemetry = {
-                let mut sim = sim.lock();
-                sim.advance_until_telemetry_due(now);
-                if !sim.telemetry_is_due() {
-                    continue;
-                }
-                sim.export_telemetry()
+            let Some(batches) = due_batches(&mut sim.lock(), now) else {
+                continue;
             };
-            let mut batches = normalise_metrics(&telemetry.metrics, name, now).0;
-            batches.extend(normalise_traces(&telemetry.traces, name, now).0);
-            batches.extend(normalise_logs(&telemetry.logs, name, now).0);
-            batches.extend(normalise_samples(telemetry.samples, name));
-            for event in &telemetry.falco {
-                batches.extend(
-                    normalise_falco(&serde_json::to_vec(event)?, name, now)
-                        .map_err(anyhow::Error::msg)?,
-                );
-            }
             let arrived = match self.channels.get_mut(name) {
                 Some(channel) => channel.transmit(batches, now),
                 None => batches,

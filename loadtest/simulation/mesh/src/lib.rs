@@ -21,6 +21,8 @@ mod telemetry;
 mod transport;
 mod workload;
 
+pub use telemetry::due_batches;
+
 use picket_coordinator_simulation::{
     CampaignSummary, Options, SeedOutcome, SimEvent, run_all, run_seed_with,
 };

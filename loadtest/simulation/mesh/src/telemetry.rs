@@ -6,7 +6,11 @@ use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::action::Digest;
 use picket_core::ports::Bus as _;
 use picket_core::signal::SignalBatch;
-use picket_otlp::{normalise_falco, normalise_logs, normalise_metrics, normalise_traces};
+use picket_core::time::Timestamp;
+use picket_loadtest::SimCluster;
+use picket_otlp::{
+    normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
+};
 use rand::RngExt as _;
 use std::sync::Arc;
 
@@ -19,7 +23,8 @@ pub async fn run(mut client: Client, site: Arc<SimClusterEnvironment>) {
     while !world.callers_must_finish() {
         executor::sleep_ms(PUBLISH_INTERVAL_MS).await;
         let mut arrived = Vec::new();
-        for batch in next_batches(&site) {
+        let due = due_batches(&mut site.cluster(), World::wall_time());
+        for batch in due.unwrap_or_default() {
             let fate = if world.history().healed_ms.is_some() {
                 99
             } else {
@@ -57,28 +62,24 @@ pub async fn run(mut client: Client, site: Arc<SimClusterEnvironment>) {
     }
 }
 
-fn next_batches(site: &SimClusterEnvironment) -> Vec<SignalBatch> {
-    let (name, now) = (&site.name, World::wall_time());
-    let telemetry = {
-        let mut cluster = site.cluster();
-        cluster.advance_until_telemetry_due(now);
-        if !cluster.telemetry_is_due() {
-            return Vec::new();
-        }
-        cluster.export_telemetry()
-    };
+/// Advances the cluster towards `now`, and returns its telemetry as the gateway would publish it.
+/// Returns `None` if none is due.
+pub fn due_batches(cluster: &mut SimCluster, now: Timestamp) -> Option<Vec<SignalBatch>> {
+    cluster.advance_until_telemetry_due(now);
+    if !cluster.telemetry_is_due() {
+        return None;
+    }
+    let telemetry = cluster.export_telemetry();
+    let name = cluster.name();
     let mut batches = normalise_metrics(&telemetry.metrics, name, now).0;
     batches.extend(normalise_traces(&telemetry.traces, name, now).0);
     batches.extend(normalise_logs(&telemetry.logs, name, now).0);
+    batches.extend(normalise_samples(telemetry.samples, name));
     for event in &telemetry.falco {
-        batches.extend(
-            serde_json::to_vec(event)
-                .ok()
-                .and_then(|bytes| normalise_falco(&bytes, name, now).ok())
-                .unwrap_or_default(),
-        );
+        let found = normalise_falco(event.to_string().as_bytes(), name, now);
+        batches.extend(found.expect("the simulator writes valid events"));
     }
-    batches
+    Some(batches)
 }
 
 async fn publish(world: &World, site: &SimClusterEnvironment, batch: &SignalBatch, number: u64) {
