@@ -1,6 +1,5 @@
 //! Checks that the simulation detects every deliberately inserted bug. Needs `--features
 //! planted-faults`.
-#![cfg(feature = "planted-faults")]
 
 use picket_coordinator::planted as node;
 use picket_coordinator_simulation::{FindingKind, Options, run_seed};

@@ -1,4 +1,4 @@
-//! Runs fixed seeds, and new random ones each time.
+//! Runs fixed seeds and new random ones, and checks that a seed can be replayed exactly.
 
 use picket_coordinator_simulation::{CampaignSummary, Options, SeedOutcome, run_seed, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
@@ -106,4 +106,19 @@ fn random_seeds_pass() {
         std::fs::write(path, run_seed(from, &Options::for_seed(from), true).trace).unwrap();
     }
     run_and_check_seeds(&(from..from + count).collect::<Vec<_>>());
+}
+
+#[test]
+#[ignore = "needs --thorough"]
+fn two_runs_of_one_seed_write_the_same_trace() {
+    let run = |seed| run_seed(seed, &Options::default(), true);
+    for seed in 1..=5 {
+        let (first, second) = (run(seed), run(seed));
+        assert!(first.entries > 100, "seed {seed}: {}", first.entries);
+        let mut lines = first.trace.lines().zip(second.trace.lines()).enumerate();
+        let different = lines.find(|(_, (a, b))| a != b);
+        assert!(first.trace == second.trace, "seed {seed}: {different:?}");
+    }
+    let digest_of = |seed| run_seed(seed, &Options::default(), false).trace_digest;
+    assert_ne!(digest_of(1), digest_of(2));
 }

@@ -20,26 +20,30 @@ pub struct TestRequest {
     pub body: Value,
 }
 
-impl TestRequest {
-    fn new(
-        what: &'static str,
-        method: &'static str,
-        path: &str,
-        content_type: &'static str,
-        body: Value,
-    ) -> Self {
-        Self {
-            what,
-            method,
-            path: path.to_owned(),
-            content_type,
-            accept: JSON,
-            body,
-        }
+fn get(what: &'static str, path: &str) -> TestRequest {
+    TestRequest {
+        what,
+        method: "GET",
+        path: path.to_owned(),
+        content_type: JSON,
+        accept: JSON,
+        body: Value::Null,
     }
+}
 
-    fn get(what: &'static str, path: &str) -> Self {
-        Self::new(what, "GET", path, JSON, Value::Null)
+fn post(what: &'static str, path: &str, body: Value) -> TestRequest {
+    TestRequest {
+        method: "POST",
+        body,
+        ..get(what, path)
+    }
+}
+
+fn merge(what: &'static str, path: &str, body: Value) -> TestRequest {
+    TestRequest {
+        method: "PATCH",
+        content_type: MERGE_PATCH,
+        ..post(what, path, body)
     }
 }
 
@@ -64,98 +68,56 @@ pub fn all_requests() -> Vec<TestRequest> {
     let (maps, map) = (format!("{core}/configmaps"), format!("{core}/configmaps/b"));
     // Exclude the ConfigMap that Kubernetes creates in every namespace.
     let own = "labelSelector=part%3Dtest";
+    let namespace =
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
+    let late = json!({"metadata": {"resourceVersion": "1"}, "data": {"key": "late"}});
+    let watch = "watch=true&resourceVersion={first}&timeoutSeconds=1&allowWatchBookmarks=true";
     let mut all = vec![
-        TestRequest::new(
+        post(
             "create a namespace",
-            "POST",
             "/api/v1/namespaces",
-            JSON,
-            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}),
+            namespace.clone(),
         ),
-        TestRequest::new(
-            "create it again",
-            "POST",
-            "/api/v1/namespaces",
-            JSON,
-            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}),
-        ),
-    ];
-    for name in ["a", "b", "c"] {
-        all.push(TestRequest::new(
-            "create a ConfigMap",
-            "POST",
-            &maps,
-            JSON,
-            config_map(name),
-        ));
-    }
-    all.extend([
-        TestRequest::get("the first page", &format!("{maps}?limit=2&{own}")),
-        TestRequest::get(
+        post("create it again", "/api/v1/namespaces", namespace),
+        post("create a ConfigMap", &maps, config_map("a")),
+        post("create a ConfigMap", &maps, config_map("b")),
+        post("create a ConfigMap", &maps, config_map("c")),
+        get("the first page", &format!("{maps}?limit=2&{own}")),
+        get(
             "the second page",
             &format!("{maps}?limit=2&{own}&continue={{next}}"),
         ),
-        TestRequest::get(
+        get(
             "a page that was never there",
             &format!("{maps}?limit=2&continue=e30"),
         ),
         TestRequest {
             accept: ACCEPT_METADATA_ONLY,
-            ..TestRequest::get("metadata alone", &format!("{maps}?{own}"))
+            ..get("metadata alone", &format!("{maps}?{own}"))
         },
-        TestRequest::get("an object that is not there", &format!("{maps}/missing")),
-        TestRequest::get("a kind that is not there", &format!("{core}/gadgets")),
-        TestRequest::new(
-            "change it",
-            "PATCH",
-            &map,
-            MERGE_PATCH,
-            json!({"data": {"key": "other"}}),
-        ),
-        TestRequest::new(
-            "change it on an old version",
-            "PATCH",
-            &map,
-            MERGE_PATCH,
-            json!({"metadata": {"resourceVersion": "1"}, "data": {"key": "late"}}),
-        ),
-        TestRequest::new("delete it", "DELETE", &map, JSON, Value::Null),
-        TestRequest::get(
-            "what has changed since",
-            &format!(
-                "{maps}?watch=true&resourceVersion={{first}}&timeoutSeconds=1&allowWatchBookmarks=true&{own}"
-            ),
-        ),
-    ]);
-    for (kind, plural) in [
-        ("Deployment", "deployments"),
-        ("StatefulSet", "statefulsets"),
-    ] {
-        let (collection, object) = (format!("{apps}/{plural}"), format!("{apps}/{plural}/cart"));
+        get("an object that is not there", &format!("{maps}/missing")),
+        get("a kind that is not there", &format!("{core}/gadgets")),
+        merge("change it", &map, json!({"data": {"key": "other"}})),
+        merge("change it on an old version", &map, late),
+        TestRequest {
+            method: "DELETE",
+            ..get("delete it", &map)
+        },
+        get("what has changed since", &format!("{maps}?{watch}&{own}")),
+    ];
+    for kind in ["Deployment", "StatefulSet"] {
+        let collection = format!("{apps}/{}s", kind.to_lowercase());
+        let dry_run = format!("{collection}/cart?dryRun=All");
+        let annotated = json!({"metadata": {"annotations": {"note": "x"}}});
+        let labelled = json!({"metadata": {"labels": {"note": "x"}}});
+        let new_template = json!({"spec": {"template": annotated}});
+        let new_selector = json!({"spec": {"selector": {"matchLabels": {"app": "other"}}, "template": {"metadata": {"labels": {"app": "other"}}}}});
         all.extend([
-            TestRequest::new("create a workload", "POST", &collection, JSON, workload(kind, "cart")),
-            TestRequest::new(
-                "annotate it",
-                "PATCH",
-                &format!("{object}?dryRun=All"),
-                MERGE_PATCH,
-                json!({"metadata": {"annotations": {"note": "x"}}}),
-            ),
-            TestRequest::new("label it", "PATCH", &format!("{object}?dryRun=All"), MERGE_PATCH, json!({"metadata": {"labels": {"note": "x"}}})),
-            TestRequest::new(
-                "change its template",
-                "PATCH",
-                &format!("{object}?dryRun=All"),
-                MERGE_PATCH,
-                json!({"spec": {"template": {"metadata": {"annotations": {"note": "x"}}}}}),
-            ),
-            TestRequest::new(
-                "change its selector",
-                "PATCH",
-                &format!("{object}?dryRun=All"),
-                MERGE_PATCH,
-                json!({"spec": {"selector": {"matchLabels": {"app": "other"}}, "template": {"metadata": {"labels": {"app": "other"}}}}}),
-            ),
+            post("create a workload", &collection, workload(kind, "cart")),
+            merge("annotate it", &dry_run, annotated),
+            merge("label it", &dry_run, labelled),
+            merge("change its template", &dry_run, new_template),
+            merge("change its selector", &dry_run, new_selector),
         ]);
     }
     all
