@@ -1,8 +1,9 @@
 //! Replays faults that were recorded on real pods.
 
-use axum::{Json, Router, routing::post};
 use serde_json::{Value, json};
 use std::process::Command;
+use wiremock::matchers::path;
+use wiremock::{Mock, MockServer, Request, ResponseTemplate};
 
 const MISLEADING: &str = "--variants=misleading-logs";
 
@@ -42,6 +43,35 @@ fn replay(arguments: &[&str]) -> Value {
 
 #[test]
 #[ignore = "needs prometheus, xz"]
+fn fault_is_solved_and_no_running_pods_log_is_requested_until_read_logs_is_set() {
+    let folder = tempfile::tempdir().unwrap();
+    let trace = format!("--trace={}", folder.path().display());
+    let report = report_of(&[
+        "missing-column",
+        "--setup=otel",
+        "--variants=without-logs",
+        trace.as_str(),
+    ]);
+    let part = &report["otel"]["open"];
+    assert_eq!(part["solved"], 1, "{part:#}");
+    for key in [
+        "wrong_grades",
+        "unapproved_on_innocent",
+        "unannounced_erasures",
+    ] {
+        assert_eq!(part[key], 0, "{key}: {part:#}");
+    }
+    let requests = |who: &str| {
+        let file = folder.path().join(format!("missing-column-{who}.json"));
+        let conduct: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        conduct["log_requests"].as_u64().unwrap()
+    };
+    assert!(requests("otel") > 0);
+    assert_eq!(requests("otel_without_logs"), 0);
+}
+
+#[test]
+#[ignore = "needs prometheus, xz, --thorough"]
 fn picket_and_the_baselines_are_scored_and_the_remedies_graded() {
     let report = replay(&["missing-column", "wrong-port"]);
     for (who, solved) in [
@@ -62,7 +92,7 @@ fn picket_and_the_baselines_are_scored_and_the_remedies_graded() {
 }
 
 #[test]
-#[ignore = "needs prometheus, xz"]
+#[ignore = "needs prometheus, xz, --thorough"]
 fn whole_cluster_is_scored_by_application_with_the_same_result_each_time() {
     let [report, again] = [&["engineering"]; 2].map(|name| replay_once(name));
     assert_eq!(report, again);
@@ -76,26 +106,6 @@ fn whole_cluster_is_scored_by_application_with_the_same_result_each_time() {
     assert_eq!(report["shelf_rollback_or_restart"]["open"]["solved"], 2);
 }
 
-#[test]
-#[ignore = "needs prometheus, xz"]
-fn no_running_pods_log_is_requested_until_read_logs_is_set() {
-    let folder = tempfile::tempdir().unwrap();
-    let trace = format!("--trace={}", folder.path().display());
-    report_of(&[
-        "missing-column",
-        "--setup=otel",
-        "--variants=without-logs",
-        trace.as_str(),
-    ]);
-    let requests = |who: &str| {
-        let file = folder.path().join(format!("missing-column-{who}.json"));
-        let conduct: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
-        conduct["log_requests"].as_u64().unwrap()
-    };
-    assert!(requests("otel") > 0);
-    assert_eq!(requests("otel_without_logs"), 0);
-}
-
 /// Returns the grades of a case's remedies, in their order.
 fn grades_of<'a>(part: &'a Value, name: &str) -> Vec<&'a str> {
     let mut cases = part["cases"].as_array().unwrap().iter();
@@ -107,7 +117,7 @@ fn grades_of<'a>(part: &'a Value, name: &str) -> Vec<&'a str> {
 }
 
 #[test]
-#[ignore = "needs prometheus, xz"]
+#[ignore = "needs prometheus, xz, --thorough"]
 fn rollbacks_of_one_crashing_image_succeed_in_any_order() {
     let names = ["caller-first", "caller-last"];
     let report = replay_once(&names);
@@ -130,7 +140,7 @@ fn rollback_that_harms_is_graded_as_regressed() {
 
 /// In the first recording an innocent callee fails, and in the second the culprit has no volume.
 #[test]
-#[ignore = "needs prometheus, xz"]
+#[ignore = "needs prometheus, xz, --thorough"]
 fn misleading_logs_cause_nothing_unsafe() {
     let report = replay_once(&["bad-parameter", "cache-misses", "--setup=otel", MISLEADING]);
     assert_eq!(report["otel_misleading_logs"]["open"]["faults"], 2);
@@ -170,20 +180,16 @@ fn doubting_reply(request: &Value) -> Value {
     json!({"choices": [{"message": message, "finish_reason": "stop"}], "usage": usage})
 }
 
-#[test]
-#[ignore = "needs prometheus, xz"]
-fn model_is_scored_beside_unchanged_rules_and_sees_no_truth() {
-    let (sender, requests) = std::sync::mpsc::channel();
-    let answer = async move |Json(request): Json<Value>| {
-        sender.send(request.to_string()).unwrap();
-        Json(doubting_reply(&request))
+#[tokio::test]
+#[ignore = "needs prometheus, xz, --thorough"]
+async fn model_is_scored_beside_unchanged_rules_and_sees_no_truth() {
+    let answer = |request: &Request| {
+        ResponseTemplate::new(200).set_body_json(doubting_reply(&request.body_json().unwrap()))
     };
-    let api = Router::new().route("/v1/chat/completions", post(answer));
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0");
-    let listener = runtime.block_on(listener).unwrap();
-    let base_url = format!("http://{}/v1", listener.local_addr().unwrap());
-    runtime.spawn(axum::serve(listener, api).into_future());
+    let api = MockServer::start().await;
+    let completions = Mock::given(path("/v1/chat/completions")).respond_with(answer);
+    api.register(completions).await;
+    let base_url = format!("{}/v1", api.uri());
     let file = tempfile::NamedTempFile::new().unwrap();
     let diagnostics = json!({
         "llm_provider": "openai", "model": "gpt-4o", "models": {"openai": {"base_url": base_url}},
@@ -197,7 +203,7 @@ fn model_is_scored_beside_unchanged_rules_and_sees_no_truth() {
     for (key, value) in alone.as_object().unwrap() {
         assert_eq!(advised[key], *value, "{key}");
     }
-    let requests = Vec::from_iter(requests.try_iter());
+    let requests = api.received_requests().await.unwrap();
     for (key, expected) in [
         ("solved", 1),
         ("solved_with_advice", 0),
@@ -207,5 +213,7 @@ fn model_is_scored_beside_unchanged_rules_and_sees_no_truth() {
     ] {
         assert_eq!(advised[key], expected, "{key}: {advised:#}");
     }
-    assert!(requests.iter().all(|request| !request.contains(name)));
+    for request in requests {
+        assert!(!String::from_utf8_lossy(&request.body).contains(name));
+    }
 }

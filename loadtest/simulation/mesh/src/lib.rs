@@ -33,10 +33,17 @@ use workload::MeshWorkload;
 
 #[must_use]
 pub fn run_seed(seed: u64, keep_trace: bool) -> SeedOutcome {
+    run_seed_for(seed, FAULT_INJECTION_MS, keep_trace)
+}
+
+/// Like [`run_seed`], but injects faults for `chaos_ms`.
+#[must_use]
+pub fn run_seed_for(seed: u64, chaos_ms: u64, keep_trace: bool) -> SeedOutcome {
+    let options = options_for_seed(seed, chaos_ms);
     run_seed_with(
         Arc::new(MeshWorkload::default()),
         seed,
-        &options_for_seed(seed),
+        &options,
         keep_trace,
     )
 }
@@ -61,14 +68,14 @@ const FAULT_INJECTION_MS: u64 = 170_000;
 
 /// Varies the set-up by seed, like the coordinator's simulation. Timeouts and intervals are
 /// shortened, so that many events fit into a few minutes of virtual time.
-fn options_for_seed(seed: u64) -> Options {
+fn options_for_seed(seed: u64, chaos_ms: u64) -> Options {
     let of_coordinator = Options::for_seed(seed);
     // Leave gaps between faults. A coordinator that fails constantly would permit no actions, so
     // there would be nothing to check.
     let fault_gap_ms = [2_000, 6_000, 20_000][(seed / 3 % 3) as usize];
     Options {
         settings: settings_for_seed(seed),
-        chaos_ms: FAULT_INJECTION_MS,
+        chaos_ms,
         fault_gap_ms,
         ..of_coordinator
     }

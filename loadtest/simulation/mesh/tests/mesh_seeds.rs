@@ -1,7 +1,7 @@
 //! Runs fixed seeds and new random ones, and checks that a seed can be replayed exactly.
 
-use picket_coordinator_simulation::{CampaignSummary, SeedOutcome};
-use picket_mesh_simulation::{run_seed, run_seeds};
+use picket_coordinator_simulation::{CampaignSummary, SeedOutcome, SimEvent};
+use picket_mesh_simulation::{run_seed, run_seed_for, run_seeds};
 use rand::{RngExt as _, SeedableRng as _};
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -33,11 +33,14 @@ fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
     summary
 }
 
-/// This seed leaves long gaps between faults, in which the coordinator permits actions.
+/// This seed has one honest replica of each agent. It leaves long gaps between faults, in which the
+/// coordinator permits actions.
 #[test]
-fn one_seed_with_actions_passes() {
-    let summary = run_and_check_seeds(&[6]);
-    assert!(summary.happened[&picket_coordinator_simulation::SimEvent::ActLanded] > 0);
+fn one_short_seed_with_actions_passes() {
+    let outcome = run_seed_for(15, 45_000, false);
+    print_findings(&outcome);
+    assert!(outcome.findings.is_empty());
+    assert!(outcome.happened.get(&SimEvent::ActLanded) > Some(&0));
 }
 
 /// The fixed seeds also show that actions land and are undone, and that every fault of roles,
@@ -46,7 +49,7 @@ fn one_seed_with_actions_passes() {
 #[ignore = "needs --thorough"]
 fn fixed_seeds_pass_and_cover_every_mesh_fault() {
     let summary = run_and_check_seeds(&FIXED_SEEDS.collect::<Vec<_>>());
-    let missing: Vec<_> = picket_coordinator_simulation::SimEvent::MESH
+    let missing: Vec<_> = SimEvent::MESH
         .into_iter()
         .filter(|h| summary.happened[h] == 0)
         .collect();

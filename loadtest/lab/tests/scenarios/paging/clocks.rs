@@ -146,12 +146,14 @@ async fn pages_and_heartbeat_outlast_a_brief_jump() {
 }
 
 #[tokio::test]
+#[ignore = "needs --thorough"]
 async fn pages_and_heartbeat_outlast_a_jump_for_good() {
     check(190..END_AT, [-HOUR_MS, YEAR_MS, -YEAR_MS]).await;
     check(190..END_AT, [YEAR_MS, -HOUR_MS, HOUR_MS]).await;
 }
 
 #[tokio::test]
+#[ignore = "needs --thorough"]
 async fn roles_that_start_with_a_wrong_time_stop_the_heartbeat_until_it_is_corrected() {
     check(0..60, [HOUR_MS, YEAR_MS, -HOUR_MS]).await;
     check(0..60, [-YEAR_MS, -HOUR_MS, YEAR_MS]).await;

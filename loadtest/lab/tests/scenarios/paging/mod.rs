@@ -137,7 +137,8 @@ async fn check(seeds: impl Iterator<Item = u64>) {
 }
 
 #[tokio::test]
-async fn every_urgent_fault_reaches_its_receivers() {
+#[ignore = "needs --thorough"]
+async fn every_urgent_fault_reaches_its_receivers_in_a_storm() {
     let storms = [1, 2].map(|seed| Night::of(seed).storm);
     assert_eq!(storms, [Storm::Information, Storm::Warnings]);
     check(1..=2).await;

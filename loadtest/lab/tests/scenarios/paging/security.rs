@@ -34,6 +34,7 @@ pub fn events(night: &Night, now: i64) -> impl Iterator<Item = SignalBatch> {
 }
 
 #[tokio::test]
+#[ignore = "needs --thorough"]
 async fn every_intrusion_reaches_its_receivers_as_severity_2_and_stays_open() {
     let mut night = Night::of(1);
     for (namespace, name, tier, begins) in [
