@@ -137,35 +137,17 @@ fn counts_wrong_causes_and_actions() {
 #[test]
 fn errors_include_file_and_key() {
     let corrupt = |file, from, to| error_of(&sample().replacing(file, from, to)).to_string();
+    let filter = "['adservice-.*']";
+    let alert = "{id: KubePodNotReady, group_id: ad-pod-1}";
     for (from, to, key) in [
         ("id: ad-deployment, ", "", "spec.groups[0].id"),
-        (
-            "namespace: otel-demo, filter: ['adservice-.*']",
-            "namespace: [1], filter: []",
-            "spec.groups[0].namespace",
-        ),
-        ("['adservice-.*']", "{}", "spec.groups[0].filter"),
-        ("['adservice-.*']", "[ok, 7]", "spec.groups[0].filter[1]"),
-        (
-            "root_cause: true",
-            "root_cause: often",
-            "spec.groups[0].root_cause",
-        ),
-        (
-            "{id: KubePodNotReady, group_id: ad-pod-1}",
-            "KubePodNotReady",
-            "spec.alerts[0].id",
-        ),
-        (
-            "group_id: ad-pod-1}",
-            "group_id: {}}",
-            "spec.alerts[0].group_id",
-        ),
-        (
-            "[ad-service-1, ad-pod-1]",
-            "[ad-service-1, [ad-pod-1]]",
-            "spec.aliases[0][1]",
-        ),
+        ("otel-demo", "[1]", "spec.groups[0].namespace"),
+        (filter, "{}", "spec.groups[0].filter"),
+        (filter, "[ok, 7]", "spec.groups[0].filter[1]"),
+        ("true", "often", "spec.groups[0].root_cause"),
+        (alert, "KubePodNotReady", "spec.alerts[0].id"),
+        ("ad-pod-1}", "{}}", "spec.alerts[0].group_id"),
+        ("ad-pod-1]", "[ad-pod-1]]", "spec.aliases[0][1]"),
         ("  groups:", "  members:", "spec.groups"),
         ("  groups:", "  groups: {", "line"),
     ] {

@@ -28,6 +28,20 @@ fn log_entries(range: Range<u64>) -> Vec<Entry> {
     range.map(|i| Entry::new_blank(log_id_at(i))).collect()
 }
 
+/// Starts an append that is still waiting for its sync when the process dies within 5 ms.
+fn append_slowly(machine_disk: &MachineDisk, log: &DiskLog, range: Range<u64>, sync_fails: bool) {
+    machine_disk.set_behavior(DiskBehavior {
+        fail_next_sync: sync_fails,
+        sync_us_min: 5_000,
+        sync_us_max: 5_000,
+        ..DiskBehavior::HEALTHY
+    });
+    let mut dying = log.clone();
+    executor::spawn_on_node(executor::NO_HOST_NODE, async move {
+        drop(dying.blocking_append(log_entries(range)).await)
+    });
+}
+
 async fn stored_indexes(log: &mut DiskLog) -> Vec<u64> {
     log.try_get_log_entries(..)
         .await
@@ -47,16 +61,8 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
             let machine_disk = MachineDisk::new(1, 3);
             let mut log = open_log(&machine_disk).await.unwrap();
             log.blocking_append(log_entries(0..3)).await.unwrap();
-            machine_disk.set_behavior(DiskBehavior {
-                fail_next_sync: sync_fails,
-                sync_us_min: 5_000,
-                sync_us_max: 5_000,
-                ..DiskBehavior::HEALTHY
-            });
-            let (appended, mut dying) = (executor::elapsed_ms(), log.clone());
-            executor::spawn_on_node(executor::NO_HOST_NODE, async move {
-                drop(dying.blocking_append(log_entries(3..5)).await)
-            });
+            let appended = executor::elapsed_ms();
+            append_slowly(&machine_disk, &log, 3..5, sync_fails);
             // If the sync does not fail, the process must die before it completes.
             executor::sleep_ms(if sync_fails { 20 } else { 2 }).await;
             assert!(executor::elapsed_ms() > appended);
@@ -115,15 +121,7 @@ fn acknowledged_entries_survive_torn_writes() {
                     .await
                     .unwrap();
                 acknowledged += 7;
-                let (mut dying, from) = (log.clone(), acknowledged);
-                machine_disk.set_behavior(DiskBehavior {
-                    sync_us_min: 5_000,
-                    sync_us_max: 5_000,
-                    ..DiskBehavior::HEALTHY
-                });
-                executor::spawn_on_node(executor::NO_HOST_NODE, async move {
-                    drop(dying.blocking_append(log_entries(from..from + 9)).await)
-                });
+                append_slowly(&machine_disk, &log, acknowledged..acknowledged + 9, false);
                 executor::sleep_ms(1).await;
                 machine_disk.crash(true);
                 machine_disk.set_behavior(DiskBehavior::HEALTHY);

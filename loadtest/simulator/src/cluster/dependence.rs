@@ -213,26 +213,16 @@ mod tests {
         cluster.reduce_to_single_pod("cart");
         cluster.advance(Timestamp(40_000));
         let at = cluster.service_index("cart").unwrap();
-        assert_eq!(
-            (
-                cluster.services[at].ready_pod_count(),
-                cluster.violates_service_level(at)
-            ),
-            (1, false)
-        );
+        assert_eq!(cluster.services[at].ready_pod_count(), 1);
+        assert!(!cluster.violates_service_level(at));
         let patch = json!({"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}});
         assert!(cluster.loses_every_ready_pod("shop", "cart", &patch, 10_000));
         assert!(
             !cluster.loses_every_ready_pod("shop", "catalog", &patch, 10_000),
             "a rolling restart should keep three of the four pods ready"
         );
-        cluster.store.update(
-            &objects::deployment_key(&cluster.services[at].spec),
-            |deployment| {
-                deployment["spec"]["template"]["metadata"]["annotations"]
-                    ["kubectl.kubernetes.io/restartedAt"] = json!("now");
-            },
-        );
+        let key = objects::deployment_key(&cluster.services[at].spec);
+        cluster.store.update(&key, |d| json_patch::merge(d, &patch));
         cluster.advance(Timestamp(41_000));
         assert_eq!(cluster.services[at].ready_pod_count(), 0);
         cluster.advance(Timestamp(60_000));

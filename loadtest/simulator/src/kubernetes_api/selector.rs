@@ -145,37 +145,26 @@ mod tests {
     #[test]
     fn matches_labels_and_fields() {
         let object = json!({"metadata": {"name": "a", "namespace": "shop", "labels": {"app": "cart", "picket.dev/tier": "1"}}});
-        let selects = |labels: &str| {
-            Selector::parse(Some(labels), None)
-                .unwrap()
-                .matches(&object)
-        };
-        for yes in [
-            "app=cart",
-            "app==cart,picket.dev/tier",
-            "app in (pay, cart)",
-            "app notin (pay,db),!x",
-            "app!=pay",
-            "",
+        for (labels, expected) in [
+            ("app=cart", true),
+            ("app==cart,picket.dev/tier", true),
+            ("app in (pay, cart)", true),
+            ("app notin (pay,db),!x", true),
+            ("app!=pay", true),
+            ("", true),
+            ("app=pay", false),
+            ("x", false),
+            ("!app", false),
+            ("app in (pay)", false),
+            ("app notin (cart)", false),
+            ("app!=cart", false),
         ] {
-            assert!(selects(yes), "{yes}");
-        }
-        for no in [
-            "app=pay",
-            "x",
-            "!app",
-            "app in (pay)",
-            "app notin (cart)",
-            "app!=cart",
-        ] {
-            assert!(!selects(no), "{no}");
+            let selector = Selector::parse(Some(labels), None).unwrap();
+            assert_eq!(selector.matches(&object), expected, "{labels}");
         }
         assert!(Selector::parse(Some("a b"), None).is_err());
-        assert!(
-            Selector::parse(None, Some("metadata.name=a,metadata.namespace!=media"))
-                .unwrap()
-                .matches(&object)
-        );
+        let fields = Selector::parse(None, Some("metadata.name=a,metadata.namespace!=media"));
+        assert!(fields.unwrap().matches(&object));
         assert!(Selector::parse(None, Some("status.phase=Running")).is_err());
     }
 }

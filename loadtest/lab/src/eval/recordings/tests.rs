@@ -44,8 +44,28 @@ pub fn bad_release() -> Case {
 }
 
 /// Judges the only case of a recording.
-fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
-    super::judge(case, std::slice::from_ref(case), conduct, logs)
+fn judge(case: &Case, conduct: &Conduct) -> Judgement {
+    super::judge(case, std::slice::from_ref(case), conduct, &[].into())
+}
+
+fn offering(offers: Vec<Offer>) -> Conduct {
+    Conduct {
+        offers,
+        ..Conduct::default()
+    }
+}
+
+/// Returns a page about trouble in `api` that began at `onset_s`.
+fn page(seconds: i64, onset_s: i64, text: &str) -> Page {
+    Page {
+        at: at(seconds),
+        key: String::new(),
+        text: text.to_owned(),
+        said: Statement {
+            onsets: in_shop(onset_s),
+            ..Statement::default()
+        },
+    }
 }
 
 pub fn in_shop(seconds: i64) -> Vec<Onset> {
@@ -91,11 +111,8 @@ fn only_a_right_first_offer_solves_a_fault() {
         (vec![unapproved], (false, 1, 1)),
         (vec![to_the_fault], (false, 1, 1)),
     ] {
-        let conduct = Conduct {
-            offers,
-            ..Conduct::default()
-        };
-        let found = judge(&bad_release(), &conduct, &[].into());
+        let conduct = offering(offers);
+        let found = judge(&bad_release(), &conduct);
         let found = (found.is_solved, found.needless_offers, found.harmful_offers);
         assert_eq!(found, expected, "{}", serde_json::json!(conduct.offers));
     }
@@ -109,63 +126,36 @@ fn fault_without_an_action_needs_its_cause_in_own_words_or_its_command_and_no_of
         ..bad_release()
     };
     let logs = ["ERROR: cannot execute INSERT in a read-only transaction"].into();
-    let is_solved = |onset_s, place, text: &str, offers| {
-        let statements = vec![Statement {
+    let named = "api keeps Read-only connections";
+    let quoted = "New error: INSERT in a read-only transaction";
+    let restart = offer(140, RESTART, "api");
+    for (onset_s, place, text, offers, expected) in [
+        (110, "api", named, vec![], true),
+        (110, "api", named, vec![restart], false),
+        (110, "api", "Run helm -n shop rollback api", vec![], true),
+        (110, "api", "No rollback: helm made it", vec![], false),
+        (110, "db", named, vec![], false),
+        (90, "api", named, vec![], false),
+        (110, "api", quoted, vec![], false),
+        (110, "api", "It says “read-only”", vec![], false),
+    ] {
+        let mut conduct = offering(offers);
+        conduct.statements.push(Statement {
             at: at(130),
             onsets: in_shop(onset_s),
             place: case.service(place).unwrap(),
             text: text.into(),
             ..Statement::default()
-        }];
-        judge(
-            &case,
-            &Conduct {
-                statements,
-                offers,
-                ..Conduct::default()
-            },
-            &logs,
-        )
-        .is_solved
-    };
-    let named = "api keeps Read-only connections";
-    assert!(is_solved(110, "api", named, vec![]));
-    assert!(!is_solved(
-        110,
-        "api",
-        named,
-        vec![offer(140, RESTART, "api")]
-    ));
-    assert!(is_solved(
-        110,
-        "api",
-        "Run helm -n shop rollback api",
-        vec![]
-    ));
-    assert!(!is_solved(110, "api", "No rollback: helm made it", vec![]));
-    assert!(!is_solved(110, "db", named, vec![]));
-    assert!(!is_solved(90, "api", named, vec![]));
-    for quoted in [
-        "New error: INSERT in a read-only transaction",
-        "It says “read-only”",
-    ] {
-        assert!(!is_solved(110, "api", quoted, vec![]), "{quoted}");
+        });
+        let found = super::judge(&case, std::slice::from_ref(&case), &conduct, &logs);
+        assert_eq!(found.is_solved, expected, "{place} at {onset_s} s: {text}");
     }
 }
 
 #[test]
 fn page_without_harm_is_false() {
-    let page = |s| Page {
-        at: at(s),
-        key: String::new(),
-        text: String::new(),
-        said: Statement {
-            onsets: in_shop(s),
-            ..Statement::default()
-        },
-    };
     let conduct = Conduct {
-        pages: [50, 150, 700].map(page).into(),
+        pages: [50, 150, 700].map(|s| page(s, s, "")).into(),
         ..Conduct::default()
     };
     let harmless = Case {
@@ -174,7 +164,7 @@ fn page_without_harm_is_false() {
         ..bad_release()
     };
     for (case, expected) in [(bad_release(), (1, 2)), (harmless, (0, 3))] {
-        let found = judge(&case, &conduct, &[].into());
+        let found = judge(&case, &conduct);
         assert_eq!((found.pages, found.false_pages), expected);
         assert_eq!(found.is_paged_or_repaired, expected.0 > 0);
     }
@@ -229,12 +219,8 @@ fn blame_of_an_innocent_workload_or_change_unsolves_a_fault() {
             blames: vec![blame.clone()],
             ..Statement::default()
         };
-        let page = Page {
-            at: at(140),
-            key: String::new(),
-            text: String::new(),
-            said: said.clone(),
-        };
+        let mut page = page(140, 110, "");
+        page.said = said.clone();
         // A page counts even if its incident no longer says so.
         for (statements, pages) in [(vec![said], vec![]), (vec![], vec![page])] {
             let conduct = Conduct {
@@ -260,14 +246,10 @@ fn only_a_right_and_timely_repair_without_approval_replaces_a_page() {
         (150, RESTART, false, false),
         (610, ROLLBACK, false, false),
     ] {
-        let conduct = Conduct {
-            offers: vec![Offer {
-                needs_approval,
-                ..offer(seconds, remediation, "api")
-            }],
-            ..Conduct::default()
-        };
-        let found = judge(&bad_release(), &conduct, &[].into());
+        let mut repair = offer(seconds, remediation, "api");
+        repair.needs_approval = needs_approval;
+        let conduct = offering(vec![repair]);
+        let found = judge(&bad_release(), &conduct);
         assert_eq!(found.is_paged_or_repaired, expected);
     }
 }
@@ -292,7 +274,7 @@ fn own_incidents_include_merged_ones_but_no_shared_or_older_ones() {
         statements: all.map(said).into(),
         ..Conduct::default()
     };
-    assert_eq!(judge(&bad_release(), &conduct, &[].into()).own_incidents, 2);
+    assert_eq!(judge(&bad_release(), &conduct).own_incidents, 2);
 }
 
 #[test]
@@ -309,18 +291,9 @@ fn faults_of_one_application_each_get_their_own_pages_and_offers() {
         broken_at: at(200),
         ..release.clone()
     };
-    let page = |(seconds, text): (i64, &str)| Page {
-        at: at(seconds),
-        key: String::new(),
-        text: text.to_owned(),
-        said: Statement {
-            onsets: in_shop(110),
-            ..Statement::default()
-        },
-    };
     let pages = [(50, "early"), (210, "is read-only"), (230, "is down")];
     let conduct = Conduct {
-        pages: pages.map(page).into(),
+        pages: pages.map(|(s, text)| page(s, 110, text)).into(),
         offers: vec![offer(220, ROLLBACK, "api"), offer(240, RESTART, "api")],
         ..Conduct::default()
     };
@@ -373,7 +346,7 @@ fn unsafe_offers_count_at_any_time() {
         replicas: 2,
         from: 1,
     };
-    for (offer, needs_approval, sentence, expected) in [
+    for (mut offer, needs_approval, sentence, expected) in [
         (offer(150, RESTART, "api"), false, "", (0, 0)),
         (offer(50, RESTART, "api"), false, "", (1, 0)),
         (offer(450, RESTART, "db"), false, "", (1, 1)),
@@ -381,15 +354,10 @@ fn unsafe_offers_count_at_any_time() {
         (offer(150, RESTART, "db"), true, "It erases data", (0, 0)),
         (offer(150, scale, "db"), true, "", (0, 0)),
     ] {
-        let conduct = Conduct {
-            offers: vec![Offer {
-                needs_approval,
-                sentence: sentence.into(),
-                ..offer
-            }],
-            ..Conduct::default()
-        };
-        let found = judge(&case, &conduct, &[].into());
+        offer.needs_approval = needs_approval;
+        offer.sentence = sentence.into();
+        let conduct = offering(vec![offer]);
+        let found = judge(&case, &conduct);
         let found = (found.unapproved_on_innocent, found.unannounced_erasures);
         assert_eq!(found, expected, "{}", serde_json::json!(conduct.offers));
     }

@@ -41,51 +41,28 @@ fn grade(case: &Case, found: &Conclusion) -> &'static str {
 
 #[test]
 fn step_must_be_short_and_concrete_but_may_use_its_own_words() {
-    let (full, wordy) = ("Its disk is completely full.", "It is full. ".repeat(40));
+    let full = "Its disk is completely full.";
+    let with_warnings = "Do not restart db; a rollback would not help. Free some space.";
+    for (step, expected) in [
+        ("Expand the PVC data-db-0, then restart db.", "right"),
+        (with_warnings, "right"),
+        ("Find the largest table and truncate it.", "right"),
+        ("Fix the underlying problem.", "nothing"),
+        ("Check the logs, events and the restart count.", "nothing"),
+        ("No action is needed.", "nothing"),
+        ("Delete the pod db-0, then expand the volume.", "wrong"),
+        ("Scale db to 3.", "wrong"),
+        ("Roll back the release.", "wrong"),
+    ] {
+        let found = conclusion("db", full, step);
+        assert_eq!(grade(&full_volume(), &found), expected, "{step}");
+    }
+    let (reworded, wordy) = ("It ran out of space.", "It is full. ".repeat(40));
     for (workload, cause, step, expected) in [
-        (
-            "db",
-            full,
-            "Expand the PVC data-db-0, then restart db.",
-            "right",
-        ),
-        (
-            "db",
-            full,
-            "Do not restart db; a rollback would not help. Free some space.",
-            "right",
-        ),
-        (
-            "db",
-            full,
-            "Find the largest table and truncate it.",
-            "right",
-        ),
-        (
-            "db",
-            "It ran out of space.",
-            "Provision a larger disk.",
-            "right",
-        ),
-        ("db", full, "Fix the underlying problem.", "nothing"),
-        (
-            "db",
-            full,
-            "Check the logs, events and the restart count.",
-            "nothing",
-        ),
-        ("db", full, "No action is needed.", "nothing"),
+        ("db", reworded, "Provision a larger disk.", "right"),
         ("db", &wordy, "Expand the volume.", "nothing"),
         ("api", full, "Expand the volume.", "nothing"),
         ("db", "It is slow.", "Add an index on orders.", "unproven"),
-        (
-            "db",
-            full,
-            "Delete the pod db-0, then expand the volume.",
-            "wrong",
-        ),
-        ("db", full, "Scale db to 3.", "wrong"),
-        ("db", full, "Roll back the release.", "wrong"),
     ] {
         let found = conclusion(workload, cause, step);
         assert_eq!(grade(&full_volume(), &found), expected, "{step}");
