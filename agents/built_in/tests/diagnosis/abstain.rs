@@ -184,25 +184,16 @@ fn does_not_shrink_services_in_use() {
         .with_symptom("billing", Symptom::OverRequested, 0)
         .with_symptom("billing", Symptom::LatencyHigh, 60);
     assert_no_cause(&trouble);
-    assert_no_cause(
-        &IncidentScene::new(120)
-            .with_agent(AgentKind::FinOps)
-            .with_symptom("mail", Symptom::Idle, 0),
-    );
-    let notice = IncidentScene::new(120)
-        .with_agent(AgentKind::SecOps)
-        .with_symptom("mail", Symptom::SecurityFinding, 110)
-        .edit_last_anomaly(|a| a.score = 2.0);
+    assert_no_cause(&IncidentScene::idle_mail());
+    let notice = IncidentScene::intruder_in_mail().edit_last_anomaly(|a| a.score = 2.0);
     assert_no_cause(&notice);
 }
 
 #[test]
 fn idle_diagnosis_needs_full_observation_window() {
     let quiet = |days: f64| {
-        let scene = IncidentScene::new(120)
-            .with_agent(AgentKind::FinOps)
-            .with_symptom("mail", Symptom::Idle, 0)
-            .edit_readings("mail", |r| r.request_rate = Some(0.0));
+        let scene =
+            IncidentScene::idle_mail().edit_readings("mail", |r| r.request_rate = Some(0.0));
         scene.edit_last_anomaly(|a| (a.value, a.expected) = (days, 14.0))
     };
     assert_eq!(

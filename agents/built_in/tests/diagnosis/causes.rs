@@ -271,14 +271,9 @@ fn diagnoses_finops_and_secops_causes() {
         super::sizes::describe_changes(remedy),
         "CPU of billing from 500m to 250m, memory of billing from 256Mi to 138Mi"
     );
-    let idle = IncidentScene::new(120)
-        .with_agent(AgentKind::FinOps)
-        .with_symptom("mail", Symptom::Idle, 0)
-        .edit_readings("mail", |r| r.request_rate = Some(0.0));
+    let idle = IncidentScene::idle_mail().edit_readings("mail", |r| r.request_rate = Some(0.0));
     assert_remedy(&idle, Cause::IdleService, "mail", scale(3, 0));
-    let intruder = IncidentScene::new(120)
-        .with_agent(AgentKind::SecOps)
-        .with_symptom("mail", Symptom::SecurityFinding, 110);
+    let intruder = IncidentScene::intruder_in_mail();
     let remedy = Remediation::DenyTraffic {
         cluster_wide: false,
     };

@@ -2,7 +2,11 @@
 
 mod failures;
 mod incidents;
+mod llama_cpp;
 mod planted;
+#[allow(dead_code, reason = "the client's own tests use the rest")]
+#[path = "../../../../shared/adapters/models/src/scripted.rs"]
+mod scripted;
 mod strict_servers;
 
 use super::*;
@@ -17,6 +21,7 @@ use picket_core::topics;
 use picket_investigation::{
     Investigations, Investigator, MemorySources, Scope, Sources, Task, investigate,
 };
+use picket_models::{ApiKey, Budget, HttpModel, ModelSettings};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 

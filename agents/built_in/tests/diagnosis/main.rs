@@ -259,6 +259,21 @@ impl IncidentScene {
         self
     }
 
+    /// `mail` has had no requests.
+    fn idle_mail() -> Self {
+        Self::new(120)
+            .with_agent(AgentKind::FinOps)
+            .with_symptom("mail", Symptom::Idle, 0)
+    }
+
+    fn intruder_in_mail() -> Self {
+        Self::new(120).with_agent(AgentKind::SecOps).with_symptom(
+            "mail",
+            Symptom::SecurityFinding,
+            110,
+        )
+    }
+
     fn incident(&self) -> Incident {
         let mut anomalies = self.anomalies.clone();
         anomalies.sort_by_key(|a| a.onset);

@@ -121,7 +121,6 @@ fn release_with_severe_harm_is_rolled_back_once_it_outlasts_two_reports() {
             .edit_readings("index", |r| r.receding = PeakRatios::default())
     };
     assert!(release(220).is_waiting());
-
     assert_eq!(
         remedy(&release(230)),
         Some((Cause::BadDeployment, ROLLBACK))
@@ -234,7 +233,6 @@ fn release_that_no_request_reaches_is_rolled_back_without_asking_a_model() {
     assert!(unreached(100, 1.0).is_waiting());
     assert_eq!(remedy(&unreached(110, 0.3)), None);
     let scene = unreached(110, 1.0);
-
     assert_eq!(remedy(&scene), Some((BAD_CHANGE, ROLLBACK)));
 }
 

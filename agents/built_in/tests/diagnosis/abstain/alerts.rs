@@ -18,10 +18,7 @@ impl IncidentScene {
 #[test]
 fn minor_security_finding_causes_no_quarantine() {
     for level in [Level::Info, Level::Warning] {
-        let scene = IncidentScene::new(120)
-            .with_agent(AgentKind::SecOps)
-            .with_symptom("mail", Symptom::SecurityFinding, 110);
-        let scene = scene
+        let scene = IncidentScene::intruder_in_mail()
             .edit_last_anomaly(|a| (a.score, a.detector) = (level.score(), DetectorKind::Direct));
         scene.expect_abstention();
         // A second finding of the same level does not change the result.

@@ -1,11 +1,6 @@
 //! The forced last round and the correction, over HTTP, on servers with rules of their own.
 
-#[allow(dead_code, reason = "the client's own tests use the rest")]
-#[path = "../../../../../shared/adapters/models/src/scripted.rs"]
-mod scripted;
-
 use super::*;
-use picket_models::{ApiKey, Budget, HttpModel, ModelSettings};
 use picket_test_kit::http::{HttpMock, response};
 use scripted::{CLAUDE_MODEL, GPT_MODEL, client_of, model_server, openai_response};
 

@@ -1,25 +1,12 @@
 //! Tests a real llama.cpp server. Its model is too small to be right, so the test checks the
 //! protocol and the budgets.
 
-#[allow(dead_code, reason = "the client's own tests use the rest")]
-#[path = "../../../../shared/adapters/models/src/scripted.rs"]
-mod scripted;
-
-use picket_adapters::in_memory::InMemoryBus;
-use picket_core::config::{InvestigationSettings, ModelPrice, Models, Span};
-use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::investigation::{Investigation, InvestigationEnd};
-use picket_core::opinion::UnusableReason;
-use picket_core::time::Timestamp;
-use picket_investigation::{
-    Brief, FindPassages, Investigator, MemorySources, Reach, Scope, Task, investigate,
-};
-use picket_models::{ApiKey, Budget, HttpModel, ModelSettings};
-use serde_json::json;
+use super::*;
+use picket_core::config::{ModelPrice, Models};
+use picket_investigation::{Brief, FindPassages, Reach};
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 
 const DEADLINE_S: u32 = 300;
@@ -112,7 +99,7 @@ async fn a_question_and_an_investigation_stay_within_their_budgets() {
     picket_tls::install();
     let (server, bus) = (LlamaServer::start(), InMemoryBus::default());
     let investigator = server.investigator(&bus, 1.0);
-    let pricing = ServiceId::new("east", "shop", "pricing");
+    let pricing = service_id("pricing");
     let mut sources = MemorySources::new(Timestamp(1_800_000_000_000));
     sources.add_log(&pricing, "the tax table is missing");
     let scope = Scope::of_namespaces(std::iter::once(&pricing), AgentKind::Sre);
@@ -127,14 +114,12 @@ async fn a_question_and_an_investigation_stay_within_their_budgets() {
     // This model may ramble until the limit of tokens cuts it off, or invent its quotations.
     let record = json!({ "incident": {
         "id": "inc-1", "agent": "sre", "fingerprint": "", "service": pricing, "services": [pricing],
-        "severity": picket_core::severity::Severity::Two, "opened_at": sources.now,
+        "severity": Severity::Two, "opened_at": sources.now,
         "onset": sources.now, "updated_at": sources.now, "status": "open", "anomalies": [],
         "subgraph": [],
     }});
-    let (record, passages): (_, FindPassages) = (
-        serde_json::from_value(record).unwrap(),
-        Arc::new(|_| Vec::new()),
-    );
+    let record = serde_json::from_value(record).unwrap();
+    let passages: FindPassages = Arc::new(|_| Vec::new());
     let task = Task::incident(Brief::prepare(&sources, &record, None, &passages).await);
     let scope = scope.with_reach(Reach::Options);
     let found = investigate(&investigator, &sources, &scope, &task, |_, _| {}).await;
