@@ -1,8 +1,10 @@
 //! Tests the replies to alerts: in Grafana and Slack with a mock, and silences with a real
 //! Alertmanager.
 
-use super::mock::{MockServer, WAIT_TIMEOUT, http_with_short_backoff};
-use super::slack_shape::check_body;
+use super::entries::dashboard_links;
+use super::mock::{POSTS, SHORT_BACKOFF, http_with_short_backoff, local_client, mock_channels};
+use super::notifier::Setup;
+use super::slack_shape::{assert_says, check_body};
 use picket_adapters::clock::wall_clock;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_chatops::answers::alertmanager::{AlertLabels, AlertmanagerClient};
@@ -25,12 +27,22 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, PortError};
 use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
-use picket_test_kit::eventually_within;
+use picket_test_kit::http::{HttpMock, response};
+use picket_test_kit::{eventually, free_address};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
+
+pub const QUICK_PACE: NotifierIntervals = NotifierIntervals {
+    poll_interval: Duration::from_millis(10),
+    settle: Duration::from_millis(20),
+    failures: RetryLimits {
+        attempts: 100,
+        ..SHORT_BACKOFF
+    },
+};
 
 /// Returns the record that an agent publishes for an incident opened by an alert.
 pub fn incident_from_alert(cause: &str) -> IncidentRecord {
@@ -56,11 +68,17 @@ pub fn incident_from_alert(cause: &str) -> IncidentRecord {
     serde_json::from_value(json!({ "incident": incident, "diagnosis": diagnosis })).unwrap()
 }
 
+pub async fn publish(bus: &InMemoryBus, record: &IncidentRecord) {
+    let topic = format!("incident.{}", record.incident.id);
+    let json = serde_json::to_vec(record).unwrap();
+    bus.put(&topic, json).await.unwrap();
+}
+
 fn sample_diagnosis() -> AlertDiagnosis {
     AlertDiagnosis::from_incident_record(&incident_from_alert("bad_deployment")).unwrap()
 }
 
-fn slack_bot_client(mock: &MockServer) -> Arc<SlackClient> {
+fn slack_bot_client(mock: &HttpMock) -> Arc<SlackClient> {
     Arc::new(SlackClient::new(
         http_with_short_backoff(),
         SlackTransport::bot(Secret::new("xoxb-1"), "C1AB", &mock.url("/api/")).unwrap(),
@@ -99,99 +117,56 @@ fn diagnosis_requires_alert_and_verdict() {
 }
 
 #[tokio::test]
-#[ignore = "needs alertmanager"]
 async fn annotates_once_despite_failures_and_restarts() {
-    let (mock, bus, folder) = (
-        MockServer::start().await,
-        InMemoryBus::default(),
-        tempfile::tempdir().unwrap(),
-    );
-    let token_file = folder.path().join("token");
-    std::fs::write(&token_file, "\u{feff}glsa_1\r\n").unwrap();
+    const ANNOTATIONS: &str = "/grafana/api/annotations";
+    let (setup, bus) = (Setup::new().await, InMemoryBus::default());
+    let mock = &setup.mock;
     let settings = GrafanaSettings {
         url: mock.url("/grafana"),
-        token_file: token_file.display().to_string(),
+        token_file: setup.write("token", "\u{feff}glsa_1\r\n"),
     };
-    let pace = NotifierIntervals {
-        poll_interval: Duration::from_millis(10),
-        settle: Duration::from_millis(20),
-        failures: RetryLimits {
-            base_ms: 10,
-            cap_ms: 20,
-            attempts: 100,
-        },
-    };
+    let log = setup.path("answered.json");
     let start = || {
-        let answer_log =
-            Arc::new(AlertReplyLog::open(folder.path().join("answered.json")).unwrap());
+        let log = Arc::new(AlertReplyLog::open(log.clone()).unwrap());
         let notes = GrafanaAnnotations::new(http_with_short_backoff(), &settings).unwrap();
-        tokio::spawn(DiagnosisNotifier::new(bus.clone(), notes, answer_log, pace).run())
+        tokio::spawn(DiagnosisNotifier::new(bus.clone(), notes, log, QUICK_PACE).run())
     };
-    let publish = async |cause: &str| {
-        bus.put(
-            "incident.inc-1",
-            serde_json::to_vec(&incident_from_alert(cause)).unwrap(),
-        )
+    let wait_for_notes = async |count: usize| {
+        eventually("the annotations are written", async || {
+            let mut notes = mock.requests(ANNOTATIONS).await;
+            notes.retain(|sent| sent.body.is_object());
+            (notes.len() >= count).then_some(notes)
+        })
         .await
-        .unwrap()
-    };
-    let notes = || {
-        mock.requests_to("/grafana/api/annotations")
-            .into_iter()
-            .filter(|sent| sent.body.is_object())
-            .collect::<Vec<_>>()
     };
     mock.set_down("/grafana", true);
-    publish("bad_deployment").await;
+    publish(&bus, &incident_from_alert("bad_deployment")).await;
     let first = start();
-    mock.wait_for_requests("/grafana/api/annotations", 4).await;
+    mock.wait_for(ANNOTATIONS, 4).await;
     mock.set_down("/grafana", false);
-    eventually_within(WAIT_TIMEOUT, "the annotation is written", async || {
-        !notes().is_empty()
-    })
-    .await;
-    eventually_within(WAIT_TIMEOUT, "it is on record", async || {
-        folder.path().join("answered.json").exists()
-    })
-    .await;
+    wait_for_notes(1).await;
+    eventually("it is on record", async || log.exists()).await;
     first.abort();
     let _second = start();
-    publish("bad_deployment").await;
-    publish("memory_leak").await;
-    eventually_within(WAIT_TIMEOUT, "the other diagnosis is written", async || {
-        notes().len() >= 2
-    })
-    .await;
-    let notes = notes();
+    publish(&bus, &incident_from_alert("bad_deployment")).await;
+    publish(&bus, &incident_from_alert("memory_leak")).await;
+    let notes = wait_for_notes(2).await;
     assert_eq!(notes.len(), 2, "{notes:?}");
-    assert_eq!(
-        (notes[0].bearer.as_deref(), &notes[0].body["time"]),
-        (Some("glsa_1"), &json!(1_700_000_000_000_i64))
-    );
-    let text = notes[0].body["text"].as_str().unwrap();
-    assert!(
-        text.contains("&lt;b&gt;its&lt;/b&gt;") && text.contains("inc-1"),
-        "{text}"
-    );
-    let tags = notes[0].body["tags"].as_array().unwrap();
-    assert!(
-        ["picket", "cluster:main", "namespace:shop", "workload:cart"]
-            .iter()
-            .all(|tag| tags.contains(&json!(tag))),
-        "{tags:?}"
-    );
+    assert_eq!(notes[0].headers["authorization"], "Bearer glsa_1");
+    let note = &notes[0].body;
+    assert_eq!(note["time"], 1_700_000_000_000_i64);
+    assert_says(&note["text"], &["&lt;b&gt;its&lt;/b&gt;", "inc-1"]);
+    let tags = note["tags"].as_array().unwrap();
+    for tag in ["picket", "cluster:main", "namespace:shop", "workload:cart"] {
+        assert!(tags.contains(&json!(tag)), "{tags:?}");
+    }
 }
 
 #[tokio::test]
-#[ignore = "needs alertmanager"]
 async fn replies_in_alert_thread() {
-    let mock = MockServer::start().await;
-    mock.script_response(
-        "/api/auth.test",
-        200,
-        None,
-        r#"{"ok":true,"bot_id":"B0PICKET"}"#,
-    );
+    let mock = mock_channels().await;
+    let own = response(200, json!({ "ok": true, "bot_id": "B0PICKET" }));
+    mock.answer_once("/api/auth.test", own).await;
     let of_alertmanager = |ts: &str, title: &str| json!({ "ts": ts, "bot_id": "B1", "text": "", "attachments": [{ "title": title }] });
     let messages = json!([
         { "ts": "9.0", "bot_id": "B0PICKET", "text": "cart has a firing alert, KubePodCrashLooping" },
@@ -200,43 +175,22 @@ async fn replies_in_alert_thread() {
         of_alertmanager("6.0", "[FIRING:1] KubePodCrashLooping (cart shop)"),
         of_alertmanager("5.0", "[FIRING:1] KubePodCrashLoopingOften (cart shop)"),
     ]);
-    let replies = SlackThreadReplier::new(
-        slack_bot_client(&mock),
-        "C9AB",
-        DashboardLinks::new("https://picket.example").unwrap(),
-    );
-    mock.script_response(
-        "/api/conversations.history",
-        200,
-        None,
-        r#"{"ok":true,"messages":[]}"#,
-    );
+    for messages in [json!([]), messages] {
+        let history = response(200, json!({ "ok": true, "messages": messages }));
+        mock.answer_once("/api/conversations.history", history)
+            .await;
+    }
+    let replies = SlackThreadReplier::new(slack_bot_client(&mock), "C9AB", dashboard_links());
+    let early = replies.answer(&sample_diagnosis()).await;
     assert!(
-        matches!(
-            replies.answer(&sample_diagnosis()).await,
-            Err(PortError::NotFound { .. })
-        ),
+        matches!(early, Err(PortError::NotFound { .. })),
         "a missing alert message should be `NotFound`, so that the reply is retried"
     );
-    mock.script_response(
-        "/api/conversations.history",
-        200,
-        None,
-        &json!({ "ok": true, "messages": messages }).to_string(),
-    );
     replies.answer(&sample_diagnosis()).await.unwrap();
-    let reply = mock.requests_to("/api/chat.postMessage").remove(0);
-    check_body(&reply.body);
-    assert_eq!(
-        (&reply.body["channel"], &reply.body["thread_ts"]),
-        (&json!("C9AB"), &json!("6.0"))
-    );
-    assert!(
-        reply
-            .body
-            .to_string()
-            .contains("https://picket.example/#/incident/inc-1")
-    );
+    let reply = mock.nth_body(POSTS, 1).await;
+    check_body(&reply);
+    assert_eq!([&reply["channel"], &reply["thread_ts"]], ["C9AB", "6.0"]);
+    assert_says(&reply, &["https://picket.example/#/incident/inc-1"]);
 }
 
 /// Returns the service of an alert about the first pod of a workload.
@@ -251,71 +205,58 @@ pub fn service_for_alert(labels: &AlertLabels, cluster: &ClusterName) -> Service
 /// A real Alertmanager on loopback.
 pub struct AlertmanagerProcess {
     child: Child,
-    port: u16,
+    address: String,
     _folder: tempfile::TempDir,
 }
 
 impl AlertmanagerProcess {
-    pub async fn start() -> Self {
+    /// Starts it with one alert about the pod `cart-1`, and one about `search-1`.
+    pub async fn with_alerts() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let config = folder.path().join("alertmanager.yml");
-        std::fs::write(
-            &config,
-            r#"{"route":{"receiver":"none"},"receivers":[{"name":"none"}]}"#,
-        )
-        .unwrap();
-        let port = std::net::TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port();
+        let config = r#"{"route":{"receiver":"none"},"receivers":[{"name":"none"}]}"#;
+        std::fs::write(folder.path().join("alertmanager.yml"), config).unwrap();
+        let address = free_address();
         let child = Command::new("prometheus-alertmanager")
-            .arg(format!("--config.file={}", config.display()))
-            .arg(format!(
-                "--storage.path={}",
-                folder.path().join("data").display()
-            ))
-            .args([
-                &format!("--web.listen-address=127.0.0.1:{port}"),
-                "--cluster.listen-address=",
-            ])
+            .current_dir(folder.path())
+            .args(["--config.file=alertmanager.yml", "--storage.path=data"])
+            .arg(format!("--web.listen-address={address}"))
+            .arg("--cluster.listen-address=")
             .stderr(Stdio::null())
             .spawn()
             .expect("Debian's prometheus-alertmanager is installed");
         let server = Self {
             child,
-            port,
+            address,
             _folder: folder,
         };
-        let until = tokio::time::Instant::now() + WAIT_TIMEOUT;
-        while server.get("/-/ready").await.is_none() {
-            assert!(
-                tokio::time::Instant::now() < until,
-                "Alertmanager does not start"
-            );
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let alert = |pod| json!({ "labels": { "alertname": "KubePodCrashLooping", "namespace": "shop", "pod": pod, "dsn": "db://app:hunter2@db" } });
+        let alerts = ["cart-1", "search-1"].map(alert);
+        eventually("Alertmanager takes the alerts", async || {
+            let post = local_client().post(server.url("/api/v2/alerts"));
+            post.json(&alerts).send().await?.error_for_status()
+        })
+        .await;
         server
     }
 
     pub fn url(&self, path: &str) -> String {
-        format!("http://127.0.0.1:{}{path}", self.port)
+        format!("http://{}{path}", self.address)
     }
 
-    /// Fires one alert for each pod.
-    pub async fn fire_alerts(&self, pods: &[&str]) {
-        let alert = |pod: &&str| json!({ "labels": { "alertname": "KubePodCrashLooping", "namespace": "shop", "pod": pod, "dsn": "db://app:hunter2@db" } });
-        let alerts = json!(pods.iter().map(alert).collect::<Vec<_>>()).to_string();
-        let post = reqwest::Client::new()
-            .post(self.url("/api/v2/alerts"))
-            .header("content-type", "application/json")
-            .body(alerts);
-        assert!(post.send().await.unwrap().status().is_success());
+    /// Returns the `alerts` or the `silences`.
+    pub async fn list(&self, what: &str) -> Value {
+        let request = local_client().get(self.url(&format!("/api/v2/{what}")));
+        request.send().await.unwrap().json().await.unwrap()
     }
 
-    pub async fn get(&self, path: &str) -> Option<Value> {
-        let text = reqwest::get(self.url(path)).await.ok()?.text().await.ok()?;
-        Some(serde_json::from_str(&text).unwrap_or_default())
+    pub async fn assert_only_cart_is_silenced(&self, by: &str) {
+        let silences = self.list("silences").await;
+        assert_eq!(silences.as_array().unwrap().len(), 1, "{silences}");
+        assert_eq!(silences[0]["createdBy"], by);
+        let mut alerts = self.list("alerts").await.as_array().unwrap().clone();
+        alerts.retain(|alert| alert["status"]["silencedBy"] != json!([]));
+        let pods: Vec<_> = alerts.iter().map(|alert| &alert["labels"]["pod"]).collect();
+        assert_eq!(pods, ["cart-1"]);
     }
 }
 
@@ -329,32 +270,17 @@ impl Drop for AlertmanagerProcess {
 #[tokio::test]
 #[ignore = "needs alertmanager"]
 async fn silences_only_confirmed_alerts() {
-    picket_tls::install();
-    let (server, mock, bus, folder) = (
-        AlertmanagerProcess::start().await,
-        MockServer::start().await,
-        InMemoryBus::default(),
-        tempfile::tempdir().unwrap(),
-    );
-    server.fire_alerts(&["cart-1", "search-1"]).await;
-
+    let server = AlertmanagerProcess::with_alerts().await;
+    let (setup, bus) = (Setup::new().await, InMemoryBus::default());
     let settings = SilenceSettings {
         cluster: "main".into(),
         url: server.url(""),
         ..SilenceSettings::default()
     };
-    let servers = BTreeMap::from([(
-        ClusterName::from("main"),
-        AlertmanagerClient::new(http_with_short_backoff(), &settings).unwrap(),
-    )]);
-    let silences = Arc::new(
-        AlertSilencer::open(
-            folder.path().join("silences.json"),
-            servers,
-            Arc::new(wall_clock),
-        )
-        .unwrap(),
-    );
+    let client = AlertmanagerClient::new(http_with_short_backoff(), &settings).unwrap();
+    let servers = BTreeMap::from([(ClusterName::from("main"), client)]);
+    let silences = AlertSilencer::open(setup.path("silences.json"), servers, Arc::new(wall_clock));
+    let silences = Arc::new(silences.unwrap());
     silences.require(Box::new(|by: &str, _: &ServiceId| -> PermissionCheck {
         Box::pin(std::future::ready(match by {
             "human:lee" => Err(PortError::refused("the silence", "lee has no role")),
@@ -365,34 +291,22 @@ async fn silences_only_confirmed_alerts() {
         bus: bus.clone(),
         silences: silences.clone(),
         service_of: Arc::new(service_for_alert),
-        slack: Some((slack_bot_client(&mock), None)),
+        slack: Some((slack_bot_client(&setup.mock), None)),
         dashboard: DashboardLinks::default(),
         clock: Arc::new(wall_clock),
     };
     proposals.answer(&sample_diagnosis()).await.unwrap();
-    check_body(&mock.requests_to("/api/chat.postMessage").remove(0).body);
-    let published = || async {
-        serde_json::from_slice::<SilenceProposal>(
-            &bus.latest("silence.inc-1", 0).await.unwrap()[0].value,
-        )
-        .unwrap()
+    let posted = setup.mock.nth_body(POSTS, 1).await;
+    check_body(&posted);
+    let published = async || {
+        let stored = bus.latest("silence.inc-1", 0).await.unwrap();
+        serde_json::from_slice::<SilenceProposal>(&stored[0].value).unwrap()
     };
     let proposal = published().await;
-    let posted = mock.requests_to("/api/chat.postMessage").remove(0).body;
     assert!(!format!("{proposal:?} {posted}").contains("hunter2"));
-    assert_eq!(
-        proposal
-            .alerts
-            .iter()
-            .map(|labels| labels["pod"].as_str())
-            .collect::<Vec<_>>(),
-        ["cart-1"]
-    );
-    assert_eq!(
-        server.get("/api/v2/silences").await.unwrap(),
-        json!([]),
-        "no silence should exist before a user confirms it"
-    );
+    assert_eq!(proposal.alerts.len(), 1);
+    assert_eq!(proposal.alerts[0]["pod"], "cart-1");
+    assert_eq!(server.list("silences").await, json!([]));
 
     // In this test, a fake signature consists of the signer's name and the statement.
     let signer_of = |statement: &[u8], signature: &str| -> Result<Principal, String> {
@@ -410,87 +324,41 @@ async fn silences_only_confirmed_alerts() {
         signer_of: Arc::new(signer_of),
     };
     let _follows = tokio::spawn(requests.run());
-    let ask = async |digest: Digest, signer: Option<&str>| {
-        let at = wall_clock().0;
+    let ask = async |digest: &Digest, signer: Option<&str>| {
         let mut request = SilenceRequest {
             incident: "inc-1".into(),
-            digest,
+            digest: digest.clone(),
             by: "human:max".into(),
-            at,
+            at: wall_clock().0,
             signature: String::new(),
         };
-        let statement = String::from_utf8(request.bytes_to_sign()).unwrap();
-        request.signature = signer
-            .map(|signer| format!("{signer} {statement}"))
-            .unwrap_or_default();
-        bus.put(
-            "silence-confirmed.inc-1",
-            serde_json::to_vec(&request).unwrap(),
-        )
-        .await
-        .unwrap();
+        if let Some(signer) = signer {
+            let statement = String::from_utf8(request.bytes_to_sign()).unwrap();
+            request.signature = format!("{signer} {statement}");
+        }
+        let json = serde_json::to_vec(&request).unwrap();
+        bus.put("silence-confirmed.inc-1", json).await.unwrap();
     };
-    let until = tokio::time::Instant::now() + WAIT_TIMEOUT;
+    let (shown, other) = (&proposal.digest, &Digest::of(b"others"));
     for (digest, signer, why) in [
-        (proposal.digest.clone(), None, "it is not signed"),
-        (
-            proposal.digest.clone(),
-            Some("agent:sre"),
-            "agent:sre is not a person",
-        ),
-        (
-            proposal.digest.clone(),
-            Some("human:lee"),
-            "lee has no role",
-        ),
-        (
-            Digest::of(b"others"),
-            Some("human:kim"),
-            "the alerts have changed",
-        ),
+        (shown, None, "it is not signed"),
+        (shown, Some("agent:sre"), "agent:sre is not a person"),
+        (shown, Some("human:lee"), "lee has no role"),
+        (other, Some("human:kim"), "the alerts have changed"),
     ] {
         ask(digest, signer).await;
-        while !published()
-            .await
-            .failed
-            .is_some_and(|failed| failed.contains(why))
-        {
-            assert!(
-                tokio::time::Instant::now() < until,
-                "`{why}` was not reported: {:?}",
-                published().await
-            );
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        assert_eq!(
-            server.get("/api/v2/silences").await.unwrap(),
-            json!([]),
-            "{why}"
-        );
+        eventually(&format!("`{why}` is reported"), async || {
+            published().await.failed.unwrap_or_default().contains(why)
+        })
+        .await;
+        assert_eq!(server.list("silences").await, json!([]), "{why}");
     }
-    ask(proposal.digest.clone(), Some("human:kim")).await;
-    while published().await.silenced_by.as_deref() != Some("human:kim") {
-        assert!(
-            tokio::time::Instant::now() < until,
-            "{:?}",
-            published().await
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let silenced = server.get("/api/v2/silences").await.unwrap();
-    assert_eq!(
-        (
-            silenced.as_array().unwrap().len(),
-            &silenced[0]["createdBy"]
-        ),
-        (1, &json!("human:kim")),
-        "{silenced}"
-    );
-    let alerts = server.get("/api/v2/alerts").await.unwrap();
-    for alert in alerts.as_array().unwrap() {
-        let is_silenced = !alert["status"]["silencedBy"].as_array().unwrap().is_empty();
-        assert_eq!(is_silenced, alert["labels"]["pod"] == "cart-1", "{alert}");
-    }
+    ask(shown, Some("human:kim")).await;
+    eventually("the silence is confirmed", async || {
+        published().await.silenced_by.as_deref() == Some("human:kim")
+    })
+    .await;
+    server.assert_only_cart_is_silenced("human:kim").await;
     let again = silences
         .confirm(&"inc-1".into(), &proposal.digest, "human:lee")
         .await;

@@ -1,19 +1,18 @@
 //! Tests that a team hears once of each unattended action and each undo, and that it wakes nobody.
 
-use super::bridge::settings_with_all_channels;
 use super::entries::{START_TIME, entry_awaiting_approval, move_through, with_low_severity};
-use super::lost_pages::{Notifier, parse};
-use super::mock::{MockServer, WAIT_TIMEOUT};
-use super::slack_shape::{all_text, check_body};
+use super::mock::POSTS;
+use super::notifier::{Setup, settings_from};
+use super::slack_shape::{assert_says, check_body};
 use picket_chatops::bridge::changes::CHANGES_FILE;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState as S;
 use picket_core::outcome::{ObjectRef, Outcome, Receipt, Report};
 use picket_core::proposal::Work;
 use picket_core::secret::Secret;
-use picket_test_kit::{ScriptedCoordinator, eventually_within};
+use picket_test_kit::eventually;
+use picket_test_kit::http::{HttpMock, response};
 use serde_json::{Value, json};
-use std::path::Path;
 
 fn receipt() -> Receipt {
     Receipt {
@@ -40,32 +39,31 @@ fn unattended(id: &str, after_s: i64) -> LedgerEntry {
     move_through(entry, &[S::Claimed, S::Observing, S::Settled])
 }
 
-fn ledger() -> ScriptedCoordinator {
-    let ledger = ScriptedCoordinator::default();
-    ledger.lock().status.now = START_TIME;
-    ledger
+async fn setup() -> Setup {
+    let setup = Setup::new().await;
+    setup.ledger.lock().status.now = START_TIME;
+    setup
 }
 
-async fn changes(mock: &MockServer, path: &str, count: usize) -> Vec<Value> {
-    let sent = mock.wait_for_requests(path, count).await.into_iter();
+async fn changes(mock: &HttpMock, path: &str, count: usize) -> Vec<Value> {
+    let sent = mock.wait_for(path, count).await.into_iter();
     sent.map(|sent| sent.body["change"]["id"].clone()).collect()
 }
 
-async fn wait_until_recorded(folder: &Path) {
-    eventually_within(WAIT_TIMEOUT, "no change waits", async || {
-        let text = std::fs::read_to_string(folder.join(CHANGES_FILE)).unwrap();
-        !text.contains("waiting")
+async fn wait_until_recorded(setup: &Setup) {
+    eventually("no change waits", async || {
+        !setup.read(CHANGES_FILE).contains("waiting")
     })
     .await;
 }
 
 #[tokio::test]
 async fn every_chat_hears_of_unattended_actions_and_undos_and_pagerduty_of_none() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    let setup = setup().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let mut settings = setup.all_channels();
     settings.webhook.url = Secret::new(mock.url("/hook"));
-    let ledger = ledger();
-    let _notifier = Notifier::start(&settings, folder.path(), &ledger).await;
+    let _notifier = setup.start(&settings).await;
     let approved = LedgerEntry {
         approved_by: Some("user:kim".to_owned()),
         outcome: Some(Outcome::Regressed {
@@ -93,30 +91,29 @@ async fn every_chat_hears_of_unattended_actions_and_undos_and_pagerduty_of_none(
         ledger.put(entry);
     }
 
-    assert_eq!(changes(&mock, "/hook", 2).await, ["act-3", "act-4"]);
-    let news = mock.requests_to("/hook").remove(0).body;
+    assert_eq!(changes(mock, "/hook", 2).await, ["act-3", "act-4"]);
+    let news = mock.nth_body("/hook", 1).await;
     assert_eq!(
         ["kind", "status", "key", "workload"].map(|key| &news[key]),
         ["change", "info", "picket-change-act-3", "cart"]
     );
     assert_eq!(news["change"]["undoes"], "act-1");
-    for path in ["/api/chat.postMessage", "/teams"] {
-        let sent = mock.wait_for_requests(path, 2).await;
-        let [undo, action] = [0, 1].map(|index| all_text(&sent[index].body));
-        assert!(undo.contains("undid act-1") && undo.contains("cart fails"));
-        assert!(action.contains("changed east/shop/cart") && action.contains("user:lee"));
+    for path in [POSTS, "/teams"] {
+        let sent = mock.wait_for(path, 2).await;
+        assert_says(&sent[0].body, &["undid act-1", "cart fails"]);
+        assert_says(&sent[1].body, &["changed east/shop/cart", "user:lee"]);
     }
-    check_body(&mock.requests_to("/api")[0].body);
-    assert_eq!(mock.requests_to("/").len(), 6);
+    check_body(&mock.nth_body(POSTS, 1).await);
+    assert_eq!(mock.count("/").await, 6);
 }
 
 #[tokio::test]
 async fn an_upgrade_announces_no_past_and_a_restart_neither_repeats_nor_misses() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = parse(json!({"webhook": {"url": mock.url("/hook")}}));
-    let ledger = ledger();
+    let setup = setup().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let settings = setup.only_webhook("/hook");
     ledger.put(unattended("act-1", -60));
-    let notifier = Notifier::start(&settings, folder.path(), &ledger).await;
+    let notifier = setup.start(&settings).await;
     // More than the record lists by their id.
     let ids: Vec<_> = (100..400).map(|n| format!("act-{n}")).collect();
     for (id, after_s) in ids.iter().zip(0..) {
@@ -124,57 +121,58 @@ async fn an_upgrade_announces_no_past_and_a_restart_neither_repeats_nor_misses()
     }
     // Each wait has its own deadline, because each message is written to the disk.
     for count in (20..300).step_by(20) {
-        mock.wait_for_requests("/hook", count).await;
+        mock.wait_for("/hook", count).await;
     }
-    assert_eq!(changes(&mock, "/hook", 300).await, ids);
-    wait_until_recorded(folder.path()).await;
+    assert_eq!(changes(mock, "/hook", 300).await, ids);
+    wait_until_recorded(&setup).await;
     notifier.stop().await;
 
     for (id, count) in [("act-400", 301), ("act-401", 302)] {
         ledger.put(unattended(id, count));
         ledger.lock().status.now = START_TIME.plus_ms(3_600_000);
-        let notifier = Notifier::start(&settings, folder.path(), &ledger).await;
+        let notifier = setup.start(&settings).await;
         let count = usize::try_from(count).unwrap();
-        assert_eq!(changes(&mock, "/hook", count).await[count - 1..], [id]);
-        wait_until_recorded(folder.path()).await;
+        assert_eq!(changes(mock, "/hook", count).await[count - 1..], [id]);
+        wait_until_recorded(&setup).await;
         notifier.stop().await;
     }
 }
 
 #[tokio::test]
 async fn a_change_passes_over_a_pager_to_the_chat_of_its_team() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let mut settings = parse(json!({
+    let setup = setup().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let mut settings = settings_from(json!({
         "webhook": {"url": mock.url("/default")},
         "receivers": [{"name": "pager"}, {"name": "shop", "webhook": {"url": mock.url("/shop")}}],
         "routes": [{"receiver": "pager"}, {"receiver": "shop", "namespaces": ["shop"]}],
     }));
-    settings.receivers[0].pagerduty = settings_with_all_channels(folder.path(), &mock).pagerduty;
-    let ledger = ledger();
-    let _notifier = Notifier::start(&settings, folder.path(), &ledger).await;
+    settings.receivers[0].pagerduty = setup.all_channels().pagerduty;
+    let _notifier = setup.start(&settings).await;
     ledger.put(unattended("act-1", 1));
-    assert_eq!(changes(&mock, "/shop", 1).await, ["act-1"]);
-    assert_eq!(mock.requests_to("/").len(), 1);
+    assert_eq!(changes(mock, "/shop", 1).await, ["act-1"]);
+    assert_eq!(mock.count("/").await, 1);
 }
 
 #[tokio::test]
 async fn a_refused_change_is_a_blind_spot_and_waits_over_a_restart() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = parse(json!({"webhook": {"url": mock.url("/hook")}}));
-    let ledger = ledger();
-    let notifier = Notifier::start(&settings, folder.path(), &ledger).await;
+    let setup = setup().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let settings = setup.only_webhook("/hook");
+    let notifier = setup.start(&settings).await;
     for _ in 0..20 {
-        mock.script_response("/hook", 400, None, "unknown kind");
+        mock.answer_once("/hook", response(400, "unknown kind"))
+            .await;
     }
     ledger.put(unattended("act-1", 1));
-    eventually_within(WAIT_TIMEOUT, "the refusal is reported", async || {
+    eventually("the refusal is reported", async || {
         assert_eq!(notifier.next_step().await, Ok(()));
-        notifier.blind_spots() == ["changes_untold"]
+        notifier.blind_spot_kinds() == ["changes_untold"]
     })
     .await;
     notifier.stop().await;
 
-    let settings = parse(json!({"webhook": {"url": mock.url("/mended")}}));
-    let _notifier = Notifier::start(&settings, folder.path(), &ledger).await;
-    assert_eq!(changes(&mock, "/mended", 1).await, ["act-1"]);
+    let settings = setup.only_webhook("/mended");
+    let _notifier = setup.start(&settings).await;
+    assert_eq!(changes(mock, "/mended", 1).await, ["act-1"]);
 }

@@ -1,13 +1,15 @@
 //! Tests which messages are sent for every path through the ledger's states.
 
 use super::entries::{
-    APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
+    APPROVAL_TTL_MS, START_TIME, SUCCESS, entry_awaiting_approval, entry_in, move_through, move_to,
+    subject_of, with_low_severity,
 };
+use MessageKind::{Answered, Ask, AskedAgain, Gone, Over, Page, Raise, Resolve};
+use NotificationChannel::{PagerDuty, Slack, Teams, Webhook};
 use picket_chatops::bridge::decide::{
     MessageKind, NotificationChannel, OutgoingMessage, due_entry_messages,
     due_messages_for_removed_entry,
 };
-use picket_chatops::bridge::pending::MessageSubject;
 use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentMessageLog, SentMessageLogFile};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -37,320 +39,184 @@ fn send_due_messages(
     sent
 }
 
-fn messages_on(
-    sent: &[(NotificationChannel, MessageKind)],
+/// Like [`send_due_messages`], but returns only those on one channel.
+fn send_on(
     channel: NotificationChannel,
+    sent_log: &mut SentMessageLog,
+    entry: &LedgerEntry,
 ) -> Vec<MessageKind> {
-    sent.iter()
-        .filter(|(c, _)| *c == channel)
-        .map(|(_, kind)| *kind)
-        .collect()
+    let mut sent = send_due_messages(sent_log, entry);
+    sent.retain(|(to, _)| *to == channel);
+    sent.into_iter().map(|(_, kind)| kind).collect()
 }
 
-/// Moves an entry through `states`, and returns the messages sent on `channel` at each step. The
-/// first step is the approval request.
-fn messages_per_state(
+fn first_messages(entry: &LedgerEntry) -> Vec<(NotificationChannel, MessageKind)> {
+    send_due_messages(&mut SentMessageLog::default(), entry)
+}
+
+fn on_all_channels(
+    in_chats: MessageKind,
+    to_pager: MessageKind,
+) -> [(NotificationChannel, MessageKind); 4] {
+    [
+        (Slack, in_chats),
+        (Teams, in_chats),
+        (Webhook, in_chats),
+        (PagerDuty, to_pager),
+    ]
+}
+
+fn severe() -> LedgerEntry {
+    entry_awaiting_approval("a")
+}
+
+fn mild() -> LedgerEntry {
+    with_low_severity(severe())
+}
+
+/// Moves an entry that awaits approval through `states`. `expected` has each message on `channel`,
+/// with the state that causes it.
+#[track_caller]
+fn assert_path(
     channel: NotificationChannel,
-    first: LedgerEntry,
+    mut entry: LedgerEntry,
     states: &[S],
-) -> Vec<Vec<MessageKind>> {
+    expected: &[(S, MessageKind)],
+) {
     let mut sent_log = SentMessageLog::default();
-    let mut entry = first;
-    let mut all = vec![messages_on(
-        &send_due_messages(&mut sent_log, &entry),
-        channel,
-    )];
-    for to in states {
-        entry = move_to(entry, *to);
-        all.push(messages_on(
-            &send_due_messages(&mut sent_log, &entry),
-            channel,
-        ));
-        assert!(
-            send_due_messages(&mut sent_log, &entry).is_empty(),
-            "a message was repeated"
-        );
+    let mut sent = Vec::new();
+    for moves in std::iter::once(&[][..]).chain(states.chunks(1)) {
+        entry = move_through(entry, moves);
+        let kinds = send_on(channel, &mut sent_log, &entry);
+        sent.extend(kinds.into_iter().map(|kind| (entry.state, kind)));
+        let repeated = send_due_messages(&mut sent_log, &entry);
+        assert_eq!(repeated, [], "{:?}", entry.state);
     }
-    all
+    assert_eq!(sent, expected, "{channel:?}");
 }
 
-#[test]
-fn a_suggestion_asks_in_chat_and_wakes_nobody() {
-    let mut entry = entry_awaiting_approval("a");
-    entry.severity = Severity::One;
-    let suggestion =
-        serde_json::json!({ "by": { "owner": "user:kim", "name": "a" }, "reason": "" });
-    entry.suggestion = serde_json::from_value(suggestion).unwrap();
-    assert_eq!(
-        send_due_messages(&mut SentMessageLog::default(), &entry),
-        [NotificationChannel::Slack, NotificationChannel::Teams]
-            .map(|channel| (channel, MessageKind::Ask))
-    );
-}
-
-#[test]
-fn chats_follow_approval_lifecycle() {
-    for channel in [NotificationChannel::Slack, NotificationChannel::Teams] {
-        let sent = messages_per_state(
-            channel,
-            entry_awaiting_approval("a"),
-            &[
-                S::Approved,
-                S::Permitted,
-                S::Claimed,
-                S::Observing,
-                S::Settled,
-            ],
-        );
-        assert_eq!(
-            sent,
-            [
-                vec![MessageKind::Ask],
-                vec![MessageKind::Answered],
-                vec![],
-                vec![],
-                vec![],
-                vec![MessageKind::Over]
-            ]
-        );
-        assert_eq!(
-            messages_per_state(channel, entry_awaiting_approval("a"), &[S::Denied]),
-            [vec![MessageKind::Ask], vec![MessageKind::Over]]
-        );
-        assert_eq!(
-            messages_per_state(channel, entry_awaiting_approval("a"), &[S::Expired]),
-            [vec![MessageKind::Ask], vec![MessageKind::Over]]
-        );
-    }
-}
-
-#[test]
-fn asks_again_for_second_approval() {
-    let sent = messages_per_state(
-        NotificationChannel::Slack,
-        entry_awaiting_approval("a"),
-        &[S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled],
-    );
-    assert_eq!(
-        sent,
-        [
-            vec![MessageKind::Ask],
-            vec![MessageKind::Answered],
-            vec![],
-            vec![MessageKind::Ask],
-            vec![MessageKind::Over]
-        ]
-    );
-    // The bridge also asks again if it missed the state between the two requests.
+/// Returns what Slack gets if the bridge sees the approval request, and then only the last state.
+fn after_skipping(entry: LedgerEntry, states: &[S]) -> Vec<MessageKind> {
     let mut sent_log = SentMessageLog::default();
-    send_due_messages(&mut sent_log, &entry_awaiting_approval("a"));
-    let again = move_through(
-        entry_awaiting_approval("a"),
-        &[S::Approved, S::Queued, S::AwaitingApproval],
-    );
-    assert_eq!(
-        messages_on(
-            &send_due_messages(&mut sent_log, &again),
-            NotificationChannel::Slack
-        ),
-        [MessageKind::AskedAgain, MessageKind::Ask]
-    );
+    send_due_messages(&mut sent_log, &entry);
+    send_on(Slack, &mut sent_log, &move_through(entry, states))
 }
 
-#[test]
-fn pages_on_each_failure() {
-    let states = [
+const ASKED: (S, MessageKind) = (S::AwaitingApproval, Ask);
+const ANSWERED: (S, MessageKind) = (S::Approved, Answered);
+const RAISED: (S, MessageKind) = (S::AwaitingApproval, Raise);
+
+/// Returns the states of an action whose outcome is unknown, and whose undo fails.
+fn failed_undo(end: S) -> [S; 7] {
+    [
         S::Approved,
         S::Permitted,
         S::Claimed,
         S::Indeterminate,
         S::Undoing,
         S::UndoFailed,
-        S::Settled,
+        end,
+    ]
+}
+
+#[test]
+fn a_suggestion_asks_in_chat_and_wakes_nobody() {
+    let mut entry = severe();
+    entry.severity = Severity::One;
+    let suggestion =
+        serde_json::json!({ "by": { "owner": "user:kim", "name": "a" }, "reason": "" });
+    entry.suggestion = serde_json::from_value(suggestion).unwrap();
+    assert_eq!(first_messages(&entry), [(Slack, Ask), (Teams, Ask)]);
+}
+
+#[test]
+fn chats_follow_approval_lifecycle() {
+    for channel in [Slack, Teams] {
+        let expected = [ASKED, ANSWERED, (S::Settled, Over)];
+        assert_path(channel, severe(), &SUCCESS, &expected);
+        for end in [S::Denied, S::Expired] {
+            assert_path(channel, severe(), &[end], &[ASKED, (end, Over)]);
+        }
+    }
+}
+
+#[test]
+fn asks_again_for_second_approval() {
+    let states = [S::Approved, S::Queued, S::AwaitingApproval, S::Cancelled];
+    let expected = [ASKED, ANSWERED, ASKED, (S::Cancelled, Over)];
+    assert_path(Slack, severe(), &states, &expected);
+    // The bridge also asks again if it missed the state between the two requests.
+    assert_eq!(after_skipping(severe(), &states[..3]), [AskedAgain, Ask]);
+}
+
+#[test]
+fn pages_on_each_failure() {
+    let states = failed_undo(S::Settled);
+    let expected = [
+        ASKED,
+        ANSWERED,
+        (S::Indeterminate, Page),
+        (S::Undoing, Answered),
+        (S::UndoFailed, Page),
+        (S::Settled, Over),
     ];
-    let sent = messages_per_state(
-        NotificationChannel::Slack,
-        with_low_severity(entry_awaiting_approval("a")),
-        &states,
-    );
-    assert_eq!(
-        sent[4..],
-        [
-            vec![MessageKind::Page],
-            vec![MessageKind::Answered],
-            vec![MessageKind::Page],
-            vec![MessageKind::Over]
-        ]
-    );
+    assert_path(Slack, mild(), &states, &expected);
     // The buttons of an approval request are removed even if the bridge missed the decision.
-    let mut sent_log = SentMessageLog::default();
-    send_due_messages(
-        &mut sent_log,
-        &with_low_severity(entry_awaiting_approval("a")),
-    );
-    let lost = move_through(
-        with_low_severity(entry_awaiting_approval("a")),
-        &states[..4],
-    );
-    assert_eq!(
-        messages_on(
-            &send_due_messages(&mut sent_log, &lost),
-            NotificationChannel::Slack
-        ),
-        [MessageKind::Answered, MessageKind::Page]
-    );
+    assert_eq!(after_skipping(mild(), &states[..4]), [Answered, Page]);
 }
 
 #[test]
 fn sends_nothing_if_no_operator_is_needed() {
-    let quiet = with_low_severity(move_to(entry_awaiting_approval("a"), S::Permitted));
-    assert_eq!(
-        send_due_messages(&mut SentMessageLog::default(), &quiet),
-        []
-    );
+    assert_eq!(first_messages(&move_to(mild(), S::Permitted)), []);
     for state in S::ALL.into_iter().filter(|s| s.is_terminal()) {
-        assert_eq!(
-            send_due_messages(
-                &mut SentMessageLog::default(),
-                &move_to(entry_awaiting_approval("a"), state)
-            ),
-            [],
-            "{state:?}"
-        );
+        assert_eq!(first_messages(&entry_in("a", state)), [], "{state:?}");
     }
     // No approval request is sent after its deadline.
-    let late = due_entry_messages(
-        &SentMessageLog::default(),
-        &with_low_severity(entry_awaiting_approval("a")),
-        START_TIME.plus_ms(APPROVAL_TTL_MS),
-    );
+    let deadline = START_TIME.plus_ms(APPROVAL_TTL_MS);
+    let late = due_entry_messages(&SentMessageLog::default(), &mild(), deadline);
     assert_eq!(late, []);
 }
 
 #[test]
 fn late_regression_pages_until_resolved() {
-    let settled = with_low_severity(move_through(
-        entry_awaiting_approval("a"),
-        &[
-            S::Approved,
-            S::Permitted,
-            S::Claimed,
-            S::Observing,
-            S::Settled,
-        ],
-    ));
-    let harmful = LedgerEntry {
-        paging: true,
-        ..settled.clone()
-    };
+    let settled = move_through(mild(), &SUCCESS);
+    let mut harmful = settled.clone();
+    harmful.paging = true;
     let mut sent_log = SentMessageLog::default();
-    assert_eq!(send_due_messages(&mut sent_log, &settled), []);
-    assert_eq!(
-        send_due_messages(&mut sent_log, &harmful),
-        [
-            (NotificationChannel::Slack, MessageKind::Page),
-            (NotificationChannel::Teams, MessageKind::Page),
-            (NotificationChannel::Webhook, MessageKind::Page),
-            (NotificationChannel::PagerDuty, MessageKind::Raise)
-        ]
-    );
-    assert_eq!(
-        send_due_messages(&mut sent_log, &harmful),
-        [],
-        "the page should be sent only once"
-    );
-    assert_eq!(
-        send_due_messages(&mut sent_log, &settled),
-        [
-            (NotificationChannel::Slack, MessageKind::Over),
-            (NotificationChannel::Teams, MessageKind::Over),
-            (NotificationChannel::Webhook, MessageKind::Over),
-            (NotificationChannel::PagerDuty, MessageKind::Resolve)
-        ]
-    );
+    let mut send = |entry: &LedgerEntry| send_due_messages(&mut sent_log, entry);
+    assert_eq!(send(&settled), []);
+    assert_eq!(send(&harmful), on_all_channels(Page, Raise));
+    assert_eq!(send(&harmful), [], "the page should be sent only once");
+    assert_eq!(send(&settled), on_all_channels(Over, Resolve));
 }
 
 #[test]
 fn severe_or_failed_action_opens_one_alert() {
-    let sent = messages_per_state(
-        NotificationChannel::PagerDuty,
-        entry_awaiting_approval("a"),
-        &[
-            S::Approved,
-            S::Permitted,
-            S::Claimed,
-            S::Observing,
-            S::Settled,
-        ],
-    );
-    assert_eq!(
-        sent,
-        [
-            vec![MessageKind::Raise],
-            vec![],
-            vec![],
-            vec![],
-            vec![],
-            vec![MessageKind::Resolve]
-        ]
-    );
-    let sent = messages_per_state(
-        NotificationChannel::PagerDuty,
-        with_low_severity(entry_awaiting_approval("a")),
-        &[
-            S::Approved,
-            S::Permitted,
-            S::Claimed,
-            S::Indeterminate,
-            S::Undoing,
-            S::UndoFailed,
-            S::Failed,
-        ],
-    );
-    assert_eq!(sent[..4], [vec![], vec![], vec![], vec![]]);
-    assert_eq!(
-        sent[4..],
-        [
-            vec![MessageKind::Raise],
-            vec![MessageKind::Resolve],
-            vec![MessageKind::Raise],
-            vec![MessageKind::Resolve]
-        ]
-    );
+    let expected = [RAISED, (S::Settled, Resolve)];
+    assert_path(PagerDuty, severe(), &SUCCESS, &expected);
+    let expected = [
+        (S::Indeterminate, Raise),
+        (S::Undoing, Resolve),
+        (S::UndoFailed, Raise),
+        (S::Failed, Resolve),
+    ];
+    assert_path(PagerDuty, mild(), &failed_undo(S::Failed), &expected);
     // If an action of high severity goes wrong, its open alert is updated.
-    let sent = messages_per_state(
-        NotificationChannel::PagerDuty,
-        entry_awaiting_approval("a"),
-        &[
-            S::Approved,
-            S::Claimed,
-            S::Indeterminate,
-            S::Undoing,
-            S::UndoFailed,
-            S::Settled,
-        ],
-    );
-    assert_eq!(
-        sent[2..],
-        [
-            vec![],
-            vec![MessageKind::Raise],
-            vec![],
-            vec![MessageKind::Raise],
-            vec![MessageKind::Resolve]
-        ]
-    );
+    let expected = [
+        RAISED,
+        (S::Indeterminate, Raise),
+        (S::UndoFailed, Raise),
+        (S::Settled, Resolve),
+    ];
+    assert_path(PagerDuty, severe(), &failed_undo(S::Settled), &expected);
 }
 
 #[test]
 fn mitigation_alerts_at_low_severity_until_it_is_over() {
-    let mut entry = with_low_severity(entry_awaiting_approval("a"));
+    let mut entry = mild();
     entry.proposal.cause = picket_core::mitigation::MITIGATION;
     let states = [S::Approved, S::Expired];
-    assert_eq!(
-        messages_per_state(NotificationChannel::PagerDuty, entry, &states),
-        [vec![MessageKind::Raise], vec![], vec![MessageKind::Resolve]]
-    );
+    assert_path(PagerDuty, entry, &states, &[RAISED, (S::Expired, Resolve)]);
 }
 
 #[test]
@@ -361,91 +227,51 @@ fn alerts_by_severity_but_not_for_undo() {
         (Severity::Three, 0),
         (Severity::Four, 0),
     ] {
-        let entry = LedgerEntry {
-            severity,
-            ..entry_awaiting_approval("a")
-        };
-        assert_eq!(
-            messages_on(
-                &send_due_messages(&mut SentMessageLog::default(), &entry),
-                NotificationChannel::PagerDuty
-            )
-            .len(),
-            expected,
-            "{severity}"
-        );
+        let mut entry = severe();
+        entry.severity = severity;
+        let sent = send_on(PagerDuty, &mut SentMessageLog::default(), &entry);
+        assert_eq!(sent.len(), expected, "{severity}");
     }
-    let child = LedgerEntry {
-        parent: Some("a".into()),
-        ..move_to(entry_awaiting_approval("b"), S::Permitted)
-    };
-    assert_eq!(
-        send_due_messages(&mut SentMessageLog::default(), &child),
-        []
-    );
+    let mut undo = entry_in("b", S::Permitted);
+    undo.parent = Some("a".into());
+    assert_eq!(first_messages(&undo), []);
 }
 
 #[test]
 fn closes_removed_entry_on_all_channels() {
-    let mut sent_log = SentMessageLog::default();
-    send_due_messages(&mut sent_log, &entry_awaiting_approval("a"));
-    let says: Vec<_> = due_messages_for_removed_entry(&sent_log, &"a".into())
-        .into_iter()
-        .map(|out| (out.channel, out.kind))
-        .collect();
-    assert_eq!(
-        says,
-        [
-            (NotificationChannel::Slack, MessageKind::Gone),
-            (NotificationChannel::Teams, MessageKind::Gone),
-            (NotificationChannel::Webhook, MessageKind::Gone),
-            (NotificationChannel::PagerDuty, MessageKind::Resolve)
-        ]
-    );
-    for out in due_messages_for_removed_entry(&sent_log, &"a".into()) {
+    let (mut sent_log, entry) = (SentMessageLog::default(), severe());
+    send_due_messages(&mut sent_log, &entry);
+    let due = due_messages_for_removed_entry(&sent_log, &entry.id);
+    let says: Vec<_> = due.iter().map(|out| (out.channel, out.kind)).collect();
+    assert_eq!(says, on_all_channels(Gone, Resolve));
+    for out in due {
         sent_log.record(&out, false, None);
     }
-    assert_eq!(
-        (
-            due_messages_for_removed_entry(&sent_log, &"a".into()),
-            sent_log.ids().count()
-        ),
-        (vec![], 0)
-    );
+    assert_eq!(due_messages_for_removed_entry(&sent_log, &entry.id), []);
+    assert_eq!(sent_log.ids().count(), 0);
 }
 
 #[test]
 fn sent_messages_survive_restart() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("told.json");
+    let (entry, subject) = (severe(), subject_of(severe()));
+    let due = |store: &SentMessageLogFile| {
+        store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME))
+    };
     let store = SentMessageLogFile::open(&path).unwrap();
-    let entry = entry_awaiting_approval("a");
-    for out in store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)) {
-        store
-            .record(
-                "default",
-                &out,
-                &MessageSubject::Entry(Box::new(entry.clone())),
-                None,
-            )
-            .unwrap();
+    for out in due(&store) {
+        store.record("default", &out, &subject, None).unwrap();
     }
     drop(store);
     let store = SentMessageLogFile::open(&path).unwrap();
-    assert_eq!(
-        store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)),
-        []
-    );
+    assert_eq!(due(&store), []);
     // The record of a channel that is no longer configured is removed.
-    store
-        .update_and_save(|sent_log| sent_log.retain_channels(&[NotificationChannel::Teams]))
-        .unwrap();
-    let left: Vec<_> = store
-        .read(|sent_log| due_messages_for_removed_entry(sent_log, &"a".into()))
-        .into_iter()
-        .map(|out| out.channel)
-        .collect();
-    assert_eq!(left, [NotificationChannel::Teams]);
+    let saved = store.update_and_save(|sent_log| sent_log.retain_channels(&[Teams]));
+    saved.unwrap();
+    let left = store.read(|sent_log| due_messages_for_removed_entry(sent_log, &entry.id));
+    let left: Vec<_> = left.iter().map(|out| out.channel).collect();
+    assert_eq!(left, [Teams]);
     std::fs::write(&path, b"{\"entries\":7}").unwrap();
     let Err(PortError::Damaged { why, .. }) = SentMessageLogFile::open(&path) else {
         panic!("it must be refused")
@@ -457,18 +283,16 @@ fn sent_messages_survive_restart() {
 fn full_sent_log_evicts_oldest_entry() {
     let mut sent_log = SentMessageLog::default();
     let out = |n: usize| OutgoingMessage {
-        channel: NotificationChannel::Slack,
-        kind: MessageKind::Ask,
+        channel: Slack,
+        kind: Ask,
         entry: format!("act-{n}").into(),
         step: 1,
     };
     let forgotten: Vec<_> = (0..=ENTRIES_MAX)
         .filter_map(|n| sent_log.record(&out(n), false, None))
         .collect();
-    assert_eq!(
-        (forgotten, sent_log.ids().count()),
-        (vec![EntryId::from("act-0")], ENTRIES_MAX)
-    );
+    assert_eq!(forgotten, [EntryId::from("act-0")]);
+    assert_eq!(sent_log.ids().count(), ENTRIES_MAX);
 }
 
 proptest! {
@@ -486,9 +310,9 @@ proptest! {
             if missed[n] {
                 continue;
             }
-            let sent = messages_on(&send_due_messages(&mut sent_log, &entry), NotificationChannel::Slack);
-            prop_assert_eq!(sent.contains(&MessageKind::Ask), to == S::AwaitingApproval);
-            prop_assert_eq!(sent.contains(&MessageKind::Page), is_paging(&entry));
+            let sent = send_on(Slack, &mut sent_log, &entry);
+            prop_assert_eq!(sent.contains(&Ask), to == S::AwaitingApproval);
+            prop_assert_eq!(sent.contains(&Page), is_paging(&entry));
             prop_assert!(send_due_messages(&mut sent_log, &entry).is_empty());
         }
         if !entry.state.is_terminal() {

@@ -1,19 +1,53 @@
-//! Creates ledger entries for the tests.
+//! Creates ledger entries for the tests, and what their messages need.
 
+use picket_chatops::bridge::pending::MessageSubject;
+use picket_chatops::dashboard_link::DashboardLinks;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::ledger::EntryState;
+use picket_core::playbook::{PlaybookRecord, Suspension, SuspensionReason};
 use picket_core::proposal::{Proposal, Work};
 use picket_core::severity::Severity;
-use picket_core::time::Timestamp;
+use picket_core::time::{Clock, Timestamp};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 pub use picket_test_kit::{APPROVAL_TTL_MS, move_to};
 
 /// The time at the start of every test.
 pub const START_TIME: Timestamp = Timestamp(1_760_000_000_000);
+
+/// The states of an approved action that succeeds.
+pub const SUCCESS: [EntryState; 5] = [
+    EntryState::Approved,
+    EntryState::Permitted,
+    EntryState::Claimed,
+    EntryState::Observing,
+    EntryState::Settled,
+];
+
+pub fn fixed_clock() -> Clock {
+    Arc::new(|| START_TIME)
+}
+
+/// Returns a clock, and the milliseconds that it shows.
+pub fn manual_clock() -> (Clock, Arc<AtomicI64>) {
+    let now = Arc::new(AtomicI64::new(START_TIME.0));
+    let shown = now.clone();
+    let clock = Arc::new(move || Timestamp(shown.load(Ordering::SeqCst)));
+    (clock, now)
+}
+
+pub fn dashboard_links() -> DashboardLinks {
+    DashboardLinks::new("https://picket.example").unwrap()
+}
+
+pub fn subject_of(entry: LedgerEntry) -> MessageSubject {
+    MessageSubject::Entry(Box::new(entry))
+}
 
 /// Creates an entry that waits for approval.
 pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
@@ -52,6 +86,11 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
     }
 }
 
+/// Creates an entry that has moved on from waiting for approval.
+pub fn entry_in(id: &str, state: EntryState) -> LedgerEntry {
+    move_to(entry_awaiting_approval(id), state)
+}
+
 /// Moves an entry through several states.
 pub fn move_through(entry: LedgerEntry, states: &[EntryState]) -> LedgerEntry {
     states.iter().fold(entry, |entry, to| move_to(entry, *to))
@@ -62,5 +101,17 @@ pub fn with_low_severity(entry: LedgerEntry) -> LedgerEntry {
     LedgerEntry {
         severity: Severity::Three,
         ..entry
+    }
+}
+
+pub fn suspended_playbook() -> PlaybookRecord {
+    PlaybookRecord {
+        playbook: "stalled".to_owned(),
+        service: ServiceId::new("east", "shop", "cart"),
+        suspension: Some(Suspension {
+            since: START_TIME,
+            why: SuspensionReason::Failures,
+        }),
+        ..PlaybookRecord::default()
     }
 }

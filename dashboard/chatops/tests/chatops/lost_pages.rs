@@ -1,128 +1,18 @@
 //! Tests that a page reaches a channel, or that the notifier reports why it cannot.
 
-use super::bridge::settings_with_all_channels;
-use super::entries::{START_TIME, entry_awaiting_approval, with_low_severity};
-use super::mock::{MockServer, WAIT_TIMEOUT};
+use super::entries::{START_TIME, entry_awaiting_approval, suspended_playbook, with_low_severity};
+use super::notifier::{Setup, settings_from};
 use super::receivers::problem;
-use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::problems::cap_page;
 use picket_chatops::routing::gaps::PAGES_REACH_NOBODY;
 use picket_chatops::routing::routes::Routes;
-use picket_chatops::service::{ChatOps, ServiceClocks};
-use picket_chatops::settings::ChatOpsSettings;
-use picket_core::blind_spot::BlindSpot;
 use picket_core::fleet::ClusterCap;
-use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
-use picket_core::pages::{Need, ProblemPage};
+use picket_core::pages::ProblemPage;
 use picket_core::parts::{Part, PartHealth, PartState};
 use picket_core::phase::Phase;
-use picket_core::playbook::{PlaybookRecord, Suspension, SuspensionReason};
-use picket_core::ports::{HealthReporter, PortError, PortResult};
-use picket_test_kit::{ScriptedCoordinator, eventually_within};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::{Arc, Mutex};
-use tokio::task::JoinHandle;
-
-#[derive(Default)]
-struct Health {
-    steps: Mutex<Vec<Result<(), String>>>,
-    spots: Mutex<BTreeMap<&'static str, Vec<BlindSpot>>>,
-}
-
-impl HealthReporter for Health {
-    fn record_step(&self, outcome: Result<(), &PortError>) {
-        let outcome = outcome.map_err(ToString::to_string);
-        self.steps.lock().unwrap().push(outcome);
-    }
-
-    fn set_blind_spots(&self, source: &'static str, spots: Vec<BlindSpot>) {
-        self.spots.lock().unwrap().insert(source, spots);
-    }
-}
-
-pub struct Notifier {
-    ledger: ScriptedCoordinator,
-    pages: Arc<Mutex<Vec<ProblemPage>>>,
-    parts: Arc<Mutex<Vec<PartState>>>,
-    health: Arc<Health>,
-    task: JoinHandle<PortResult<()>>,
-}
-
-impl Notifier {
-    pub async fn start(
-        settings: &ChatOpsSettings,
-        folder: &Path,
-        ledger: &ScriptedCoordinator,
-    ) -> Self {
-        let clocks = ServiceClocks {
-            run: Arc::new(|| START_TIME),
-            wall: Arc::new(|| START_TIME),
-        };
-        let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-        let chat = ChatOps::start(settings, folder, approver, clocks).await;
-        let pages = Arc::<Mutex<Vec<ProblemPage>>>::default();
-        let parts = Arc::<Mutex<Vec<PartState>>>::default();
-        let (shown_pages, shown_parts) = (pages.clone(), parts.clone());
-        let health = Arc::<Health>::default();
-        let chat = chat
-            .unwrap()
-            .with_reporter(health.clone())
-            .with_component_health(
-                Arc::new(move || shown_parts.lock().unwrap().clone()),
-                std::time::Duration::ZERO,
-            )
-            .with_workload_problems(Arc::new(move || {
-                let pages = shown_pages.lock().unwrap().clone().into_iter();
-                pages.map(|page| Need::new(page, true)).collect()
-            }));
-        let notifier = Self {
-            task: tokio::spawn(chat.run(ledger.clone(), std::future::pending())),
-            ledger: ledger.clone(),
-            pages,
-            parts,
-            health,
-        };
-        _ = notifier.next_step().await;
-        notifier
-    }
-
-    /// Makes the notifier report its health anew.
-    pub async fn next_step(&self) -> Result<(), String> {
-        let before = self.health.steps.lock().unwrap().len();
-        let mut ended = entry_awaiting_approval("act-0");
-        ended.state = EntryState::Denied;
-        self.ledger.put(ended);
-        eventually_within(WAIT_TIMEOUT, "a step is reported", async || {
-            self.health.steps.lock().unwrap().get(before).cloned()
-        })
-        .await
-    }
-
-    async fn wait_for_health(&self, works: bool) {
-        eventually_within(WAIT_TIMEOUT, "the health changes", async || {
-            self.next_step().await.is_ok() == works
-        })
-        .await;
-    }
-
-    pub fn blind_spots(&self) -> Vec<String> {
-        let spots = self.health.spots.lock().unwrap();
-        let all = spots.values().flatten();
-        all.map(|spot| spot.kind.clone()).collect()
-    }
-
-    pub async fn stop(self) {
-        self.task.abort();
-        _ = self.task.await;
-    }
-}
-
-pub fn parse(settings: Value) -> ChatOpsSettings {
-    serde_json::from_value(settings).unwrap()
-}
+use picket_test_kit::http::response;
+use serde_json::json;
 
 #[test]
 fn a_gap_is_a_receiver_that_pages_can_reach_and_that_is_not_declared_empty() {
@@ -149,7 +39,7 @@ fn a_gap_is_a_receiver_that_pages_can_reach_and_that_is_not_declared_empty() {
         (json!([shop]), &of_shop, vec![("default", false)]),
         (json!([]), &json!([]), vec![("default", false)]),
     ] {
-        let settings = parse(json!({"receivers": receivers, "routes": routes}));
+        let settings = settings_from(json!({"receivers": receivers, "routes": routes}));
         let gaps = Routes::of(&settings).gaps();
         let found = gaps.iter().map(|gap| (&*gap.receiver, gap.is_covered));
         assert_eq!(found.collect::<Vec<_>>(), expected, "{receivers} {routes}");
@@ -158,8 +48,9 @@ fn a_gap_is_a_receiver_that_pages_can_reach_and_that_is_not_declared_empty() {
 
 #[tokio::test]
 async fn default_gets_every_kind_of_page_of_a_receiver_without_a_channel() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = parse(json!({
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let settings = settings_from(json!({
         "webhook": {"url": mock.url("/default")},
         "receivers": [{"name": "east", "webhook": {"url": ""}}, {"name": "nobody"}],
         "routes": [
@@ -167,8 +58,7 @@ async fn default_gets_every_kind_of_page_of_a_receiver_without_a_channel() {
             {"receiver": "east", "clusters": ["east"]},
         ],
     }));
-    let ledger = ScriptedCoordinator::default();
-    let notifier = Notifier::start(&settings, folder.path(), &ledger).await;
+    let notifier = setup.start(&settings).await;
     let cap = ClusterCap {
         at_most: Phase::Assist,
         since: START_TIME,
@@ -179,12 +69,12 @@ async fn default_gets_every_kind_of_page_of_a_receiver_without_a_channel() {
         incident: "inc-1".into(),
         ..problem("east/dev/cart")
     };
-    *notifier.pages.lock().unwrap() = vec![
+    *setup.pages.lock().unwrap() = vec![
         discarded,
         problem("east/shop/db"),
         cap_page(&"east".into(), Some(&cap), START_TIME),
     ];
-    *notifier.parts.lock().unwrap() = vec![PartState {
+    *setup.parts.lock().unwrap() = vec![PartState {
         part: Part::Observer {
             cluster: "east".into(),
         },
@@ -195,126 +85,112 @@ async fn default_gets_every_kind_of_page_of_a_receiver_without_a_channel() {
         version: String::new(),
         blind_spots: Vec::new(),
     }];
-    ledger.lock().status.playbooks.records = vec![PlaybookRecord {
-        playbook: "stalled".to_owned(),
-        service: ServiceId::new("east", "shop", "cart"),
-        suspension: Some(Suspension {
-            since: START_TIME,
-            why: SuspensionReason::Failures,
-        }),
-        ..PlaybookRecord::default()
-    }];
+    ledger.lock().status.playbooks.records = vec![suspended_playbook()];
     ledger.put(entry_awaiting_approval("act-1"));
-    mock.wait_for_requests("/default", 5).await;
+    mock.wait_for("/default", 5).await;
     ledger.set_stop(true, 1);
-    let sent = mock.wait_for_requests("/default", 6).await;
+    let sent = mock.wait_for("/default", 6).await;
     let mut kinds: Vec<_> = sent.iter().map(|sent| sent.body["kind"].as_str()).collect();
     kinds.sort();
     let expected = ["action", "cap", "component", "incident", "playbook", "stop"];
     assert_eq!(kinds, expected.map(Some));
     assert!(sent.iter().all(|sent| sent.body["namespace"] != "dev"));
     assert_eq!(notifier.next_step().await, Ok(()));
-    assert_eq!(notifier.blind_spots(), ["receiver_without_channel"]);
+    assert_eq!(notifier.blind_spot_kinds(), ["receiver_without_channel"]);
 }
 
 #[tokio::test]
 async fn starts_without_a_default_channel_and_reports_that_pages_reach_nobody() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = parse(json!({
+    let setup = Setup::new().await;
+    let mock = &setup.mock;
+    let settings = settings_from(json!({
         "receivers": [{"name": "shop", "webhook": {"url": mock.url("/shop")}}],
         "routes": [{"receiver": "shop", "namespaces": ["shop"]}],
     }));
-    let notifier = Notifier::start(&settings, folder.path(), &Default::default()).await;
-    assert_eq!(notifier.blind_spots(), [PAGES_REACH_NOBODY]);
-    *notifier.pages.lock().unwrap() = vec![problem("east/shop/cart")];
-    mock.wait_for_requests("/shop", 1).await;
+    let notifier = setup.start(&settings).await;
+    assert_eq!(notifier.blind_spot_kinds(), [PAGES_REACH_NOBODY]);
+    setup.add_page(problem("east/shop/cart"));
+    mock.wait_for("/shop", 1).await;
 }
 
 #[tokio::test]
 async fn starts_without_secrets_and_pages_where_it_can() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let missing = folder.path().join("missing").display().to_string();
-    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    let setup = Setup::new().await;
+    let mock = &setup.mock;
+    let missing = setup.path("missing").display().to_string();
+    let mut settings = setup.all_channels();
     let pagerduty = json!({"routing_key_file": missing, "url": mock.url("/shop")});
-    let team = parse(json!({
+    let team = settings_from(json!({
         "receivers": [{"name": "shop", "pagerduty": pagerduty}],
         "routes": [{"receiver": "shop", "namespaces": ["shop"]}],
     }));
     (settings.receivers, settings.routes) = (team.receivers, team.routes);
     settings.slack.bot_token_file.clone_from(&missing);
     settings.slack.signing_secret_file = missing;
-    let notifier = Notifier::start(&settings, folder.path(), &Default::default()).await;
-    *notifier.pages.lock().unwrap() = vec![problem("east/shop/cart")];
-    mock.wait_for_requests("/pagerduty", 1).await;
+    let notifier = setup.start(&settings).await;
+    setup.add_page(problem("east/shop/cart"));
+    mock.wait_for("/pagerduty", 1).await;
     assert!(notifier.next_step().await.unwrap_err().contains("missing"));
 }
 
 #[tokio::test]
 async fn secret_that_pages_do_not_need_is_a_blind_spot_and_no_failure() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let mut settings = settings_with_all_channels(folder.path(), &mock);
-    settings.slack.signing_secret_file = folder.path().join("missing").display().to_string();
-    let notifier = Notifier::start(&settings, folder.path(), &Default::default()).await;
+    let setup = Setup::new().await;
+    let mut settings = setup.all_channels();
+    settings.slack.signing_secret_file = setup.path("missing").display().to_string();
+    let notifier = setup.start(&settings).await;
     assert_eq!(notifier.next_step().await, Ok(()));
-    let spots = notifier.health.spots.lock().unwrap();
-    assert!(spots["secrets"][0].what.contains("missing"));
+    assert_eq!(notifier.blind_spot_kinds(), ["notifier_secret"]);
+    assert!(notifier.blind_spots()[0].what.contains("missing"));
 }
 
 #[tokio::test]
 async fn a_request_that_pagerduty_does_not_take_goes_to_a_chat() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let mut settings = parse(json!({
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let mut settings = settings_from(json!({
         "webhook": {"url": mock.url("/default")},
         "receivers": [{"name": "shop"}],
         "routes": [{"receiver": "shop", "namespaces": ["shop"]}],
     }));
-    settings.receivers[0].pagerduty = settings_with_all_channels(folder.path(), &mock).pagerduty;
-    let ledger = ScriptedCoordinator::default();
+    settings.receivers[0].pagerduty = setup.all_channels().pagerduty;
     ledger.put(entry_awaiting_approval("act-1"));
     ledger.put(with_low_severity(entry_awaiting_approval("act-2")));
-    let _notifier = Notifier::start(&settings, folder.path(), &ledger).await;
-    let sent = mock.wait_for_requests("/default", 1).await;
+    let _notifier = setup.start(&settings).await;
+    let sent = mock.wait_for("/default", 1).await;
     assert_eq!(sent[0].body["approvals"][0]["id"], "act-2");
 }
 
 #[tokio::test]
 async fn a_refused_page_is_a_failure_while_the_channel_takes_others() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = parse(json!({"webhook": {"url": mock.url("/hook")}}));
-    let ledger = ScriptedCoordinator::default();
-    let notifier = Notifier::start(&settings, folder.path(), &ledger).await;
-    mock.script_response("/hook", 400, None, "too large");
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let settings = setup.only_webhook("/hook");
+    let notifier = setup.start(&settings).await;
+    mock.answer_once("/hook", response(400, "too large")).await;
     for id in ["act-1", "act-2", "act-3"] {
         ledger.put(entry_awaiting_approval(id));
     }
-    mock.wait_for_requests("/hook", 3).await;
-    assert!(
-        notifier
-            .next_step()
-            .await
-            .unwrap_err()
-            .contains("too large")
-    );
+    mock.wait_for("/hook", 3).await;
+    let error = notifier.next_step().await.unwrap_err();
+    assert!(error.contains("too large"), "{error}");
     ledger.move_entry_to("act-1", EntryState::Denied);
-    notifier.wait_for_health(true).await;
+    notifier.wait_until_healthy().await;
 }
 
 #[tokio::test]
 async fn a_channel_that_has_missed_a_page_counts_as_working_once_it_takes_a_check() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = parse(json!({"webhook": {"url": mock.url("/hook")}}));
-    let ledger = ScriptedCoordinator::default();
-    let notifier = Notifier::start(&settings, folder.path(), &ledger).await;
-    mock.script_response("/hook", 403, None, "");
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let settings = setup.only_webhook("/hook");
+    let notifier = setup.start(&settings).await;
+    mock.answer_once("/hook", response(403, "")).await;
     ledger.put(entry_awaiting_approval("act-1"));
-    notifier.wait_for_health(false).await;
+    notifier.wait_for_failure().await;
     ledger.move_entry_to("act-1", EntryState::Expired);
-    notifier.wait_for_health(true).await;
-    let [_, check] = &mock.requests_to("/hook")[..] else {
-        panic!("{:?}", mock.requests_to("/hook"));
-    };
-    assert_eq!(
-        [&check.body["kind"], &check.body["status"]],
-        ["component", "resolved"]
-    );
+    notifier.wait_until_healthy().await;
+    let sent = mock.requests("/hook").await;
+    assert_eq!(sent.len(), 2, "{sent:?}");
+    assert_eq!(sent[1].body["kind"], "component");
+    assert_eq!(sent[1].body["status"], "resolved");
 }

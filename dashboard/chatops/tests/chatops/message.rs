@@ -1,9 +1,11 @@
 //! Tests that messages are valid and complete, and that telemetry cannot add markup to them.
 
+use super::clicks::APPROVE;
 use super::entries::{
-    APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
+    APPROVAL_TTL_MS, START_TIME, SUCCESS, dashboard_links, entry_awaiting_approval, entry_in,
+    move_through, move_to, with_low_severity,
 };
-use super::slack_shape::{all_text, check_blocks, check_body, find_button_value};
+use super::slack_shape::{all_text, assert_says, check_blocks, check_body, find_button_value};
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::dashboard_link::DashboardLinks;
 use picket_chatops::slack::button::{ButtonAction, ButtonKey};
@@ -20,6 +22,7 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use std::sync::LazyLock;
 
 const ALL_MESSAGE_KINDS: [MessageKind; 8] = [
     MessageKind::Ask,
@@ -32,23 +35,24 @@ const ALL_MESSAGE_KINDS: [MessageKind; 8] = [
     MessageKind::Resolve,
 ];
 
-fn dashboard_links() -> DashboardLinks {
-    DashboardLinks::new("https://picket.example").unwrap()
+pub static BUTTON_KEY: LazyLock<ButtonKey> = LazyLock::new(|| ButtonKey::new(&[7; 32]));
+
+pub fn context_with(dashboard: &DashboardLinks) -> MessageContext<'_> {
+    MessageContext {
+        key: Some(&BUTTON_KEY),
+        dashboard,
+        stop_epoch: 4,
+        now: START_TIME,
+    }
 }
 
-fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
-    let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard_links());
-    let message = entry_message(
-        kind,
-        entry,
-        MessageContext {
-            key: Some(&key),
-            dashboard: &dashboard,
-            stop_epoch: 4,
-            now: START_TIME,
-        },
-    );
-    message.to_post_body(Some("C1AB"))
+pub fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
+    entry_message(kind, entry, context_with(&dashboard_links())).to_post_body(Some("C1AB"))
+}
+
+fn teams_card(kind: MessageKind, entry: &LedgerEntry, now: Timestamp) -> Value {
+    let content = MessageContent::for_entry(kind, entry, now);
+    render_with_link(&content, dashboard_links().entry_url(&entry.id))
 }
 
 #[test]
@@ -100,131 +104,71 @@ fn approval_request_contains_all_details() {
 
 #[test]
 fn buttons_carry_signed_approval_request() {
-    let (entry, key) = (entry_awaiting_approval("act-7"), ButtonKey::new(&[7; 32]));
+    let entry = entry_awaiting_approval("act-7");
     let body = slack_body(MessageKind::Ask, &entry);
     for verb in [ButtonAction::Approve, ButtonAction::Deny] {
         let value = find_button_value(&body["blocks"], verb.action_id()).unwrap();
-        let question = key.verify(verb, &value, START_TIME).unwrap();
-        assert_eq!(
-            (question.entry, question.digest, question.stop_epoch),
-            (entry.id.clone(), entry.digest.clone(), 4)
-        );
+        let question = BUTTON_KEY.verify(verb, &value, START_TIME).unwrap();
+        assert_eq!(question.entry, entry.id);
+        assert_eq!(question.digest, entry.digest);
+        assert_eq!(question.stop_epoch, 4);
         assert_eq!(question.expires, START_TIME.plus_ms(APPROVAL_TTL_MS));
     }
 }
 
 #[test]
 fn buttons_require_approval_request_and_listener() {
+    let entry = entry_awaiting_approval("act-7");
     for kind in ALL_MESSAGE_KINDS {
-        let has = find_button_value(
-            &slack_body(kind, &entry_awaiting_approval("act-7"))["blocks"],
-            "picket_approve",
-        )
-        .is_some();
-        assert_eq!(has, kind == MessageKind::Ask, "{kind:?}");
+        let button = find_button_value(&slack_body(kind, &entry)["blocks"], APPROVE);
+        assert_eq!(button.is_some(), kind == MessageKind::Ask, "{kind:?}");
     }
     let dashboard = dashboard_links();
-    let deaf = entry_message(
-        MessageKind::Ask,
-        &entry_awaiting_approval("act-7"),
-        MessageContext {
-            key: None,
-            dashboard: &dashboard,
-            stop_epoch: 4,
-            now: START_TIME,
-        },
-    );
-    assert_eq!(
-        find_button_value(&json!(deaf.blocks), "picket_approve"),
-        None
-    );
+    let mut context = context_with(&dashboard);
+    context.key = None;
+    let deaf = entry_message(MessageKind::Ask, &entry, context);
+    assert_eq!(find_button_value(&json!(deaf.blocks), APPROVE), None);
 }
 
 #[test]
 fn shows_approver_and_outcome() {
-    let approved = LedgerEntry {
-        approved_by: Some("human:kim".into()),
-        ..move_to(entry_awaiting_approval("act-7"), EntryState::Approved)
-    };
-    let text = all_text(&slack_body(MessageKind::Answered, &approved));
-    assert!(
-        text.contains("Approved: restart")
-            && text.contains("human:kim")
-            && text.contains("08:53:21 UTC"),
-        "{text}"
-    );
+    let mut approved = entry_in("act-7", EntryState::Approved);
+    approved.approved_by = Some("human:kim".into());
+    let body = slack_body(MessageKind::Answered, &approved);
+    assert_says(&body, &["Approved: restart", "human:kim", "08:53:21 UTC"]);
 
     let why = Violation::new(LimitRule::DeniedByHuman, None, "human:lee: not today");
-    let denied = LedgerEntry {
-        violations: vec![why],
-        ..move_to(entry_awaiting_approval("act-7"), EntryState::Denied)
-    };
-    let text = all_text(&slack_body(MessageKind::Over, &denied));
-    assert!(
-        text.contains("Denied: restart") && text.contains("Denied by\nhuman:lee: not today"),
-        "{text}"
-    );
+    let mut denied = entry_in("act-7", EntryState::Denied);
+    denied.violations = vec![why];
+    let body = slack_body(MessageKind::Over, &denied);
+    let reason = "Denied by\nhuman:lee: not today";
+    assert_says(&body, &["Denied: restart", reason]);
 
-    let outcome = Some(Outcome::Recovered {
-        why: "p95 190 ms, was 900 ms".into(),
-    });
-    let settled = LedgerEntry {
-        outcome,
-        ..move_through(
-            approved,
-            &[
-                EntryState::Permitted,
-                EntryState::Claimed,
-                EntryState::Observing,
-                EntryState::Settled,
-            ],
-        )
-    };
-    let text = all_text(&slack_body(MessageKind::Over, &settled));
-    assert!(
-        text.contains("Repaired: restart")
-            && text.contains("recovered: p95 190 ms, was 900 ms")
-            && text.contains("human:kim"),
-        "{text}"
-    );
+    let mut settled = move_through(approved, &SUCCESS[1..]);
+    let why = "p95 190 ms, was 900 ms".into();
+    settled.outcome = Some(Outcome::Recovered { why });
+    let body = slack_body(MessageKind::Over, &settled);
+    let outcome = "recovered: p95 190 ms, was 900 ms";
+    assert_says(&body, &["Repaired: restart", outcome, "human:kim"]);
 
-    let no_effect = LedgerEntry {
-        outcome: Some(Outcome::NoEffect {
-            why: "p95 is still 900 ms".into(),
-        }),
-        ..settled
-    };
-    let text = all_text(&slack_body(MessageKind::Over, &no_effect));
-    assert!(
-        text.contains("No effect: restart") && text.contains("p95 is still 900 ms"),
-        "{text}"
-    );
+    let why = "p95 is still 900 ms".into();
+    settled.outcome = Some(Outcome::NoEffect { why });
+    let body = slack_body(MessageKind::Over, &settled);
+    assert_says(&body, &["No effect: restart", "p95 is still 900 ms"]);
 }
 
 #[test]
 fn page_includes_report() {
-    let report = Some(Report::CannotTell {
+    let approved = with_low_severity(entry_in("act-7", EntryState::Approved));
+    let mut lost = move_through(approved, &[EntryState::Claimed, EntryState::Indeterminate]);
+    lost.report = Some(Report::CannotTell {
         why: "the version before is gone".into(),
         landed: None,
         fenced: true,
     });
-    let lost = LedgerEntry {
-        report,
-        ..move_through(
-            with_low_severity(entry_awaiting_approval("act-7")),
-            &[
-                EntryState::Approved,
-                EntryState::Claimed,
-                EntryState::Indeterminate,
-            ],
-        )
-    };
-    let text = all_text(&slack_body(MessageKind::Page, &lost));
-    assert!(
-        text.contains("Outcome unknown, please resolve: Restart")
-            && text.contains("outcome unknown: the version before is gone"),
-        "{text}"
-    );
+    let body = slack_body(MessageKind::Page, &lost);
+    assert_says(&body, &["Outcome unknown, please resolve: Restart"]);
+    assert_says(&body, &["outcome unknown: the version before is gone"]);
 }
 
 /// Creates an entry with hostile text in every field from outside.
@@ -270,13 +214,13 @@ const HOSTILE_TEXTS: [&str; 7] = [
 #[test]
 fn telemetry_cannot_inject_markup() {
     for text in HOSTILE_TEXTS {
-        let long = text.repeat(400);
-        for text in [text, &long] {
-            for state in EntryState::ALL {
-                let entry = move_to(entry_with_hostile_text(text), state);
-                for kind in ALL_MESSAGE_KINDS {
-                    // These checks cover every text: control sequences, addresses and length.
-                    check_body(&slack_body(kind, &entry));
+        for text in [text, &text.repeat(400)] {
+            let entry = entry_with_hostile_text(text);
+            for kind in ALL_MESSAGE_KINDS {
+                // These checks cover every text: control sequences, addresses and length.
+                check_card(&teams_card(kind, &entry, START_TIME));
+                for state in EntryState::ALL {
+                    check_body(&slack_body(kind, &move_to(entry.clone(), state)));
                 }
             }
         }
@@ -288,22 +232,18 @@ fn ephemeral_message_is_escaped() {
     for text in HOSTILE_TEXTS {
         let body = ephemeral_response_body(text);
         check_blocks(&body["blocks"]);
-        assert_eq!(
-            (&body["response_type"], &body["replace_original"]),
-            (&json!("ephemeral"), &json!(false))
-        );
+        assert_eq!(body["response_type"], "ephemeral");
+        assert_eq!(body["replace_original"], false);
     }
 }
 
 #[test]
 fn omits_buttons_for_overlong_id() {
-    let body = slack_body(
-        MessageKind::Ask,
-        &entry_awaiting_approval(&"a".repeat(2500)),
-    );
+    let entry = entry_awaiting_approval(&"a".repeat(2500));
+    let body = slack_body(MessageKind::Ask, &entry);
     // The link is also too long for Slack, but real ids are short. The test only ensures that no
     // button value is truncated.
-    assert_eq!(find_button_value(&body["blocks"], "picket_approve"), None);
+    assert_eq!(find_button_value(&body["blocks"], APPROVE), None);
 }
 
 /// Checks the documented format of a Workflows webhook's body with an Adaptive Card 1.4.
@@ -356,42 +296,17 @@ pub fn check_card(body: &Value) {
 #[test]
 fn card_has_details_and_dashboard_link() {
     let entry = entry_awaiting_approval("act-7");
-    let body = render_with_link(
-        &MessageContent::for_entry(MessageKind::Ask, &entry, START_TIME),
-        dashboard_links().entry_url(&entry.id),
-    );
+    let body = teams_card(MessageKind::Ask, &entry, START_TIME);
     check_card(&body);
     let card = &body["attachments"][0]["content"];
-    let facts = card["body"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(|e| e["type"] == "FactSet")
-        .unwrap();
-    assert!(
-        facts["facts"]
-            .as_array()
-            .unwrap()
-            .contains(&json!({ "title": "Cause", "value": "memory leak" }))
-    );
+    let mut elements = card["body"].as_array().unwrap().iter();
+    let facts = &elements
+        .find(|element| element["type"] == "FactSet")
+        .unwrap()["facts"];
+    let cause = json!({ "title": "Cause", "value": "memory leak" });
+    assert!(facts.as_array().unwrap().contains(&cause), "{facts}");
     let open = json!([{ "type": "Action.OpenUrl", "title": "Open the dashboard", "url": "https://picket.example/#/entry/act-7" }]);
     assert_eq!(card["actions"], open);
-}
-
-#[test]
-fn card_escapes_telemetry() {
-    for text in HOSTILE_TEXTS {
-        let long = text.repeat(400);
-        for text in [text, &long] {
-            for kind in ALL_MESSAGE_KINDS {
-                let entry = entry_with_hostile_text(text);
-                check_card(&render_with_link(
-                    &MessageContent::for_entry(kind, &entry, START_TIME),
-                    dashboard_links().entry_url(&entry.id),
-                ));
-            }
-        }
-    }
 }
 
 #[test]
@@ -410,17 +325,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
     fn any_text_at_any_time_makes_a_valid_message(text in "\\PC{0,400}|[<>&!@:/a]{0,80}", now in any::<i64>(), deadline in any::<i64>()) {
-        let (key, dashboard) = (ButtonKey::new(&[7; 32]), dashboard_links());
+        let dashboard = dashboard_links();
         let mut entry = entry_with_hostile_text(&text);
         entry.deadline = Some(Timestamp(deadline));
         for kind in ALL_MESSAGE_KINDS {
-            let message = entry_message(kind, &entry, MessageContext { key: Some(&key), dashboard: &dashboard, stop_epoch: 4, now: Timestamp(now) });
+            let message = entry_message(kind, &entry, MessageContext { now: Timestamp(now), ..context_with(&dashboard) });
             // Times that Slack cannot format are shown as plain text, which the check does not
             // accept, so they are skipped.
             if (1000..4_000_000_000_000).contains(&deadline) {
                 check_body(&message.to_post_body(None));
             }
-            check_card(&render_with_link(&MessageContent::for_entry(kind, &entry, Timestamp(now)), dashboard.entry_url(&entry.id)));
+            check_card(&teams_card(kind, &entry, Timestamp(now)));
         }
     }
 }

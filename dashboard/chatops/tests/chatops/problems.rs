@@ -1,136 +1,87 @@
 //! Tests that a broken workload is reported on every channel, and that the reports are closed
 //! later.
 
-use super::bridge::settings_with_all_channels;
 use super::entries::START_TIME;
-use super::mock::MockServer;
+use super::mock::{EDITS, POSTS};
+use super::notifier::{Notifier, Setup};
 use super::receivers::problem;
-use super::slack_shape::{all_text, check_body};
-use picket_chatops::approver::ClientsByPerson;
-use picket_chatops::service::{ChatOps, ServiceClocks};
-use picket_core::pages::{Need, ProblemPage};
+use super::slack_shape::{assert_says, check_body};
+use picket_chatops::summary::MessageContent;
+use picket_core::pages::ProblemPage;
 use picket_core::secret::Secret;
 use picket_core::severity::Severity;
-use picket_test_kit::{ScriptedCoordinator, eventually};
-use serde_json::json;
-use std::path::Path;
-use std::sync::{Arc, Mutex};
-use tokio::sync::oneshot;
+use picket_test_kit::eventually;
 
-/// Runs the service until the returned function is awaited.
-async fn start(
-    folder: &Path,
-    mock: &MockServer,
-    page: &Arc<Mutex<ProblemPage>>,
-) -> impl AsyncFnOnce() + use<> {
-    let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
-    let ledger = ScriptedCoordinator::default();
-    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-    let clocks = ServiceClocks {
-        run: clock.clone(),
-        wall: clock,
-    };
-    let mut settings = settings_with_all_channels(folder, mock);
-    settings.webhook.url = Secret::new(mock.url("/hook"));
+async fn start(page: ProblemPage) -> (Setup, Notifier) {
+    let setup = Setup::new().await;
+    setup.add_page(page);
+    let mut settings = setup.all_channels();
+    settings.webhook.url = Secret::new(setup.mock.url("/hook"));
     settings.installation = "prod".to_owned();
-    let state = folder.join("state");
-    let chat = ChatOps::start(&settings, &state, approver, clocks);
-    let page = page.clone();
-    let view = move || vec![Need::new(page.lock().unwrap().clone(), true)];
-    let chat = chat.await.unwrap().with_workload_problems(Arc::new(view));
-    let (end, ended) = oneshot::channel::<()>();
-    let task = tokio::spawn(chat.run(ledger, async move { drop(ended.await) }));
-    async move || {
-        end.send(()).unwrap();
-        task.await.unwrap().unwrap();
-    }
+    let notifier = setup.start(&settings).await;
+    (setup, notifier)
 }
 
 #[tokio::test]
 async fn reports_broken_workload_once_then_resolves() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let page = Arc::new(Mutex::new(ProblemPage {
-        summary: "Container cart ends with exit code 1: <!channel> no such table".into(),
-        ..problem("east/shop/cart")
-    }));
-    let stop = start(folder.path(), &mock, &page).await;
+    let mut page = problem("east/shop/cart");
+    page.summary = "Container cart ends with exit code 1: <!channel> no such table".into();
+    let (setup, notifier) = start(page.clone()).await;
+    let mock = &setup.mock;
 
-    let sent = mock
-        .wait_for_requests("/api/chat.postMessage", 1)
-        .await
-        .remove(0);
-    check_body(&sent.body);
-    let text = all_text(&sent.body);
-    assert!(
-        text.contains("Sev-1 east/shop/cart: it needs a person")
-            && text.contains("Why: Container cart")
-            && text.contains("no such table")
-            && text.contains("Do\nkubectl"),
-        "{text}"
+    let sent = mock.nth_body(POSTS, 1).await;
+    check_body(&sent);
+    let title = "Sev-1 east/shop/cart: it needs a person";
+    assert_says(
+        &sent,
+        &[title, "Why: Container cart", "no such table", "Do\nkubectl"],
     );
-    let raised = mock.wait_for_requests("/pagerduty", 1).await.remove(0).body;
-    assert_eq!(
-        (&raised["dedup_key"], &raised["payload"]["severity"]),
-        (
-            &"picket-prod-problem-east/shop/cart".into(),
-            &"critical".into()
-        )
-    );
-    mock.wait_for_requests("/teams", 1).await;
+    let raised = mock.nth_body("/pagerduty", 1).await;
+    assert_eq!(raised["dedup_key"], "picket-prod-problem-east/shop/cart");
+    assert_eq!(raised["payload"]["severity"], "critical");
+    mock.wait_for("/teams", 1).await;
 
-    let mut ended = page.lock().unwrap().clone();
-    ended.over_at = Some(START_TIME);
-    let title = picket_chatops::summary::MessageContent::for_workload_problem(&ended).title;
+    page.over_at = Some(START_TIME);
+    let title = MessageContent::for_workload_problem(&page).title;
     assert!(title.contains("not confirmed"), "{title}");
-    ended.has_recovered = true;
-    *page.lock().unwrap() = ended;
-    assert!(
-        all_text(&mock.wait_for_requests("/api/chat.update", 1).await[0].body)
-            .contains("works again")
-    );
-    assert_eq!(
-        mock.wait_for_requests("/pagerduty", 2).await[1].body["event_action"],
-        "resolve"
-    );
-    mock.wait_for_requests("/teams", 2).await;
-    stop().await;
-    assert_eq!(mock.requests_to("/api/chat.postMessage").len(), 1);
+    page.has_recovered = true;
+    setup.edit_first_page(|shown| *shown = page);
+    assert_says(&mock.nth_body(EDITS, 1).await, &["works again"]);
+    let resolved = mock.nth_body("/pagerduty", 2).await;
+    assert_eq!(resolved["event_action"], "resolve");
+    mock.wait_for("/teams", 2).await;
+    notifier.stop().await;
+    assert_eq!(mock.count(POSTS).await, 1);
 }
 
 #[tokio::test]
 async fn a_page_is_raised_and_closed_on_every_channel() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let log = folder.path().join("state/told-of-parts.json");
-    let page = Arc::new(Mutex::new(ProblemPage {
-        severity: Severity::Three,
-        ..problem("east/shop/cart")
-    }));
-    let stop = start(folder.path(), &mock, &page).await;
-    let count = |text| std::fs::read_to_string(&log).unwrap().matches(text).count();
+    let mut page = problem("east/shop/cart");
+    page.severity = Severity::Three;
+    let (setup, notifier) = start(page).await;
+    let mock = &setup.mock;
     eventually("the pages are sent", async || {
-        (count(r#""severity":3"#) == 4).then_some(())
+        let log = setup.read("told-of-parts.json");
+        log.matches(r#""severity":3"#).count() == 4
     })
     .await;
 
-    let mut worse = page.lock().unwrap().clone();
-    worse.severity = Severity::One;
-    worse.summary = "No pod runs".into();
-    *page.lock().unwrap() = worse;
-    mock.wait_for_requests("/pagerduty", 3).await;
-    let replaced = mock.wait_for_requests("/api/chat.update", 1).await;
-    assert!(all_text(&replaced[0].body).contains("Now Sev-1"));
-    page.lock().unwrap().over_at = Some(START_TIME);
+    setup.edit_first_page(|page| {
+        page.severity = Severity::One;
+        page.summary = "No pod runs".into();
+    });
+    mock.wait_for("/pagerduty", 3).await;
+    assert_says(&mock.nth_body(EDITS, 1).await, &["Now Sev-1"]);
+    setup.edit_first_page(|page| page.over_at = Some(START_TIME));
     let said = async |path, count, keys: [&str; 2]| {
-        let all = mock.wait_for_requests(path, count).await;
-        Vec::from_iter(
-            all.iter()
-                .map(|sent| keys.map(|key| sent.body[key].clone())),
-        )
+        let all = mock.wait_for(path, count).await;
+        let fields = all
+            .iter()
+            .map(|sent| keys.map(|key| sent.body[key].clone()));
+        fields.collect::<Vec<_>>()
     };
-    let (old, new) = (
-        "picket-prod-problem-east/shop/cart",
-        "picket-prod-problem-east/shop/cart|2",
-    );
+    let old = "picket-prod-problem-east/shop/cart";
+    let new = "picket-prod-problem-east/shop/cart|2";
     assert_eq!(
         said("/pagerduty", 4, ["event_action", "dedup_key"]).await,
         [
@@ -145,15 +96,10 @@ async fn a_page_is_raised_and_closed_on_every_channel() {
         said("/hook", 3, ["status", "key"]).await,
         [["firing", key], ["firing", key], ["resolved", key]]
     );
-    let raised = &mock.requests_to("/hook")[1].body;
-    assert_eq!(
-        (&raised["severity"], &raised["text"]),
-        (&json!(1), &json!("No pod runs"))
-    );
-    let details = &raised["details"];
-    assert!(
-        details["Why"] == "No pod runs" && details["Do"].is_string(),
-        "{details}"
-    );
-    stop().await;
+    let raised = mock.nth_body("/hook", 2).await;
+    assert_eq!(raised["severity"], 1);
+    assert_eq!(raised["text"], "No pod runs");
+    assert_eq!(raised["details"]["Why"], "No pod runs");
+    assert!(raised["details"]["Do"].is_string(), "{raised}");
+    notifier.stop().await;
 }

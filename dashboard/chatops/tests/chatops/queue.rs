@@ -1,9 +1,10 @@
 //! Tests the queue of a channel: it is bounded, keeps the newest state per entry, and drops
 //! approval requests last.
 
-use super::entries::{entry_awaiting_approval, move_to, with_low_severity};
+use super::entries::{entry_awaiting_approval, entry_in, subject_of, with_low_severity};
+use EnqueueOutcome::{Dropped, Evicted, Full, Queued};
 use picket_chatops::bridge::decide::NotificationChannel;
-use picket_chatops::bridge::pending::{EnqueueOutcome, MessageSubject, PendingItems, QueueItem};
+use picket_chatops::bridge::pending::{EnqueueOutcome, PendingItems, QueueItem};
 use picket_chatops::bridge::queue::ChannelQueue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
@@ -11,17 +12,14 @@ use tokio::time::Instant;
 
 fn queue_item(entry: LedgerEntry) -> QueueItem {
     QueueItem {
-        subject: MessageSubject::Entry(Box::new(entry)),
+        subject: subject_of(entry),
         stop_epoch: 0,
         due: None,
     }
 }
 
 fn status_update_item(id: &str) -> QueueItem {
-    queue_item(move_to(
-        with_low_severity(entry_awaiting_approval(id)),
-        EntryState::Settled,
-    ))
+    queue_item(with_low_severity(entry_in(id, EntryState::Settled)))
 }
 
 fn approval_request_item(id: &str) -> QueueItem {
@@ -31,56 +29,32 @@ fn approval_request_item(id: &str) -> QueueItem {
 #[test]
 fn keeps_newest_state() {
     let mut pending = PendingItems::new(4);
-    assert_eq!(
-        pending.put(approval_request_item("a")),
-        EnqueueOutcome::Queued
-    );
-    assert_eq!(
-        pending.put(approval_request_item("b")),
-        EnqueueOutcome::Queued
-    );
-    pending.put(queue_item(move_to(
-        entry_awaiting_approval("a"),
-        EntryState::Approved,
-    )));
+    for id in ["a", "b"] {
+        assert_eq!(pending.put(approval_request_item(id)), Queued);
+    }
+    pending.put(queue_item(entry_in("a", EntryState::Approved)));
     pending.put(approval_request_item("a"));
-    let first = pending.take_due(Instant::now()).unwrap();
-    assert_eq!(
-        (
-            first.subject.id().as_str(),
-            first.subject.entry().unwrap().state
-        ),
-        ("a", EntryState::Approved)
-    );
+    let first = pending.take_due(Instant::now()).unwrap().subject;
+    assert_eq!(first.id().as_str(), "a");
+    assert_eq!(first.entry().unwrap().state, EntryState::Approved);
     assert_eq!(pending.len(), 1);
 }
 
 #[test]
 fn full_queue_drops_oldest_update() {
     let mut pending = PendingItems::new(3);
-    for item in [
-        approval_request_item("q1"),
-        status_update_item("n1"),
-        status_update_item("n2"),
+    for (item, outcome) in [
+        (approval_request_item("q1"), Queued),
+        (status_update_item("n1"), Queued),
+        (status_update_item("n2"), Queued),
+        (approval_request_item("q2"), Evicted("n1".into())),
+        (approval_request_item("q3"), Evicted("n2".into())),
+        (status_update_item("n3"), Dropped),
+        (approval_request_item("q4"), Full),
     ] {
-        assert_eq!(pending.put(item), EnqueueOutcome::Queued);
+        let id = item.subject.id().clone();
+        assert_eq!(pending.put(item), outcome, "{id}");
     }
-    assert_eq!(
-        pending.put(approval_request_item("q2")),
-        EnqueueOutcome::Evicted("n1".into())
-    );
-    assert_eq!(
-        pending.put(approval_request_item("q3")),
-        EnqueueOutcome::Evicted("n2".into())
-    );
-    assert_eq!(
-        pending.put(status_update_item("n3")),
-        EnqueueOutcome::Dropped
-    );
-    assert_eq!(
-        pending.put(approval_request_item("q4")),
-        EnqueueOutcome::Full
-    );
     let left: Vec<_> = std::iter::from_fn(|| pending.take_due(Instant::now()))
         .map(|i| i.subject.id().to_string())
         .collect();

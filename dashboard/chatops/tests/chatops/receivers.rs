@@ -1,11 +1,12 @@
 //! Tests that each team gets its own messages, and reads nothing about the others.
 
-use super::bridge::{RunningService, settings_with_all_channels};
-use super::entries::{START_TIME, entry_awaiting_approval};
-use super::mock::MockServer;
+use super::answers::{incident_from_alert, publish};
+use super::entries::{START_TIME, entry_awaiting_approval, subject_of, suspended_playbook};
+use super::mock::{EDITS, POSTS};
+use super::notifier::Setup;
+use super::slack_shape::assert_says;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_chatops::answers::answerer::NotifierIntervals;
-use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::pending::MessageSubject;
 use picket_chatops::bridge::problems::ProblemUpdate;
@@ -13,23 +14,22 @@ use picket_chatops::routing::channel::ChannelOpener;
 use picket_chatops::routing::confine::confine;
 use picket_chatops::routing::routes::{Event, Routes};
 use picket_chatops::routing::surroundings::{FleetNames, Parties, Surroundings};
-use picket_chatops::service::{AlertReplyContext, ChatOps, ServiceClocks};
+use picket_chatops::service::{AlertReplyContext, ChatOps};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::summary::MessageContent;
 use picket_core::access::Bindings;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::ledger::EntryState;
-use picket_core::pages::{Need, PageContext, ProblemPage, Step, StepKind, Told};
-use picket_core::playbook::{PlaybookRecord, Suspension, SuspensionReason};
-use picket_core::ports::Bus as _;
+use picket_core::pages::{PageContext, ProblemPage, Step, StepKind, Told};
 use picket_core::requested::ActionRequest;
 use picket_core::selector::Selector;
 use picket_core::severity::Severity;
 use picket_core::steering::{Mute, MuteRequest, MutedPages, Steering};
 use picket_core::words::PageLines;
-use picket_test_kit::{ScriptedCoordinator, eventually};
-use std::sync::{Arc, Mutex};
+use picket_test_kit::eventually;
+use picket_test_kit::http::response;
+use std::sync::Arc;
 
 const ROUTES: &str = "routes: [{receiver: pay, namespaces: 'pay-*'}, {receiver: shop, clusters: [east], namespaces: [shop]}]";
 
@@ -41,11 +41,12 @@ fn service(text: &str) -> ServiceId {
     ServiceId::try_from(text.to_owned()).unwrap()
 }
 
-fn clocks() -> ServiceClocks {
-    ServiceClocks {
-        run: Arc::new(|| START_TIME),
-        wall: Arc::new(|| START_TIME),
-    }
+/// Returns settings in which `default`, `pay` and `shop` each have a webhook.
+fn three_receivers(setup: &Setup) -> ChatOpsSettings {
+    let url = setup.mock.url("");
+    let receivers = ["default", "pay", "shop"]
+        .map(|name| format!("{{name: {name}, webhook: {{url: '{url}/{name}'}}}}"));
+    parse(&format!("receivers: [{}]\n{ROUTES}", receivers.join(", ")))
 }
 
 /// An incident of `cart` and `ledger`, with the fault in `fault`.
@@ -145,8 +146,7 @@ fn sentences_about_other_teams_are_left_out() {
     let shown = |sentence: &str, receiver: &str, surroundings: &Surroundings| {
         let mut entry = entry_awaiting_approval("act-1");
         entry.proposal.sentence = format!("cart leaks. {sentence}");
-        let subject = MessageSubject::Entry(Box::new(entry));
-        let subject = confine(subject, receiver, &routes, surroundings);
+        let subject = confine(subject_of(entry), receiver, &routes, surroundings);
         subject.entry().unwrap().proposal.sentence.clone()
     };
     let own_fault = shared_incident("east/shop/cart");
@@ -248,40 +248,22 @@ pub fn mute(namespace: &str) -> Steering {
 
 #[tokio::test]
 async fn a_mute_closes_the_page_and_its_expiry_pages_again() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let (settings, ledger) = (
-        settings_with_all_channels(folder.path(), &mock),
-        ScriptedCoordinator::default(),
-    );
-    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-    let chat = ChatOps::start(&settings, &folder.path().join("state"), approver, clocks())
-        .await
-        .unwrap();
-    let surroundings = chat.surroundings();
-    let chat = chat.with_workload_problems(Arc::new(|| {
-        vec![Need::new(problem("east/shop/cart"), true)]
-    }));
-    let task = tokio::spawn(chat.run(ledger, std::future::pending()));
-    let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
-    for (step, now, event, (method, count), title) in [
-        (1, None, "trigger", ("postMessage", 1), "needs a person"),
-        (2, Some(START_TIME), "resolve", ("update", 1), "Muted for"),
-        (
-            3,
-            Some(START_TIME.plus_ms(60_000)),
-            "trigger",
-            ("postMessage", 2),
-            "needs a person",
-        ),
+    let setup = Setup::new().await;
+    let mock = &setup.mock;
+    setup.add_page(problem("east/shop/cart"));
+    let _notifier = setup.start(&setup.all_channels()).await;
+    let expiry = START_TIME.plus_ms(60_000);
+    for (step, now, event, (slack, count), title) in [
+        (1, None, "trigger", (POSTS, 1), "needs a person"),
+        (2, Some(START_TIME), "resolve", (EDITS, 1), "Muted for"),
+        (3, Some(expiry), "trigger", (POSTS, 2), "needs a person"),
     ] {
-        surroundings.send_modify(|all| all.mutes = now.map(|now| (mute("shop"), now)));
-        assert_eq!(nth("/pagerduty", step).await["event_action"], event);
-        let slack = format!("/api/chat.{method}");
-        for body in [nth(slack.as_str(), count).await, nth("/teams", step).await] {
-            assert!(body.to_string().contains(title), "{body}");
-        }
+        setup.edit_surroundings(|all| all.mutes = now.map(|now| (mute("shop"), now)));
+        let sent = mock.nth_body("/pagerduty", step).await;
+        assert_eq!(sent["event_action"], event);
+        assert_says(&mock.nth_body(slack, count).await, &[title]);
+        assert_says(&mock.nth_body("/teams", step).await, &[title]);
     }
-    task.abort();
 }
 
 #[test]
@@ -294,11 +276,8 @@ fn a_team_reads_who_has_requested_an_action_and_why() {
     };
     (entry.proposal, entry.requested_by) =
         (request.to_proposal(START_TIME), Some("user:kim".to_owned()));
-    let (subject, routes) = (
-        MessageSubject::Entry(Box::new(entry)),
-        Routes::new(&parse(ROUTES).routes),
-    );
-    let subject = confine(subject, "shop", &routes, &Surroundings::default());
+    let routes = Routes::new(&parse(ROUTES).routes);
+    let subject = confine(subject_of(entry), "shop", &routes, &Surroundings::default());
     let shown = MessageContent::for_subject(MessageKind::Ask, &subject, START_TIME);
     assert_eq!(shown.footer, "act-1, requested by user:kim");
     assert!(shown.body.contains("a stale cache"), "{shown:?}");
@@ -307,36 +286,22 @@ fn a_team_reads_who_has_requested_an_action_and_why() {
 
 #[tokio::test]
 async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_down() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let url = mock.url("");
-    let receivers = ["default", "pay", "shop"]
-        .map(|name| format!("{{name: {name}, webhook: {{url: '{url}/{name}'}}}}"));
-    let receivers = receivers.join(", ");
-    let settings = parse(&format!(
-        "dashboard_url: https://picket.example\nreceivers: [{receivers}]\n{ROUTES}"
-    ));
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let mut settings = three_receivers(&setup);
+    settings.dashboard_url = "https://picket.example".into();
     mock.set_down("/default", true);
-    let ledger = ScriptedCoordinator::default();
-    let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
-    let chat = ChatOps::start(&settings, folder.path(), approver, clocks())
-        .await
-        .unwrap();
-    chat.surroundings()
-        .send_replace(shared_incident("east/pay-eu/ledger"));
-    let page = Arc::new(Mutex::new(problem("east/pay-eu/ledger")));
-    let shown = page.clone();
+    setup.edit_surroundings(|all| *all = shared_incident("east/pay-eu/ledger"));
+    setup.add_page(problem("east/pay-eu/ledger"));
+    setup.add_page(ProblemPage {
+        incident: "inc-4".into(),
+        ..problem("east/batch/report")
+    });
     let (record, records) = std::sync::mpsc::channel();
-    let chat = chat.with_delivery_records(Arc::new(move |sent| _ = record.send(sent)));
-    let chat = chat.with_workload_problems(Arc::new(move || {
-        let other = ProblemPage {
-            incident: "inc-4".into(),
-            ..problem("east/batch/report")
-        };
-        let pages = [other, shown.lock().unwrap().clone()];
-        pages.map(|page| Need::new(page, true)).into()
-    }));
-    let task = tokio::spawn(chat.run(ledger.clone(), std::future::pending()));
-    let nth = async |path: &str, n: usize| mock.wait_for_requests(path, n).await.remove(n - 1).body;
+    let add_records =
+        |chat: ChatOps| chat.with_delivery_records(Arc::new(move |sent| _ = record.send(sent)));
+    let notifier = setup.start_with(&settings, add_records).await;
+    let nth = async |path: &str, n: usize| mock.nth_body(path, n).await;
 
     assert_eq!(nth("/default", 1).await["workload"], "report");
     let paged = nth("/pay", 1).await;
@@ -349,7 +314,7 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
     ledger.move_entry_to("act-1", EntryState::Denied);
     assert_eq!(nth("/shop", 3).await["resolution"]["state"], "denied");
 
-    page.lock().unwrap().over_at = Some(START_TIME);
+    setup.edit_first_page(|page| page.over_at = Some(START_TIME));
     let ended = nth("/pay", 2).await;
     assert_eq!(ended["status"], "resolved");
     assert_eq!(ended["key"], paged["key"]);
@@ -358,7 +323,7 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
     ledger.set_stop(true, 1);
     assert_eq!(nth("/pay", 3).await["kind"], "stop");
     assert_eq!(nth("/shop", 5).await["kind"], "stop");
-    task.abort();
+    notifier.stop().await;
     // The answers to the announcements of the STOP may still be on their way.
     let records = records
         .try_iter()
@@ -377,41 +342,38 @@ async fn two_teams_get_their_own_messages_and_a_stop_while_a_third_receiver_is_d
         ("/shop", "pay-eu ledger table batch report"),
         ("/pay", "shop cart batch"),
     ] {
-        let all = format!("{:?}", mock.requests_to(path));
+        let all = format!("{:?}", mock.requests(path).await);
         assert!(!foreign.split(' ').any(|word| all.contains(word)), "{all}");
     }
 }
 
 #[tokio::test]
 async fn an_alert_names_its_installation_and_ends_under_the_key_that_opened_it() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
     // From a release without receivers, whose keys named no installation.
     let old = r#"{"entries":{"act-1":{"alarm":{"looks":false,"step":1},"noted":1}},"noted":1}"#;
-    let log = folder.path().join("state/told.json");
-    std::fs::create_dir(log.parent().unwrap()).unwrap();
-    std::fs::write(&log, old).unwrap();
-    let ledger = ScriptedCoordinator::default();
+    setup.write("told.json", old);
     ledger.put(entry_awaiting_approval("act-1"));
     ledger.put(entry_awaiting_approval("act-2"));
-    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    let mut settings = setup.all_channels();
     settings.installation = "prod".to_owned();
-    let run = RunningService::start(&settings, folder.path(), &ledger).await;
-    mock.wait_for_requests("/pagerduty", 1).await;
+    let notifier = setup.start(&settings).await;
+    mock.wait_for("/pagerduty", 1).await;
     ledger.move_entry_to("act-1", EntryState::Indeterminate);
     eventually("both alerts are recorded", async || {
-        let text = std::fs::read_to_string(&log).unwrap();
-        text.contains(r#""looks":true"#)
+        setup.read("told.json").contains(r#""looks":true"#)
     })
     .await;
-    run.stop().await;
+    notifier.stop().await;
 
     // As after a restore under a new CA.
     settings.installation = "restored".to_owned();
     ledger.move_entry_to("act-1", EntryState::Failed);
     ledger.move_entry_to("act-2", EntryState::Denied);
     ledger.put(entry_awaiting_approval("act-3"));
-    let run = RunningService::start(&settings, folder.path(), &ledger).await;
-    let sent = mock.wait_for_requests("/pagerduty", 5).await;
+    let notifier = setup.start(&settings).await;
+    let sent = mock.wait_for("/pagerduty", 5).await;
     let said = sent
         .iter()
         .map(|event| ["event_action", "dedup_key"].map(|key| event.body[key].clone()));
@@ -427,20 +389,21 @@ async fn an_alert_names_its_installation_and_ends_under_the_key_that_opened_it()
             ["trigger", "picket-restored-act-3"],
         ]
     );
-    run.stop().await;
+    notifier.stop().await;
 }
 
 #[tokio::test]
 async fn a_test_leaves_no_alert_open() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let settings = settings_with_all_channels(folder.path(), &mock);
-    let opener = ChannelOpener::new(&settings, clocks()).unwrap();
+    let setup = Setup::new().await;
+    let mock = &setup.mock;
+    let settings = setup.all_channels();
+    let opener = ChannelOpener::new(&settings, setup.clocks()).unwrap();
     let receiver = settings.all_receivers().remove(0);
     opener
         .send_test(&receiver, NotificationChannel::PagerDuty)
         .await
         .unwrap();
-    let sent = mock.requests_to("/pagerduty");
+    let sent = mock.requests("/pagerduty").await;
     assert_eq!(sent[0].body["event_action"], "trigger");
     assert_eq!(sent[1].body["event_action"], "resolve");
     assert_eq!(sent[0].body["dedup_key"], sent[1].body["dedup_key"]);
@@ -448,41 +411,27 @@ async fn a_test_leaves_no_alert_open() {
 
 #[tokio::test]
 async fn a_suspension_pages_its_team_without_an_incident_until_the_playbook_is_gone() {
-    let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
-    let url = mock.url("");
-    let receivers = ["default", "pay", "shop"]
-        .map(|name| format!("{{name: {name}, webhook: {{url: '{url}/{name}'}}}}"));
-    let settings = parse(&format!("receivers: [{}]\n{ROUTES}", receivers.join(", ")));
-    let ledger = ScriptedCoordinator::default();
-    ledger.lock().status.playbooks.records = vec![PlaybookRecord {
-        playbook: "stalled".to_owned(),
-        service: service("east/shop/cart"),
-        suspension: Some(Suspension {
-            since: START_TIME,
-            why: SuspensionReason::Failures,
-        }),
-        ..PlaybookRecord::default()
-    }];
-    let run = RunningService::start(&settings, folder.path(), &ledger).await;
-    let page = mock.wait_for_requests("/shop", 1).await.remove(0).body;
-    assert!(
-        page.to_string()
-            .contains("picket playbook resume stalled east/shop/cart"),
-        "{page}"
-    );
+    let setup = Setup::new().await;
+    let Setup { mock, ledger, .. } = &setup;
+    let settings = three_receivers(&setup);
+    ledger.lock().status.playbooks.records = vec![suspended_playbook()];
+    let notifier = setup.start(&settings).await;
+    let page = mock.nth_body("/shop", 1).await;
+    assert_says(&page, &["picket playbook resume stalled east/shop/cart"]);
     ledger.lock().status.playbooks.records.clear();
-    let end = mock.wait_for_requests("/shop", 2).await.remove(1).body;
+    let end = mock.nth_body("/shop", 2).await;
     assert_eq!(end["status"], "resolved");
     assert_eq!(end["workload"], "cart");
     assert_eq!(end["key"], page["key"]);
-    run.stop().await;
-    assert!(mock.requests_to("/pay").is_empty() && mock.requests_to("/default").is_empty());
+    notifier.stop().await;
+    assert_eq!(mock.count("/").await, mock.count("/shop").await);
 }
 
 #[tokio::test]
 async fn an_answer_to_an_alert_says_nothing_about_another_team() {
-    let (mock, folder) = (MockServer::start().await, tempfile::tempdir().unwrap());
-    let mut settings = settings_with_all_channels(folder.path(), &mock);
+    let setup = Setup::new().await;
+    let mock = &setup.mock;
+    let mut settings = setup.all_channels();
     let teams = parse(&format!(
         "{ROUTES}\nreceivers: [{{name: pay}}, {{name: shop}}]"
     ));
@@ -491,10 +440,12 @@ async fn an_answer_to_an_alert_says_nothing_about_another_team() {
     settings.answers.grafana.url = mock.url("/grafana");
     settings.answers.grafana.token_file = settings.slack.bot_token_file.clone();
     let history = r#"{"ok":true,"messages":[{"ts":"1.0","text":"KubePodCrashLooping cart"}]}"#;
-    mock.script_response("/api/auth.test", 200, None, r#"{"ok":true}"#);
-    mock.script_response("/api/conversations.history", 200, None, history);
+    mock.answer_once("/api/auth.test", response(200, r#"{"ok":true}"#))
+        .await;
+    mock.answer_once("/api/conversations.history", response(200, history))
+        .await;
 
-    let mut record = super::answers::incident_from_alert("bad_deployment");
+    let mut record = incident_from_alert("bad_deployment");
     let ledger = service("east/pay-eu/ledger");
     record.incident.anomalies[0].service = service("east/shop/cart");
     record.incident.service = ledger.clone();
@@ -503,17 +454,10 @@ async fn an_answer_to_an_alert_says_nothing_about_another_team() {
     }
     record.incident.id = "inc-3".into();
     let bus = InMemoryBus::default();
-    let json = serde_json::to_vec(&record).unwrap();
-    bus.put("incident.inc-3", json).await.unwrap();
+    publish(&bus, &record).await;
 
-    let person = ScriptedCoordinator::default().as_person("kim");
-    let approver = ClientsByPerson::new([("kim".to_owned(), person)]);
-    let state = folder.path().join("state");
-    let chat = ChatOps::start(&settings, &state, approver, clocks());
-    let chat = chat.await.unwrap();
-    chat.surroundings()
-        .send_replace(shared_incident("east/pay-eu/ledger"));
-    let _running = chat.with_alert_replies(AlertReplyContext {
+    setup.edit_surroundings(|all| *all = shared_incident("east/pay-eu/ledger"));
+    let context = AlertReplyContext {
         bus,
         service_of: Arc::new(|_, _| ServiceId::default()),
         signer_of: Arc::new(|_, _| Err(String::new())),
@@ -521,18 +465,13 @@ async fn an_answer_to_an_alert_says_nothing_about_another_team() {
             settle: std::time::Duration::ZERO,
             ..NotifierIntervals::default()
         },
-    });
+    };
+    let add_replies = |chat: ChatOps| chat.with_alert_replies(context);
+    let _notifier = setup.start_with(&settings, add_replies).await;
     // Grafana is searched before it is written to.
-    for (path, count) in [
-        ("/api/chat.postMessage", 1),
-        ("/grafana/api/annotations", 2),
-    ] {
-        let sent = mock.wait_for_requests(path, count).await;
-        let text = sent[count - 1].body.to_string();
-        assert!(text.contains("cart"), "{text}");
-        assert!(
-            !text.contains("ledger") && !text.contains("pay-eu"),
-            "{text}"
-        );
+    for (path, n) in [(POSTS, 1), ("/grafana/api/annotations", 2)] {
+        let text = mock.nth_body(path, n).await.to_string();
+        let is_foreign = text.contains("ledger") || text.contains("pay-eu");
+        assert!(text.contains("cart") && !is_foreign, "{text}");
     }
 }

@@ -1,6 +1,7 @@
 //! Checks posted messages against Slack's documented formats and limits. Written from the
 //! documentation, not from the code.
 
+use picket_test_kit::assert_has;
 use serde_json::Value;
 
 fn utf16_len(text: &str) -> usize {
@@ -201,4 +202,9 @@ pub fn all_text(value: &Value) -> String {
         Value::Object(map) => map.values().map(all_text).collect(),
         _ => String::new(),
     }
+}
+
+#[track_caller]
+pub fn assert_says(message: &Value, parts: &[&str]) {
+    assert_has(&all_text(message), parts);
 }

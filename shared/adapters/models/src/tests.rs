@@ -319,9 +319,7 @@ async fn reports_unusable_responses() {
     assert_eq!(reply.text, Err(UnusableReason::TooLong));
 
     let page = always(response(200, "<html>Sign in</html>")).await;
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("http://{}/v1", closed.local_addr().unwrap());
-    drop(closed);
+    let address = format!("http://{}/v1", picket_test_kit::free_address());
     let mut of_nobody = model_settings(&address, "local");
     of_nobody.deadline = Duration::from_millis(200);
     for settings in [settings_for(&page, CLAUDE_MODEL), of_nobody] {

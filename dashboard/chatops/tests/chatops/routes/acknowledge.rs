@@ -1,6 +1,7 @@
 //! Tests the button on a page.
 
 use super::*;
+use crate::message::context_with;
 use crate::receivers::problem;
 use picket_chatops::slack::message::page_message;
 use picket_core::ids::AgentKind;
@@ -8,48 +9,28 @@ use picket_core::steering::{IncidentRef, SteeringStep};
 
 #[tokio::test]
 async fn approvers_acknowledge_and_take_over() {
-    let (mut fixture, page) = (ButtonServerFixture::new().await, problem("east/shop/cart"));
-    let (key, dashboard) = (ButtonKey::new(&[9; 32]), DashboardLinks::default());
-    let context = MessageContext {
-        key: Some(&key),
-        dashboard: &dashboard,
-        stop_epoch: 0,
-        now: START_TIME,
-    };
-    let message = page_message(&page, AgentKind::SecOps, context);
-    check_body(&message.to_post_body(None));
-    fixture.blocks = json!(message.blocks);
-    for (user, ts, readers, text) in [
-        ("U3VIEW", "1760000000.1", "ephemeral", "Nothing was done"),
-        (
-            "U1KIM",
-            "1760000000.2",
-            "in_channel",
-            "kim has acknowledged",
-        ),
-        (
-            "U2LEE",
-            "1760000000.3",
-            "in_channel",
-            "lee has acknowledged",
-        ),
+    let (mut buttons, page) = (Buttons::new().await, problem("east/shop/cart"));
+    let dashboard = Default::default();
+    let mut context = context_with(&dashboard);
+    context.stop_epoch = 0;
+    buttons.message = page_message(&page, AgentKind::SecOps, context).to_post_body(None);
+    check_body(&buttons.message);
+    for (user, readers, text) in [
+        ("U3VIEW", "ephemeral", "Nothing was done"),
+        ("U1KIM", "in_channel", "kim has acknowledged"),
+        ("U2LEE", "in_channel", "lee has acknowledged"),
     ] {
-        let sent = fixture.click_and_wait(user, "picket_acknowledge", ts).await;
-        assert_eq!(sent.body["response_type"], readers, "{sent:?}");
-        assert!(sent.body.to_string().contains(text), "{sent:?}");
+        let response = buttons.click(user, "picket_acknowledge").await;
+        assert_eq!(response["response_type"], readers, "{response}");
+        assert_says(&response, &[text]);
     }
     let incident = IncidentRef {
         id: page.incident,
         service: page.workload,
         agent: AgentKind::SecOps,
     };
-    let sent = fixture
-        .ledger
-        .commands()
-        .into_iter()
-        .map(|(.., command)| command);
-    assert_eq!(
-        Vec::from_iter(sent),
-        vec![Command::from(SteeringStep::Acknowledge { incident }); 2]
-    );
+    let commands = buttons.ledger.commands().into_iter();
+    let sent: Vec<_> = commands.map(|(.., command)| command).collect();
+    let acknowledge = Command::from(SteeringStep::Acknowledge { incident });
+    assert_eq!(sent, vec![acknowledge; 2]);
 }

@@ -1,213 +1,144 @@
 //! Requests that are rejected before they reach the coordinator.
 
 use super::*;
+use crate::clicks::{post_interaction, signed};
+use crate::entries::APPROVAL_TTL_MS;
+use picket_chatops::slack::signature::sign;
+use picket_core::action::Digest;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+
+/// Sends a handwritten request, with one more header and a possibly incomplete body.
+async fn send_raw(buttons: &Buttons, header: &str, body: &str) -> u16 {
+    let mut socket = tokio::net::TcpStream::connect(buttons.address)
+        .await
+        .unwrap();
+    let request = format!("POST /slack/interactions HTTP/1.1\r\nhost: a\r\n{header}\r\n\r\n{body}");
+    socket.write_all(request.as_bytes()).await.unwrap();
+    let mut lines = BufReader::new(socket).lines();
+    let line = tokio::time::timeout(WAIT_TIMEOUT, lines.next_line()).await;
+    let line = line.unwrap().unwrap().unwrap();
+    line.split(' ').nth(1).unwrap().parse().unwrap()
+}
 
 #[tokio::test]
 async fn rejects_invalid_signatures() {
-    let fixture = ButtonServerFixture::new().await;
-    let body = encode_as_form(&fixture.payload("U1KIM", "picket_approve", "1760000000.000100"));
-    let (now, secret) = (fixture.timestamp(), Secret::new(SIGNING_SECRET));
-    let good = sign(&secret, &now, &body);
-    let forged = sign(&Secret::new("another secret"), &now, &body);
-    let old = (START_TIME.0 / 1000 - 301).to_string();
-    let replayed = sign(&secret, &old, &body);
-    let ahead = (START_TIME.0 / 1000 + 301).to_string();
-    let early = sign(&secret, &ahead, &body);
-    let changed = encode_as_form(&fixture.payload("U2LEE", "picket_approve", "1760000000.000100"));
+    let buttons = Buttons::new().await;
+    let body = encode_as_form(&buttons.payload("U1KIM", APPROVE));
+    let [now, good] = signed(&body, START_TIME);
+    let [old, replayed] = signed(&body, START_TIME.plus_ms(-301_000));
+    let [ahead, early] = signed(&body, START_TIME.plus_ms(301_000));
+    let forged = sign(&Secret::new("another secret"), &now, body.as_bytes());
+    let changed = body.replace("U1KIM", "U2LEE");
     for (body, timestamp, signature) in [
-        (body.clone(), now.as_str(), forged.as_str()),
-        (body.clone(), &old, &replayed),
-        (body.clone(), &ahead, &early),
-        (changed, &now, &good),
-        (body.clone(), "", &good),
-        (body.clone(), &now, ""),
-        (body.clone(), "now", &good),
-        (Vec::new(), &now, &good),
+        (body.as_str(), now.as_str(), forged.as_str()),
+        (&body, &old, &replayed),
+        (&body, &ahead, &early),
+        (&changed, &now, &good),
+        (&body, "", &good),
+        (&body, &now, ""),
+        (&body, "now", &good),
+        ("", &now, &good),
     ] {
-        assert_eq!(
-            fixture.send_interaction(body, timestamp, signature).await,
-            401,
-            "{timestamp} {signature}"
-        );
+        let status = post_interaction(buttons.address, body, timestamp, signature).await;
+        assert_eq!(status, 401, "{timestamp} {signature}");
     }
-    let bare = fixture
-        .http
-        .post(format!("http://{}/slack/interactions", fixture.address))
-        .body(body)
-        .send()
-        .await
-        .unwrap();
-    assert_eq!(bare.status().as_u16(), 401);
-    assert!(
-        fixture.ledger.commands().is_empty() && fixture.slack.requests_to("/respond").is_empty()
-    );
+    let only_length = format!("content-length: {}", body.len());
+    assert_eq!(send_raw(&buttons, &only_length, &body).await, 401);
+    assert!(buttons.ledger.commands().is_empty());
+    assert_eq!(buttons.slack.count("/respond").await, 0);
 }
 
 #[tokio::test]
 async fn rejects_malformed_or_oversized_body() {
-    let fixture = ButtonServerFixture::new().await;
-    let send = async |body: Vec<u8>| {
-        let signature = sign(&Secret::new(SIGNING_SECRET), &fixture.timestamp(), &body);
-        fixture
-            .send_interaction(body, &fixture.timestamp(), &signature)
-            .await
-    };
-    for body in [
-        &b""[..],
-        b"payload=%7Bnot json",
-        b"payload={}",
-        b"no payload",
-    ] {
-        assert_eq!(send(body.to_vec()).await, 400);
+    let buttons = Buttons::new().await;
+    for body in ["", "payload=%7Bnot json", "payload={}", "no payload"] {
+        let status = post_signed(buttons.address, body, START_TIME).await;
+        assert_eq!(status, 400, "{body}");
     }
-    let mut elsewhere = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
-    elsewhere["response_url"] = json!("https://evil.example/steal");
-    assert_eq!(send(encode_as_form(&elsewhere)).await, 400);
-    let mut foreign = fixture.payload("U1KIM", "picket_approve", "1760000000.000100");
-    foreign["team"]["id"] = json!("T2AB");
-    assert_eq!(send(encode_as_form(&foreign)).await, 400);
+    let other_server = mock_channels().await;
+    for (pointer, value) in [
+        ("/response_url", json!(other_server.url("/steal"))),
+        ("/team/id", json!("T2AB")),
+    ] {
+        let mut payload = buttons.payload("U1KIM", APPROVE);
+        *payload.pointer_mut(pointer).unwrap() = value;
+        assert_eq!(buttons.send(&payload).await, 400, "{pointer}");
+    }
     // The size is either declared in advance or discovered while reading.
-    assert_eq!(
-        fixture
-            .send_raw("content-length: 300000\r\n\r\n", &[])
-            .await,
-        413
-    );
-    let chunk = [
-        b"40000\r\n".as_slice(),
-        &vec![b'a'; 256 << 10],
-        b"\r\n10\r\n0123456789abcdef\r\n",
-    ]
-    .concat();
-    assert_eq!(
-        fixture
-            .send_raw("transfer-encoding: chunked\r\n\r\n", &chunk)
-            .await,
-        413
-    );
-    assert!(fixture.ledger.commands().is_empty());
+    assert_eq!(send_raw(&buttons, "content-length: 300000", "").await, 413);
+    let full = "a".repeat(256 << 10);
+    let chunks = format!("40000\r\n{full}\r\n10\r\n0123456789abcdef\r\n");
+    let status = send_raw(&buttons, "transfer-encoding: chunked", &chunks).await;
+    assert_eq!(status, 413);
+    assert!(buttons.ledger.commands().is_empty());
 }
 
 #[tokio::test]
 async fn rejects_altered_button_in_signed_request() {
-    let fixture = ButtonServerFixture::new().await;
-    let other = Digest::of(b"another act").0;
-    for (ts, from, to) in [
-        (
-            "1760000000.000101",
-            fixture.entry.digest.0.as_str(),
-            other.as_str(),
-        ),
-        ("1760000000.000102", "\"stop\":4", "\"stop\":5"),
+    let buttons = Buttons::new().await;
+    let value = buttons.value_of(APPROVE);
+    for altered in [
+        value.replace(&buttons.entry.digest.0, &Digest::of(b"another act").0),
+        value.replace("\"stop\":4", "\"stop\":5"),
+        buttons.value_of(DENY),
     ] {
-        let mut payload = fixture.payload("U1KIM", "picket_approve", ts);
-        payload["actions"][0]["value"] =
-            json!(fixture.button_value("picket_approve").replace(from, to));
-        assert_eq!(fixture.send_button_click(&payload).await, 200);
-        assert_ephemeral(&fixture.wait_for_response(ts).await, "was altered");
+        let payload = click_payload(&buttons.slack, "U1KIM", APPROVE, &altered);
+        let response = click(buttons.address, &buttons.slack, &payload, START_TIME).await;
+        assert_ephemeral(&response, "was altered");
     }
-    // A "deny" value with the action id of "approve".
-    let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000103");
-    payload["actions"][0]["value"] = json!(fixture.button_value("picket_deny"));
-    assert_eq!(fixture.send_button_click(&payload).await, 200);
-    assert_ephemeral(
-        &fixture.wait_for_response("1760000000.000103").await,
-        "was altered",
-    );
-    assert!(fixture.ledger.commands().is_empty());
+    assert!(buttons.ledger.commands().is_empty());
 }
 
 #[tokio::test]
 async fn rejects_expired_button() {
-    let fixture = ButtonServerFixture::new().await;
-    fixture.now.fetch_add(APPROVAL_TTL_MS, Ordering::SeqCst);
-    let last = fixture
-        .click_and_wait("U1KIM", "picket_deny", "1760000000.000101")
-        .await;
-    assert_eq!(
-        last.body["replace_original"], true,
-        "a click exactly at the deadline should be accepted"
-    );
-    fixture.now.fetch_add(1, Ordering::SeqCst);
-    let late = fixture
-        .click_and_wait("U2LEE", "picket_approve", "1760000000.000102")
-        .await;
+    let buttons = Buttons::new().await;
+    buttons.now.fetch_add(APPROVAL_TTL_MS, Ordering::SeqCst);
+    let at_the_deadline = buttons.click("U1KIM", DENY).await;
+    assert_eq!(at_the_deadline["replace_original"], true);
+    buttons.now.fetch_add(1, Ordering::SeqCst);
+    let late = buttons.click("U2LEE", APPROVE).await;
     assert_ephemeral(&late, "the request has expired");
-    assert_eq!(fixture.ledger.commands().len(), 1);
+    assert_eq!(buttons.ledger.commands().len(), 1);
 }
 
 #[tokio::test]
 async fn rejects_non_approvers() {
-    let fixture = ButtonServerFixture::new().await;
-    assert_ephemeral(
-        &fixture
-            .click_and_wait("U9NOBODY", "picket_approve", "1760000000.000101")
-            .await,
-        "not mapped to a person",
-    );
-    assert_ephemeral(
-        &fixture
-            .click_and_wait("U3VIEW", "picket_approve", "1760000000.000102")
-            .await,
-        "ann cannot approve or deny",
-    );
-    assert!(fixture.ledger.commands().is_empty());
-    // An approver for whom the notifier has no client.
-    assert_ephemeral(
-        &fixture
-            .click_and_wait("U4NOCERT", "picket_approve", "1760000000.000103")
-            .await,
-        "does not vouch for this person",
-    );
-    assert_eq!(
-        fixture.ledger.entry("act-7").state,
-        EntryState::AwaitingApproval
-    );
+    let buttons = Buttons::new().await;
+    for (user, why) in [
+        ("U9NOBODY", "not mapped to a person"),
+        ("U3VIEW", "ann cannot approve or deny"),
+        // An approver for whom the notifier has no client.
+        ("U4NOCERT", "does not vouch for this person"),
+    ] {
+        assert_ephemeral(&buttons.click(user, APPROVE).await, why);
+    }
+    assert!(buttons.ledger.commands().is_empty());
+    assert_eq!(buttons.state(), EntryState::AwaitingApproval);
 }
 
 #[tokio::test]
 async fn rejects_requests_when_overloaded() {
-    let bounds = RequestLimits {
-        per_s: 0.001,
-        burst: 2.0,
-        ..RequestLimits::default()
-    };
-    let fixture = ButtonServerFixture::with_limits(bounds, 64, WAIT_TIMEOUT).await;
-    let mut statuses = Vec::new();
-    for _ in 0..3 {
-        statuses.push(fixture.send_interaction(b"x".to_vec(), "1", "v0=").await);
+    let buttons = Buttons::with(|_, limits| {
+        limits.per_s = 0.001;
+        limits.burst = 2.0;
+    })
+    .await;
+    for expected in [401, 401, 429] {
+        let status = post_interaction(buttons.address, "x", "1", "v0=").await;
+        assert_eq!(status, expected);
     }
-    assert_eq!(statuses, [401, 401, 429]);
 
-    let fixture = ButtonServerFixture::with_limits(RequestLimits::default(), 1, WAIT_TIMEOUT).await;
-    fixture.ledger.set_commands_blocked(true);
-    assert_eq!(
-        fixture
-            .send_button_click(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
-            .await,
-        200
-    );
-    assert_eq!(
-        fixture
-            .send_button_click(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102"))
-            .await,
-        503
-    );
-    fixture.ledger.set_commands_blocked(false);
-    fixture.wait_for_response("1760000000.000101").await;
+    let buttons = Buttons::with(|handler, _| handler.presses = ButtonClickLimiter::new(1)).await;
+    buttons.ledger.set_commands_blocked(true);
+    let first = buttons.payload("U1KIM", APPROVE);
+    assert_eq!(buttons.send(&first).await, 200);
+    assert_eq!(buttons.send(&buttons.payload("U2LEE", DENY)).await, 503);
+    buttons.ledger.set_commands_blocked(false);
+    buttons.response_to(&first).await;
 }
 
 #[tokio::test]
 async fn times_out_incomplete_body() {
-    let bounds = RequestLimits {
-        body_deadline: Duration::from_millis(50),
-        ..RequestLimits::default()
-    };
-    let fixture = ButtonServerFixture::with_limits(bounds, 64, WAIT_TIMEOUT).await;
-    assert_eq!(
-        fixture
-            .send_raw("content-length: 100\r\n\r\n", b"payl")
-            .await,
-        408
-    );
+    let buttons = Buttons::with(|_, limits| limits.body_deadline = Duration::from_millis(50)).await;
+    assert_eq!(send_raw(&buttons, "content-length: 100", "payl").await, 408);
 }
