@@ -10,6 +10,7 @@ mod autonomy_samples;
 mod bounds;
 mod capacity;
 mod claims;
+mod commands;
 mod configured;
 mod confinement;
 mod containment;
@@ -54,6 +55,7 @@ mod shared_reverts;
 mod shares;
 mod site;
 mod steering;
+mod steps;
 mod stopping;
 mod suggestion_samples;
 mod suggestions;
@@ -69,3 +71,30 @@ mod world;
 use crate::{
     Reply, Response, RuleLevel, Settings, State, UnsignedDecision, apply, check_invariants,
 };
+
+// What nearly every test needs. The tests import it with `use super::*`.
+use commands::*;
+use picket_core::action::Remediation;
+use picket_core::coordination::{Command, Resolution};
+use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
+use picket_core::ledger::EntryState as S;
+use picket_core::limits::LimitRule as L;
+use picket_core::phase::Phase;
+use picket_core::policy::Policy;
+use picket_core::proposal::Proposal;
+use serde_json::json;
+use steps::*;
+use world::*;
+
+// These set a field that only this crate can reach.
+impl World {
+    fn at_level(level: RuleLevel) -> Self {
+        let mut w = Self::new();
+        w.set_level(level);
+        w
+    }
+
+    fn set_level(&mut self, level: RuleLevel) {
+        self.edit_state(|state| state.rule_level = level);
+    }
+}

@@ -1,34 +1,12 @@
 //! The limits and freezes of single agents, and the history of the policy.
 
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
+use super::*;
 use crate::data::policy::VERSIONS_MAX;
-use crate::{Reply, RuleLevel, UnsignedDecision};
 use picket_core::action::RemediationKind;
-use picket_core::coordination::Command;
-use picket_core::ids::AgentKind;
-use picket_core::limits::LimitRule as L;
 use picket_core::manifest::PriorityClass;
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
-use picket_core::proposal::Proposal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const MINUTE_MS: i64 = 60_000;
-
-/// Returns the command that makes `policy` the next version.
-fn save_command(w: &World, policy: Policy) -> Command {
-    let policy = Policy {
-        version: w.state.policy().version + 1,
-        ..policy
-    };
-    policy.into_command(&w.state.policy())
-}
-
-pub(super) fn save(w: &mut World, policy: Policy) -> Reply {
-    let command = save_command(w, policy);
-    w.send(&human(), command)
-}
 
 fn policy_for_sre(own: Value) -> Policy {
     Policy::default().with_agent(AgentKind::Sre, serde_json::from_value(own).unwrap())
@@ -36,7 +14,7 @@ fn policy_for_sre(own: Value) -> Policy {
 
 /// Returns a world in which two agents may restart services.
 pub(super) fn world_with_second_agent(phase: Phase) -> World {
-    let mut w = World::with_settings_and_phase(demo_settings(), phase);
+    let mut w = World::in_phase(phase);
     let manifest = cache_manifest(PriorityClass::Repair, &[RemediationKind::RolloutRestart]);
     assert_eq!(w.register_agent(manifest), Reply::Done);
     assert_eq!(w.set_phase(CACHE_AGENT, phase), Reply::Done);
@@ -72,24 +50,22 @@ fn limit_of_an_agent_applies_to_its_permits_and_to_no_other_agent() {
     ] {
         let mut w = world_with_second_agent(Phase::Autonomous);
         let earlier = w.expect_permitted(restart_proposal(service("shop", 1)));
-        assert_eq!(save(&mut w, policy_for_sre(own)), Reply::Done);
+        assert_eq!(w.save(policy_for_sre(own)), Reply::Done);
         let (denied, _) = w.propose(restart_proposal(service("pay", 2)));
         assert_eq!(w.violated_rules(&denied), [rule]);
         assert!(w.entry(&denied).violations[0].reason.contains(key), "{key}");
         w.expect_permitted(cache_proposal(service("pay", 2)));
-        assert_eq!(w.try_claim(w.claim_request(&earlier)), Err(vec![rule]));
+        w.expect_claim_refused(&earlier, &[rule]);
     }
 }
 
 #[test]
 fn agent_can_need_approval_at_more_severities() {
     let mut w = world_with_second_agent(Phase::Autonomous);
-    save(
-        &mut w,
-        policy_for_sre(json!({ "limits": { "approval_severities": [3] } })),
-    );
-    let (_, ruling) = w.propose(restart_proposal(service("shop", 1)));
-    assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
+    w.save(policy_for_sre(
+        json!({ "limits": { "approval_severities": [3] } }),
+    ));
+    w.expect_asked(restart_proposal(service("shop", 1)));
     w.expect_permitted(cache_proposal(service("pay", 2)));
 }
 
@@ -100,7 +76,7 @@ fn cooldown_and_rate_of_an_agent_count_only_its_own_actions() {
         (json!({ "max_actions_per_hour": 1 }), L::RateLimit),
     ] {
         let mut w = world_with_second_agent(Phase::Autonomous);
-        save(&mut w, policy_for_sre(json!({ "limits": limits })));
+        w.save(policy_for_sre(json!({ "limits": limits })));
         let target = service("shop", 1);
         run_and_wait(&mut w, restart_proposal(target.clone()), 30);
         w.reload_second_replica_from_snapshot();
@@ -122,10 +98,7 @@ fn refuses_looser_limit_and_freeze_without_intervals() {
         json!({ "limits": { "min_confidence": 0.5 } }),
         json!({ "freezes": [{ "when": zoned, "why": "sale" }] }),
     ] {
-        assert_eq!(
-            refusal_rules(save(&mut w, policy_for_sre(own))),
-            [L::Malformed]
-        );
+        assert_refusal(w.save(policy_for_sre(own)), L::Malformed);
     }
     assert_eq!(w.state.policy_versions().len(), 1);
 }
@@ -138,7 +111,7 @@ fn history_keeps_the_newest_versions_with_author_and_comment() {
         comment: "first".into(),
         ..Policy::default()
     };
-    assert_eq!(save(&mut w, from_file), Reply::Done);
+    assert_eq!(w.save(from_file), Reply::Done);
     let versions = w.state.policy_versions();
     let shown = versions.iter().map(|one| {
         (
@@ -157,7 +130,7 @@ fn history_keeps_the_newest_versions_with_author_and_comment() {
         (Some("policy.yaml"), "")
     );
     for _ in 0..VERSIONS_MAX {
-        assert_eq!(save(&mut w, Policy::default()), Reply::Done);
+        assert_eq!(w.save(Policy::default()), Reply::Done);
     }
     w.reload_second_replica_from_snapshot();
     let versions = w.state.policy_versions();
@@ -170,16 +143,15 @@ fn history_keeps_the_newest_versions_with_author_and_comment() {
 
 #[test]
 fn level_seven_stores_nothing_that_its_nodes_do_not_know() {
-    let mut w = world_at_rule_level(RuleLevel(7));
+    let mut w = World::at_level(RuleLevel(7));
     let strict = policy_for_sre(json!({ "limits": { "min_confidence": 0.9 } }));
-    let command = save_command(&w, strict);
-    assert_eq!(refusal_rules(w.send(&human(), command)), [L::Malformed]);
+    assert_refusal(w.save(strict), L::Malformed);
     let commented = Policy {
         file: Some("policy.yaml".into()),
         comment: "why".into(),
         ..Policy::default()
     };
-    assert_eq!(save(&mut w, commented), Reply::Done);
+    assert_eq!(w.save(commented), Reply::Done);
     w.propose_and_apply(restart_proposal(service("shop", 1)));
     let state = serde_json::to_value(&w.state).unwrap();
     assert!(state.get("policy_record").is_none());

@@ -1,17 +1,9 @@
 //! An approved action waits for fresh evidence and facts.
 
-use super::requested::approve;
-use super::world::*;
-use crate::{APPROVAL_WAIT_MS, Reply, RuleLevel, Settings};
-use picket_core::action::Remediation;
+use super::*;
+use crate::APPROVAL_WAIT_MS;
 use picket_core::cause::Cause;
-use picket_core::coordination::Command;
 use picket_core::facts::ServiceFacts;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 
 const STEP_MS: i64 = 5_000;
@@ -24,12 +16,8 @@ fn offer(settings: Settings, proposal: Proposal) -> (World, EntryId) {
     (w, id)
 }
 
-fn repair() -> Proposal {
-    memory_limit_proposal(service("shop", 1))
-}
-
 fn target(w: &mut World) -> &mut ServiceFacts {
-    w.facts.services.get_mut(&service("shop", 1)).unwrap()
+    w.facts_of(&service("shop", 1))
 }
 
 fn run_observer(w: &mut World, ms: i64) {
@@ -39,28 +27,15 @@ fn run_observer(w: &mut World, ms: i64) {
     }
 }
 
-fn refresh(w: &mut World, id: &EntryId, evidence_echo: Timestamp) -> Reply {
-    let command = Command::Refresh {
-        entry: id.clone(),
-        digest: w.entry(id).digest,
-        evidence_echo,
-    };
-    w.send(&Principal::Agent(AgentKind::Sre), command)
-}
-
-fn refresh_now(w: &mut World, id: &EntryId) {
-    refresh(w, id, w.now);
-}
-
 /// Answers as an agent does while its telemetry lags.
 fn refresh_with_old_time(w: &mut World, id: &EntryId) {
-    refresh(w, id, w.entry(id).proposal.evidence_echo);
+    w.refresh_as_of(id, w.entry(id).proposal.evidence_echo);
 }
 
 fn approved_with_old_evidence(proposal: Proposal, after_ms: i64) -> (World, EntryId) {
     let (mut w, id) = offer(demo_settings(), proposal);
     run_observer(&mut w, after_ms);
-    assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
+    assert_eq!(w.approve(&id), Reply::Done);
     refresh_with_old_time(&mut w, &id);
     (w, id)
 }
@@ -69,16 +44,16 @@ fn approved_with_old_evidence(proposal: Proposal, after_ms: i64) -> (World, Entr
 fn waits_for_fresh_evidence_and_keeps_asking_for_it() {
     // The evidence is about to expire; the offer is old; the offer is about to expire.
     for after_ms in [115_000, 600_000, 895_000] {
-        let (mut w, id) = approved_with_old_evidence(repair(), after_ms);
+        let (mut w, id) = approved_with_old_evidence(more_memory(1), after_ms);
         for _ in 0..9 {
             let asked = w.entry(&id).violations;
             run_observer(&mut w, 30_000);
             assert_ne!(w.entry(&id).violations, asked);
             refresh_with_old_time(&mut w, &id);
-            refresh(&mut w, &id, Timestamp(0));
+            w.refresh_as_of(&id, Timestamp(0));
             assert_eq!(w.entry_state(&id), S::Queued, "{after_ms}");
         }
-        refresh_now(&mut w, &id);
+        w.refresh(&id);
         w.claim(&id);
     }
 }
@@ -90,15 +65,16 @@ fn expires_five_minutes_after_the_approval_and_says_why() {
         w.post_facts();
         refresh_with_old_time(w, id);
     };
+    let without_observer: Step = |w, id| drop(w.refresh(id));
     let without_agent: Step = |w, _| w.post_facts();
     for (step, reason) in [
         (without_telemetry, "current telemetry"),
-        (refresh_now, "the observer's reports are late"),
+        (without_observer, "the observer's reports are late"),
         (without_agent, "confirm"),
     ] {
-        let (mut w, id) = offer(demo_settings(), repair());
+        let (mut w, id) = offer(demo_settings(), more_memory(1));
         w.advance_ms(600_000);
-        approve(&mut w, &human(), &id);
+        w.approve(&id);
         for _ in 1..APPROVAL_WAIT_MS / STEP_MS {
             w.advance_ms(STEP_MS);
             step(&mut w, &id);
@@ -112,14 +88,14 @@ fn expires_five_minutes_after_the_approval_and_says_why() {
 
 #[test]
 fn silent_agent_is_asked_again() {
-    let (mut w, id) = offer(demo_settings(), repair());
-    approve(&mut w, &human(), &id);
+    let (mut w, id) = offer(demo_settings(), more_memory(1));
+    w.approve(&id);
     for _ in 0..9 {
         let before = w.state.status().revision;
         run_observer(&mut w, 30_000);
         assert_eq!(w.state.status().revision, before + 1);
     }
-    refresh_now(&mut w, &id);
+    w.refresh(&id);
     assert_eq!(w.violated_rules(&id), []);
     w.claim(&id);
 }
@@ -128,14 +104,14 @@ fn silent_agent_is_asked_again() {
 fn outlasts_the_warm_up_that_follows_late_facts() {
     let mut settings = demo_settings();
     settings.limits.warmup_ms = 300_000;
-    let (mut w, id) = offer(settings, repair());
+    let (mut w, id) = offer(settings, more_memory(1));
     run_observer(&mut w, 600_000);
     w.advance_ms(20_000);
-    approve(&mut w, &human(), &id);
-    refresh_now(&mut w, &id);
+    w.approve(&id);
+    w.refresh(&id);
     w.advance_ms(240_000);
     while w.entry_state(&id) == S::Queued {
-        refresh_now(&mut w, &id);
+        w.refresh(&id);
         run_observer(&mut w, STEP_MS);
     }
     w.claim(&id);
@@ -147,33 +123,28 @@ fn wait_begins_with_the_second_approval() {
         two_person_severities: vec![3],
         ..demo_settings()
     };
-    let (mut w, id) = offer(settings, repair());
-    approve(&mut w, &human(), &id);
+    let (mut w, id) = offer(settings, more_memory(1));
+    w.approve(&id);
     run_observer(&mut w, 600_000);
-    approve(&mut w, &Principal::Human("ann".into()), &id);
+    w.approve_as(&person("ann"), &id);
     refresh_with_old_time(&mut w, &id);
     run_observer(&mut w, APPROVAL_WAIT_MS - STEP_MS);
-    refresh_now(&mut w, &id);
+    w.refresh(&id);
     w.claim(&id);
 }
 
 #[test]
 fn evidence_from_the_future_is_not_kept_for_later() {
-    let (mut w, id) = offer(demo_settings(), repair());
-    approve(&mut w, &human(), &id);
+    let (mut w, id) = offer(demo_settings(), more_memory(1));
+    w.approve(&id);
     let later = w.now.plus_ms(60_000);
-    assert_eq!(refusal_rules(refresh(&mut w, &id, later)), [L::Malformed]);
+    assert_refusal(w.refresh_as_of(&id, later), L::Malformed);
     run_observer(&mut w, 90_000);
-    assert_eq!(w.entry_state(&id), S::Approved);
+    w.assert_state(&id, S::Approved);
 }
 
 #[test]
 fn changed_target_or_stop_ends_the_wait() {
-    let remedy = |cause, remediation| {
-        let mut proposal = Proposal { cause, ..repair() };
-        proposal.action.remediation = remediation;
-        proposal
-    };
     let rollback = remedy(
         Cause::BadDeployment,
         Remediation::Rollback { to_revision: 6 },
@@ -186,8 +157,8 @@ fn changed_target_or_stop_ends_the_wait() {
         (&rollback, |w| target(w).revision = None, S::Queued),
         (&rollback, |w| target(w).desired = 5, S::Queued),
         (&scale, |w| target(w).desired = 5, S::Cancelled),
-        (&repair(), |w| target(w).protected = true, S::Denied),
-        (&repair(), |w| w.stop(false), S::Cancelled),
+        (&more_memory(1), |w| target(w).protected = true, S::Denied),
+        (&more_memory(1), |w| w.stop(false), S::Cancelled),
     ];
     for (index, (proposal, change, expected)) in cases.into_iter().enumerate() {
         let (mut w, id) = approved_with_old_evidence(proposal.clone(), 600_000);
@@ -199,13 +170,12 @@ fn changed_target_or_stop_ends_the_wait() {
 
 #[test]
 fn earlier_rule_level_denies_and_stores_no_revision() {
-    let (mut w, id) = offer(demo_settings(), repair());
-    w.state.rule_level = RuleLevel::PLAYBOOKS;
-    w.twin.rule_level = RuleLevel::PLAYBOOKS;
+    let (mut w, id) = offer(demo_settings(), more_memory(1));
+    w.set_level(RuleLevel::PLAYBOOKS);
     run_observer(&mut w, 600_000);
     let known = crate::facts::of_service(&w.state, &service("shop", 1));
     assert_eq!(known.unwrap().revision, None);
-    approve(&mut w, &human(), &id);
+    w.approve(&id);
     refresh_with_old_time(&mut w, &id);
-    assert_eq!(w.entry_state(&id), S::Denied);
+    w.assert_state(&id, S::Denied);
 }

@@ -1,31 +1,20 @@
 //! Every collection is bounded, and a full one is reported by name.
 
-use super::world::*;
-use crate::{InMemoryCoordinator, Settings, State, apply};
+use super::*;
+use crate::InMemoryCoordinator;
 use ed25519_dalek::SigningKey;
-use picket_core::coordination::{AttributedRequest, Command, Request};
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::proposal::Proposal;
+use picket_core::coordination::AttributedRequest;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
 #[test]
 fn cached_answers_are_bounded_and_expire() {
-    let mut w = World::with_settings_and_phase(
-        Settings {
-            requests_max: 4,
-            ..demo_settings()
-        },
-        Phase::Observe,
-    );
+    let mut w = World::in_phase_with(Phase::Observe, |settings| settings.requests_max = 4);
     w.advance_ms(5 * 60_000 + 1);
     for _ in 0..4 {
         w.resume();
     }
-    assert_eq!(refusal_rules(w.resume()), [L::Capacity]);
+    assert_refusal(w.resume(), L::Capacity);
     assert_eq!(w.state.cached_answer_count(), 4);
     w.advance_and_post_facts();
     w.advance_ms(5 * 60_000 + 1);
@@ -35,54 +24,33 @@ fn cached_answers_are_bounded_and_expire() {
 
 #[test]
 fn denies_proposal_when_too_many_entries_are_open() {
-    let mut w = World::with_settings_and_phase(
-        Settings {
-            entries_open_max: 2,
-            ..demo_settings()
-        },
-        Phase::Assist,
-    );
-    w.propose(memory_limit_proposal(service("shop", 1)));
-    w.propose(memory_limit_proposal(service("shop", 2)));
-    assert_eq!(
-        w.expect_denied(memory_limit_proposal(service("shop", 3))),
-        [L::Capacity]
-    );
+    let mut w = World::in_phase_with(Phase::Assist, |settings| settings.entries_open_max = 2);
+    w.propose(more_memory(1));
+    w.propose(more_memory(2));
+    assert_eq!(w.expect_denied(more_memory(3)), [L::Capacity]);
 }
 
 #[test]
 fn allows_one_open_entry_per_agent_and_service() {
-    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
-    w.propose(memory_limit_proposal(service("shop", 1)));
-    assert_eq!(
-        w.expect_denied(memory_limit_proposal(service("shop", 1))),
-        [L::TargetBusy]
-    );
+    let mut w = World::in_phase(Phase::Assist);
+    w.propose(more_memory(1));
+    assert_eq!(w.expect_denied(more_memory(1)), [L::TargetBusy]);
 }
 
 #[test]
 fn ended_entries_and_old_changes_are_forgotten() {
-    let mut w = World::with_settings_and_phase(
-        Settings {
-            entries_ended_max: 3,
-            changes_max: 5,
-            ..demo_settings()
-        },
-        Phase::Observe,
-    );
+    let mut w = World::in_phase_with(Phase::Observe, |settings| {
+        settings.entries_ended_max = 3;
+        settings.changes_max = 5;
+    });
     for n in 0..10 {
-        w.propose(memory_limit_proposal(service("shop", n)));
+        w.propose(more_memory(n));
     }
     assert_eq!(w.state.entries(100).len(), 3);
     assert_eq!(w.state.revision(), 10);
     let (changes, compacted) = w.state.changes_after(5, 3);
-    assert_eq!(
-        (
-            changes.iter().map(|(r, _)| *r).collect::<Vec<_>>(),
-            compacted
-        ),
-        (vec![6, 7, 8], false)
-    );
+    let revisions: Vec<_> = changes.iter().map(|(revision, _)| *revision).collect();
+    assert_eq!((revisions, compacted), (vec![6, 7, 8], false));
     assert_eq!(w.state.changes_after(4, 3), (vec![], true));
     assert_eq!(w.state.changes_after(10, 3), (vec![], false));
     assert_eq!(
@@ -94,17 +62,8 @@ fn ended_entries_and_old_changes_are_forgotten() {
 
 #[test]
 fn lists_open_entries_and_newest_ended_entries() {
-    let mut w = World::new();
-    let open = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    let ended: Vec<_> = (2..5)
-        .map(|n| {
-            w.propose(Proposal {
-                confidence: 0.1,
-                ..memory_limit_proposal(service("shop", n))
-            })
-            .0
-        })
-        .collect();
+    let (mut w, open) = World::applied();
+    let ended = [2, 3, 4].map(|n| w.propose(with_confidence(0.1, more_memory(n))).0);
     let ids: Vec<_> = w.state.entries(2).into_iter().map(|e| e.id).collect();
     assert_eq!(ids, [open, ended[1].clone(), ended[2].clone()]);
 }
@@ -112,62 +71,30 @@ fn lists_open_entries_and_newest_ended_entries() {
 #[test]
 fn rejects_malformed_commands() {
     let mut w = World::new();
-    let bad = [
-        Proposal {
-            confidence: f64::NAN,
-            ..memory_limit_proposal(service("shop", 1))
-        },
-        Proposal {
-            sentence: "x".repeat(5_000),
-            ..memory_limit_proposal(service("shop", 1))
-        },
-        Proposal {
-            id: "".into(),
-            ..memory_limit_proposal(service("shop", 1))
-        },
-        memory_limit_proposal(service("a/b", 1)),
+    let damages: [fn(&mut Proposal); 4] = [
+        |proposal| proposal.confidence = f64::NAN,
+        |proposal| proposal.sentence = "x".repeat(5_000),
+        |proposal| proposal.id = "".into(),
+        |proposal| proposal.action.service.namespace = "a/b".into(),
     ];
-    for proposal in bad {
+    for damage in damages {
+        let mut proposal = more_memory(1);
+        damage(&mut proposal);
         let before = w.state.revision();
-        assert_eq!(
-            refusal_rules(w.send(
-                &Principal::Agent(AgentKind::Sre),
-                Command::Propose {
-                    proposal: Box::new(proposal)
-                }
-            )),
-            [L::Malformed]
-        );
+        w.expect_refused(&SRE, propose_command(proposal), L::Malformed);
         assert_eq!(w.state.revision(), before);
     }
-    w.facts
-        .services
-        .get_mut(&service("shop", 1))
-        .unwrap()
-        .error_budget_burn = f64::INFINITY;
+    w.facts_of(&service("shop", 1)).error_budget_burn = f64::INFINITY;
     w.facts.seq += 1;
-    let facts = Box::new(w.facts.clone());
-    assert_eq!(
-        refusal_rules(w.send(&observer(), Command::PostFacts { facts })),
-        [L::Malformed]
-    );
+    w.expect_refused(&observer(), facts_command(w.facts.clone()), L::Malformed);
 }
 
 #[test]
 fn snapshot_round_trips() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, regressed_outcome());
-    let json = serde_json::to_vec(&w.state).unwrap();
-    let mut restored: State = serde_json::from_slice(&json).unwrap();
+    let (mut w, _) = World::graded(regressed_outcome());
+    let mut restored = snapshot_round_trip(&w.state);
     assert_eq!(restored, w.state);
-    let said = AttributedRequest::new(
-        Principal::Node(1),
-        Request {
-            request_id: "t".into(),
-            command: Command::Tick,
-        },
-    );
+    let said = AttributedRequest::new(Principal::Node(1), with_id("t", Command::Tick));
     let at = w.now.plus_ms(60_000);
     assert_eq!(
         apply(&mut restored, &said, at),
@@ -179,28 +106,16 @@ fn snapshot_round_trips() {
 #[test]
 fn settings_that_contradict_an_invariant_are_refused() {
     assert!(Settings::default().validate().is_ok());
-    for bad in [
-        Settings {
-            permit_ttl_ms: 0,
-            ..Settings::default()
-        },
-        Settings {
-            lease_ttl_ms: 20_000,
-            ..Settings::default()
-        },
-        Settings {
-            request_retention_ms: 40_000,
-            ..Settings::default()
-        },
-        Settings {
-            limits: picket_core::limits::LimitRules {
-                max_fleet_restart_ratio: 0.3,
-                ..Default::default()
-            },
-            ..Settings::default()
-        },
-    ] {
-        assert!(bad.validate().is_err());
+    let damages: [fn(&mut Settings); 4] = [
+        |settings| settings.permit_ttl_ms = 0,
+        |settings| settings.lease_ttl_ms = 20_000,
+        |settings| settings.request_retention_ms = 40_000,
+        |settings| settings.limits.max_fleet_restart_ratio = 0.3,
+    ];
+    for (case, damage) in damages.into_iter().enumerate() {
+        let mut settings = Settings::default();
+        damage(&mut settings);
+        assert!(settings.validate().is_err(), "case {case}");
     }
 }
 
@@ -211,15 +126,11 @@ fn in_memory_coordinator_serves_signed_permits_and_watches() {
     let clock: picket_core::time::Clock = Arc::new(|| Timestamp(5_000_000));
     let coordinator =
         InMemoryCoordinator::new(demo_settings(), SigningKey::from_bytes(&[3; 32]), clock);
-    let now = |future| block_on(future);
-    block_on(
-        coordinator
-            .handle_for(actuator())
-            .submit("0".into(), Command::Register),
-    )
-    .unwrap();
-    let observer = coordinator.handle_for(observer());
-    let Ok(Answer::Epoch { epoch }) = now(observer.submit("1".into(), Command::Register)) else {
+    let submit = |who, id: &str, command| {
+        block_on(coordinator.handle_for(who).submit(id.into(), command)).unwrap()
+    };
+    submit(actuator(), "0", Command::Register);
+    let Answer::Epoch { epoch } = submit(observer(), "1", Command::Register) else {
         panic!()
     };
     let seen = picket_core::facts::ClusterFacts {
@@ -228,35 +139,16 @@ fn in_memory_coordinator_serves_signed_permits_and_watches() {
         echo: Timestamp(5_000_000),
         ..sample_facts()
     };
-    assert_eq!(
-        now(observer.submit(
-            "2".into(),
-            Command::PostFacts {
-                facts: Box::new(seen)
-            }
-        )),
-        Ok(Answer::Done)
-    );
-    let person = coordinator.handle_for(human());
-    let autonomous = Command::SetPhase {
-        agent: AgentKind::Sre,
-        phase: Phase::Autonomous,
-        stop_epoch: 0,
-        why: "demo".into(),
-    };
-    assert_eq!(now(person.submit("1".into(), autonomous)), Ok(Answer::Done));
+    assert_eq!(submit(observer(), "2", facts_command(seen)), Answer::Done);
+    let autonomous = phase_command(AgentKind::Sre, Phase::Autonomous, 0);
+    assert_eq!(submit(human(), "1", autonomous), Answer::Done);
     let proposal = Proposal {
         evidence_echo: Timestamp(5_000_000),
-        ..memory_limit_proposal(service("shop", 1))
+        ..more_memory(1)
     };
-    let sre = coordinator.handle_for(Principal::Agent(AgentKind::Sre));
-    let answer = now(sre.submit(
-        "1".into(),
-        Command::Propose {
-            proposal: Box::new(proposal),
-        },
-    ));
-    assert!(matches!(answer, Ok(Answer::Decided { .. })), "{answer:?}");
+    let answer = submit(SRE, "1", propose_command(proposal));
+    assert!(matches!(answer, Answer::Decided { .. }), "{answer:?}");
+    let sre = coordinator.handle_for(SRE);
     let page = block_on(sre.watch(0, 1_000)).unwrap();
     assert_eq!(
         (page.revision, page.compacted, page.changes.len()),

@@ -1,36 +1,23 @@
 //! A claim checks all limits again.
 
-use super::world::*;
-use crate::Reply;
+use super::*;
 use picket_core::action::Digest;
 use picket_core::claim::ClaimRequest;
-use picket_core::coordination::{Command, Request, Resolution};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::outcome::Report;
 
 #[test]
 fn invalid_claims_do_not_consume_permit() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let (mut w, id) = World::permitted();
     let good = w.claim_request(&id);
-    let wrong = [
-        ClaimRequest {
-            digest: Digest::of(b"another act"),
-            ..good.clone()
-        },
-        ClaimRequest {
-            actuator_epoch: good.actuator_epoch - 1,
-            ..good.clone()
-        },
-        ClaimRequest {
-            audit_hash: Digest("not on record".into()),
-            ..good.clone()
-        },
+    let damages: [fn(&mut ClaimRequest); 3] = [
+        |claim| claim.digest = Digest::of(b"another act"),
+        |claim| claim.actuator_epoch -= 1,
+        |claim| claim.audit_hash = Digest("not on record".into()),
     ];
-    for claim in wrong {
+    for damage in damages {
+        let mut claim = good.clone();
+        damage(&mut claim);
         assert_eq!(w.try_claim(claim), Err(vec![L::NotAllowed]));
-        assert_eq!(w.entry_state(&id), S::Permitted);
+        w.assert_state(&id, S::Permitted);
     }
     w.claim(&id);
     assert_eq!(
@@ -42,48 +29,34 @@ fn invalid_claims_do_not_consume_permit() {
 
 #[test]
 fn a_permit_expires() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.advance_ms(19_999);
-    w.advance_and_post_facts();
-    assert_eq!(w.entry_state(&id), S::Expired);
-    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
+    let (mut w, id) = World::permitted();
+    w.wait_ms(19_999);
+    w.assert_state(&id, S::Expired);
+    w.expect_claim_refused(&id, &[L::NotAllowed]);
     assert!(w.leases().is_empty());
 }
 
 #[test]
 fn claim_requires_fresh_facts() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let (mut w, id) = World::permitted();
     w.advance_ms(10_001);
-    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::StaleFacts]));
+    w.expect_claim_refused(&id, &[L::StaleFacts]);
     w.advance_and_post_facts();
     w.claim(&id);
 }
 
 #[test]
 fn claim_rechecks_budget() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.facts
-        .services
-        .get_mut(&service("pay", 1))
-        .unwrap()
-        .disrupted_by_others = 16;
-    w.advance_and_post_facts();
-    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::FleetBudget]));
+    let (mut w, id) = World::permitted();
+    w.break_pods_elsewhere(16);
+    w.expect_claim_refused(&id, &[L::FleetBudget]);
 }
 
 #[test]
 fn a_retried_claim_gets_the_first_answer() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    let request = Request {
-        request_id: "once".into(),
-        command: Command::Claim {
-            claim: w.claim_request(&id),
-        },
-    };
+    let (mut w, id) = World::permitted();
+    let claim = w.claim_request(&id);
+    let request = with_id("once", Command::Claim { claim });
     let first = w.send_request(&actuator(), request.clone());
     assert_eq!(first.changed, [id]);
     w.advance_ms(1_000);
@@ -93,9 +66,7 @@ fn a_retried_claim_gets_the_first_answer() {
 
 #[test]
 fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
+    let (mut w, id) = World::claimed();
     w.advance_ms(30_000 + 59_999);
     assert_eq!(
         w.entry_state(&id),
@@ -103,7 +74,7 @@ fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
         "the entry should stay Claimed during the grace period for its report"
     );
     w.advance_ms(1);
-    assert_eq!(w.entry_state(&id), S::Indeterminate);
+    w.assert_state(&id, S::Indeterminate);
     assert!(w.entry(&id).paging);
     assert_eq!(w.leases().len(), 1);
     assert_eq!(w.report(&id, applied_report()), Reply::Done);
@@ -113,15 +84,13 @@ fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
         "a late report should not change the entry's state or be stored as its result"
     );
     assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
-    assert_eq!(w.entry_state(&id), S::Settled);
+    w.assert_state(&id, S::Settled);
     assert!(w.leases().is_empty());
 }
 
 #[test]
 fn new_actuator_reports_claim_of_crashed_actuator() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
+    let (mut w, id) = World::claimed();
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report {
@@ -129,9 +98,9 @@ fn new_actuator_reports_claim_of_crashed_actuator() {
         actuator_epoch: deposed,
         report: applied_report(),
     };
-    assert_eq!(refusal_rules(w.send(&actuator(), late)), [L::NotAllowed]);
+    w.expect_refused(&actuator(), late, L::NotAllowed);
     assert_eq!(w.report(&id, applied_report()), Reply::Done);
-    assert_eq!(w.entry_state(&id), S::Observing);
+    w.assert_state(&id, S::Observing);
 }
 
 #[test]
@@ -139,36 +108,22 @@ fn ungraded_action_becomes_inconclusive() {
     let mut w = World::new();
     let id = w.propose_and_apply(restart_proposal(service("shop", 1)));
     w.advance_ms(20 * 60_000 + 9_999);
-    assert_eq!(w.entry_state(&id), S::Observing);
+    w.assert_state(&id, S::Observing);
     w.advance_ms(1);
-    assert_eq!(
-        (w.entry_state(&id), w.entry(&id).paging),
-        (S::Inconclusive, true)
-    );
+    w.assert_state(&id, S::Inconclusive);
+    assert!(w.entry(&id).paging);
 }
 
 #[test]
 fn undoes_partial_write_if_reversible() {
-    let landed = |w: &mut World, id| {
-        w.claim(id);
-        let Report::Applied { receipt } = applied_report() else {
-            panic!()
-        };
-        w.report(
-            id,
-            Report::CannotTell {
-                why: "half".into(),
-                landed: Some(receipt),
-                fenced: true,
-            },
-        );
-    };
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    landed(&mut w, &id);
-    assert_eq!(w.entry_state(&id), S::Undoing);
-    let mut w = World::new();
-    let id = w.expect_permitted(restart_proposal(service("shop", 1)));
-    landed(&mut w, &id);
-    assert_eq!(w.entry_state(&id), S::Indeterminate);
+    for (proposal, expected) in [
+        (more_memory(1), S::Undoing),
+        (restart_proposal(service("shop", 1)), S::Indeterminate),
+    ] {
+        let mut w = World::new();
+        let id = w.expect_permitted(proposal);
+        w.claim(&id);
+        w.report(&id, partial_write_report(true));
+        w.assert_state(&id, expected);
+    }
 }

@@ -1,25 +1,10 @@
 //! What one cluster can read and do, and what happens while its link is down.
 
 use super::site::*;
-use super::world::*;
-use crate::{Reply, RestoreParams, Settings, UnsignedDecision as D, build_watch_page};
+use super::*;
+use crate::{UnsignedDecision as D, build_watch_page};
 use ed25519_dalek::SigningKey;
-use picket_core::coordination::Command;
-use picket_core::foreign::ForeignEvidence;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::invariants::Invariant;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
 use picket_core::scope::Scope;
-
-fn violation() -> Command {
-    Command::ReportViolation {
-        invariant: Invariant::I3,
-        agent: None,
-        detail: "seen".into(),
-    }
-}
 
 #[test]
 fn cluster_reads_only_its_own_entries_and_status() {
@@ -28,7 +13,7 @@ fn cluster_reads_only_its_own_entries_and_status() {
     Site::join(&mut w, "north");
     let mut own = Vec::new();
     for n in 1..=2 {
-        w.propose(memory_limit_proposal(service("shop", n)));
+        w.propose(more_memory(n));
         own.push(west.repair(&mut w, "pay", n).0);
     }
     let access = w.state.access_of(&west.actuator());
@@ -54,39 +39,36 @@ fn cluster_reads_only_its_own_entries_and_status() {
 fn nobody_locks_another_cluster_or_demotes_agents_everywhere() {
     let mut w = World::new();
     let west = Site::join(&mut w, "west");
-    let lease = |cluster: &str| Command::AcquireLease {
-        scopes: vec![Scope::Cluster(cluster.into())],
-        ttl_ms: 5_000,
-    };
+    let lease = |cluster: &str| acquire_command(vec![Scope::Cluster(cluster.into())], 5_000);
     let mut refused = vec![
         (west.actuator(), lease(CLUSTER)),
         (west.observer(), lease("west")),
         (actuator(), lease("west")),
     ];
     for who in [Principal::Gateway, Principal::Hub, Principal::Backup] {
-        refused.extend([(who.clone(), lease(CLUSTER)), (who, violation())]);
+        refused.extend([
+            (who.clone(), lease(CLUSTER)),
+            (who, violation_command(None)),
+        ]);
     }
     for (who, command) in refused {
-        let rules = refusal_rules(w.send(&who, command));
-        assert_eq!(rules, [L::NotAllowed], "{who}");
+        w.expect_refused(&who, command, L::NotAllowed);
     }
     let own = w.send(&actuator(), lease(CLUSTER));
     assert!(matches!(own, Reply::Leased { .. }));
     let backup = Command::BackupTaken { revision: 0 };
-    assert_eq!(w.send(&Principal::Backup, backup), Reply::Done);
+    w.expect_done(&Principal::Backup, backup);
 }
 
 #[test]
 fn violation_caps_only_its_cluster_and_pages() {
     let mut w = World::new();
     let west = Site::join_without_cap(&mut w, "west");
-    let here = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let here = w.expect_permitted(more_memory(1));
     let (there, _) = west.repair(&mut w, "shop", 2);
-    assert_eq!(w.send(&west.observer(), violation()), Reply::Done);
-    assert_eq!(
-        (w.entry_state(&here), w.entry_state(&there)),
-        (S::Permitted, S::Cancelled)
-    );
+    w.expect_done(&west.observer(), violation_command(None));
+    w.assert_state(&here, S::Permitted);
+    w.assert_state(&there, S::Cancelled);
     let status = w.state.status();
     let sre = &status.phases[&AgentKind::Sre].state;
     assert_eq!(
@@ -105,21 +87,12 @@ fn grades_and_evidence_of_a_joined_cluster_stay_out_of_the_track_record() {
     let (id, _) = west.repair(&mut w, "shop", 1);
     west.claim_and_report(&mut w, &id, applied_report());
     west.grade(&mut w, &id, regressed_outcome());
-    assert_eq!(w.entry_state(&id), S::Undoing);
+    w.assert_state(&id, S::Undoing);
     assert!(w.state.fleet().caps[&west.name].paging);
     let (next, decision) = west.repair(&mut w, "pay", 1);
     assert_eq!(decision, D::AwaitingApproval);
-    let evidence = Command::ForeignEvidence {
-        entry: next.clone(),
-        observer_epoch: west.observer_epoch,
-        evidence: Box::new(ForeignEvidence {
-            agrees: true,
-            what: "raised the limit".into(),
-            by: "kubectl".into(),
-            at: w.now,
-        }),
-    };
-    assert_eq!(w.send(&west.observer(), evidence), Reply::Done);
+    let evidence = manual_change_command(&next, west.observer_epoch, true);
+    w.expect_done(&west.observer(), evidence);
     assert!(w.entry(&next).by_others.is_some());
     let status = w.state.status();
     let sre = &status.phases[&AgentKind::Sre].state;
@@ -128,46 +101,31 @@ fn grades_and_evidence_of_a_joined_cluster_stay_out_of_the_track_record() {
 
 #[test]
 fn cluster_cannot_fill_the_ledger() {
-    let settings = Settings {
-        entries_open_max: 8,
-        ..demo_settings()
-    };
-    let mut w = World::with_settings_and_phase(settings, Phase::Assist);
+    let mut w = World::in_phase_with(Phase::Assist, |settings| settings.entries_open_max = 8);
     let west = Site::join_without_cap(&mut w, "west");
     for n in 1..=2 {
         assert_eq!(west.repair(&mut w, "shop", n).1, D::AwaitingApproval);
     }
     let third = memory_limit_proposal(west.service("shop", 3));
     assert_eq!(w.expect_denied(third), [L::Capacity]);
-    let elsewhere = w.propose(memory_limit_proposal(service("shop", 3)));
-    assert_eq!(elsewhere.1, D::AwaitingApproval);
+    w.expect_asked(more_memory(3));
 }
 
 #[test]
 fn journal_cannot_take_the_ids_of_other_clusters() {
     let mut w = World::new();
     let west = Site::join_without_cap(&mut w, "west");
-    let other = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let other = w.expect_permitted(more_memory(1));
     let (own, _) = west.repair(&mut w, "shop", 2);
     west.claim(&mut w, &own);
     let record = w.journal_record(&own, Some(applied_report()));
-    let order = RestoreParams {
-        by: human(),
-        restore_epoch: 1,
-        at: w.now,
-    };
-    w.replace_state(w.state.clone().restore(&order).unwrap());
+    w.restore();
     let actuator_epoch = w.register(&west.actuator());
     for id in [other, EntryId::from("act-0001-00000003")] {
         let mut act = record.clone();
         act.claim.entry = id;
-        let upload = Command::UploadJournal {
-            actuator_epoch,
-            acts: vec![act],
-            last: false,
-        };
-        let rules = refusal_rules(w.send(&west.actuator(), upload));
-        assert_eq!(rules, [L::Malformed]);
+        let upload = journal_command(actuator_epoch, vec![act], false);
+        w.expect_refused(&west.actuator(), upload, L::Malformed);
     }
 }
 
@@ -177,16 +135,13 @@ fn nothing_is_claimed_while_the_link_is_down_or_on_evidence_from_the_gap() {
     let west = Site::join_without_cap(&mut w, "west");
     let (permitted, _) = west.repair(&mut w, "shop", 1);
     w.advance_ms(11_000);
-    let rules = refusal_rules(west.claim(&mut w, &permitted));
-    assert_eq!(rules, [L::StaleFacts]);
+    assert_refusal(west.claim(&mut w, &permitted), L::StaleFacts);
     w.advance_ms(600_000);
     let (during, _) = west.repair(&mut w, "pay", 1);
     w.advance_ms(1_000);
     west.post_facts(&mut w);
-    assert_eq!(
-        (w.entry_state(&during), w.violated_rules(&during)),
-        (S::Queued, vec![L::StaleEvidence])
-    );
+    w.assert_state(&during, S::Queued);
+    assert_eq!(w.violated_rules(&during), [L::StaleEvidence]);
     refresh_evidence(&mut w, &during);
     let granted = west.claim(&mut w, &during);
     assert!(matches!(granted, Reply::Claimed { .. }), "{granted:?}");

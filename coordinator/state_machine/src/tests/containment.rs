@@ -1,29 +1,13 @@
 //! Quarantines, hardening and holds.
 
-use super::guards::approve;
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel, Settings, UnsignedDecision};
-use picket_core::action::Remediation;
-use picket_core::coordination::{Command, Resolution};
+use super::*;
 use picket_core::facts::ServiceFacts;
 use picket_core::hold::QUARANTINE_HOLD_MS;
-use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
-use picket_core::ledger::EntryState;
-use picket_core::limits::{BlastRadius, LimitRule as L};
+use picket_core::limits::BlastRadius;
 use picket_core::outcome::Containment;
-use picket_core::phase::Phase;
-use picket_core::proposal::Proposal;
-
-const SECOPS: Principal = Principal::Agent(AgentKind::SecOps);
 
 fn cart() -> ServiceId {
     service("shop", 1)
-}
-
-fn propose(proposal: Proposal) -> Command {
-    let proposal = Box::new(proposal);
-    Command::Propose { proposal }
 }
 
 fn carry_out(w: &mut World, proposal: Proposal, result: Containment) -> EntryId {
@@ -35,36 +19,39 @@ fn carry_out(w: &mut World, proposal: Proposal, result: Containment) -> EntryId 
 
 /// Returns why the proposal waits for approval.
 fn expect_asked(w: &mut World, proposal: Proposal) -> (EntryId, Vec<L>) {
-    let (id, ruling) = w.propose(proposal);
-    assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
+    let id = w.expect_asked(proposal);
     let rules = w.violated_rules(&id);
     (id, rules)
 }
 
 fn world_with(change: impl FnOnce(&mut ServiceFacts)) -> World {
     let mut w = World::new();
-    change(w.facts.services.get_mut(&cart()).unwrap());
-    w.advance_and_post_facts();
+    w.edit_facts(&cart(), change);
     w
 }
 
 #[test]
 fn nothing_of_it_applies_below_level_eleven() {
-    let mut w = world_at_rule_level(RuleLevel(10));
+    let mut w = World::at_level(RuleLevel(10));
     for (who, command) in [
-        (SECOPS, propose(deny_traffic_proposal(cart(), false))),
-        (SECOPS, propose(quarantine_pod_proposal(cart(), "a"))),
-        (SECOPS, propose(harden_proposal(cart()))),
+        (
+            SECOPS,
+            propose_command(deny_traffic_proposal(cart(), false)),
+        ),
+        (
+            SECOPS,
+            propose_command(quarantine_pod_proposal(cart(), "a")),
+        ),
+        (SECOPS, propose_command(harden_proposal(cart()))),
         (human(), hold_command(cart(), 1000)),
         (human(), Command::LiftHold { service: cart() }),
     ] {
-        assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
+        w.expect_refused(&who, command, L::NotAllowed);
     }
     w.advance_and_post_facts();
     w.expect_permitted(quarantine_proposal(cart()));
     assert!(w.state.status().holds.is_empty());
-    let stored = serde_json::to_string(&w.state).unwrap();
-    assert!(!stored.contains("security_rules"));
+    assert!(!w.stored().contains("security_rules"));
 }
 
 #[test]
@@ -72,56 +59,34 @@ fn refuses_malformed_remedies_and_holds() {
     let mut w = World::new();
     let mut empty = harden_proposal(cart());
     empty.action.remediation = Remediation::Harden { changes: vec![] };
-    for (who, command, rule) in [
-        (SECOPS, propose(empty), L::Malformed),
-        (
-            SECOPS,
-            propose(quarantine_pod_proposal(cart(), "")),
-            L::Malformed,
-        ),
-        (
-            SECOPS,
-            propose(quarantine_pod_proposal(cart(), "a/b")),
-            L::Malformed,
-        ),
-        (human(), hold_command(cart(), 0), L::Malformed),
-        (human(), hold_command(cart(), i64::MAX), L::Malformed),
-        (
-            human(),
-            hold_command(service("shop", 99), 1000),
-            L::UnknownService,
-        ),
-        (
-            human(),
-            Command::LiftHold { service: cart() },
-            L::NotAllowed,
-        ),
-        (SECOPS, hold_command(cart(), 1000), L::NotAllowed),
+    for proposal in [
+        empty,
+        quarantine_pod_proposal(cart(), ""),
+        quarantine_pod_proposal(cart(), "a/b"),
     ] {
-        assert_eq!(
-            refusal_rules(w.send(&who, command.clone())),
-            [rule],
-            "{command:?}"
-        );
+        w.expect_refused(&SECOPS, propose_command(proposal), L::Malformed);
     }
+    for (command, rule) in [
+        (hold_command(cart(), 0), L::Malformed),
+        (hold_command(cart(), i64::MAX), L::Malformed),
+        (hold_command(service("shop", 99), 1000), L::UnknownService),
+        (Command::LiftHold { service: cart() }, L::NotAllowed),
+    ] {
+        w.expect_refused(&human(), command, rule);
+    }
+    w.expect_refused(&SECOPS, hold_command(cart(), 1000), L::NotAllowed);
 }
 
 #[test]
 fn steps_follow_each_other_without_a_cooldown_but_do_not_repeat() {
     let mut w = World::new();
     for cluster_wide in [false, true] {
-        carry_out(
-            &mut w,
-            deny_traffic_proposal(cart(), cluster_wide),
-            Containment::Prepared,
-        );
+        let step = deny_traffic_proposal(cart(), cluster_wide);
+        carry_out(&mut w, step, Containment::Prepared);
     }
     for pod in ["a", "b"] {
-        carry_out(
-            &mut w,
-            quarantine_pod_proposal(cart(), pod),
-            Containment::Isolated,
-        );
+        let step = quarantine_pod_proposal(cart(), pod);
+        carry_out(&mut w, step, Containment::Isolated);
     }
     assert_eq!(
         w.expect_denied(quarantine_pod_proposal(cart(), "b")),
@@ -146,8 +111,7 @@ fn containment_needs_a_person_with_one_security_rule() {
 fn approver_of_a_containment_learns_that_the_webhook_token_is_missing() {
     let mut w = world_with(|known| known.lacks_webhook_token = true);
     let (id, _) = expect_asked(&mut w, quarantine_proposal(cart()));
-    let reason = &w.entry(&id).violations[0].reason;
-    assert!(reason.contains("no webhook token"), "{reason}");
+    w.assert_reason(&id, "no webhook token");
 }
 
 #[test]
@@ -161,17 +125,14 @@ fn unknown_callers_need_a_person_only_if_they_would_notice() {
     unknown().expect_permitted(memory_limit_proposal(cart()));
 
     let mut w = unknown();
-    let mut state = w.state.clone();
-    state.settings.limits.blast_radius = BlastRadius::Cluster;
-    w.replace_state(state);
+    w.edit_state(|state| state.settings.limits.blast_radius = BlastRadius::Cluster);
     w.expect_permitted(quarantine_proposal(cart()));
 
-    let mut w = world_at_rule_level(RuleLevel(13));
-    w.facts.services.get_mut(&cart()).unwrap().callers_unknown = true;
+    let mut w = World::at_level(RuleLevel(13));
+    w.facts_of(&cart()).callers_unknown = true;
     w.advance_and_post_facts();
     w.expect_permitted(quarantine_proposal(cart()));
-    let stored = serde_json::to_string(&w.state).unwrap();
-    assert!(!stored.contains("callers_unknown"));
+    assert!(!w.stored().contains("callers_unknown"));
 }
 
 #[test]
@@ -191,22 +152,21 @@ fn a_pod_that_the_workload_cannot_spare_needs_a_person() {
 #[test]
 fn hardening_always_needs_a_person_and_gives_way_to_a_repair() {
     let mut w = World::new();
-    let lock = w.propose_and_apply(memory_limit_proposal(service("shop", 2)));
+    let lock = w.propose_and_apply(more_memory(2));
     let (entry, rules) = expect_asked(&mut w, harden_proposal(cart()));
     assert_eq!(rules, [L::NeedsPerson]);
-    approve(&mut w, &entry);
-    let (repair, _) = w.expect_queued(memory_limit_proposal(service("shop", 3)));
+    w.approve_and_refresh(&entry);
+    let (repair, _) = w.expect_queued(more_memory(3));
     w.grade(&lock, recovered_outcome());
     w.advance_and_post_facts();
     let states = [&repair, &entry].map(|id| w.entry_state(id));
-    assert_eq!(states, [EntryState::Permitted, EntryState::Queued]);
+    assert_eq!(states, [S::Permitted, S::Queued]);
 }
 
 fn apply_hardening(w: &mut World) -> EntryId {
     let (id, _) = expect_asked(w, harden_proposal(cart()));
-    approve(w, &id);
-    w.claim(&id);
-    w.report(&id, applied_report());
+    w.approve_and_refresh(&id);
+    w.carry_out(&id);
     id
 }
 
@@ -215,7 +175,7 @@ fn harmful_hardening_is_undone_at_once_before_its_grade() {
     let mut w = World::new();
     let id = apply_hardening(&mut w);
     w.grade(&id, regressed_outcome());
-    assert_eq!(w.entry_state(&id), EntryState::Undoing);
+    w.assert_state(&id, S::Undoing);
 }
 
 #[test]
@@ -227,21 +187,20 @@ fn harm_after_a_good_grade_leaves_the_undo_of_a_hardening_to_a_person() {
         assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
         (w, id)
     };
-    let (old, id) = harmed_later(world_at_rule_level(RuleLevel::PLAIN_SAVES));
+    let (old, id) = harmed_later(World::at_level(RuleLevel::PLAIN_SAVES));
     assert!(old.entry(&id).child.is_some() && !old.entry(&id).paging);
 
     let (mut kept, id) = harmed_later(World::new());
     assert!(kept.entry(&id).child.is_none() && kept.entry(&id).paging);
     assert_eq!(kept.resolve(&id, Resolution::Settled), Reply::Done);
     let again = kept.grade(&id, regressed_outcome());
-    assert_eq!(refusal_rules(again), [L::NotAllowed]);
+    assert_refusal(again, L::NotAllowed);
     assert!(kept.entry(&id).child.is_none() && !kept.entry(&id).paging);
 
     let (mut undone, id) = harmed_later(World::new());
     assert_eq!(undone.undo(&id), Reply::Done);
     let undo = undone.entry(&id).child.unwrap();
-    undone.claim(&undo);
-    undone.report(&undo, applied_report());
+    undone.carry_out(&undo);
     assert!(!undone.entry(&id).paging);
 }
 
@@ -266,21 +225,13 @@ fn a_quarantine_holds_other_agents_until_the_hold_expires() {
 fn a_hold_stops_a_permit_but_no_approved_action_and_no_undo() {
     let mut w = World::new();
     let id = w.expect_permitted(memory_limit_proposal(cart()));
-    assert_eq!(
-        w.send(&human(), hold_command(cart(), 3_600_000)),
-        Reply::Done
-    );
-    assert!(
-        w.try_claim(w.claim_request(&id))
-            .unwrap_err()
-            .contains(&L::Held)
-    );
-    w.advance_ms(120_000);
-    w.advance_and_post_facts();
+    w.expect_done(&human(), hold_command(cart(), 3_600_000));
+    let refused = w.try_claim(w.claim_request(&id));
+    assert!(refused.unwrap_err().contains(&L::Held));
+    w.wait_ms(120_000);
     let (id, _) = expect_asked(&mut w, memory_limit_proposal(cart()));
-    approve(&mut w, &id);
-    w.claim(&id);
-    w.report(&id, applied_report());
+    w.approve_and_refresh(&id);
+    w.carry_out(&id);
     w.grade(&id, regressed_outcome());
     w.claim(&w.entry(&id).child.unwrap());
 }
@@ -291,7 +242,7 @@ fn only_a_user_takes_over_or_ends_a_users_hold_also_during_stop() {
     w.send(&human(), hold_command(cart(), 60_000));
     let (id, rules) = expect_asked(&mut w, deny_traffic_proposal(cart(), false));
     assert_eq!(rules, [L::Held]);
-    approve(&mut w, &id);
+    w.approve_and_refresh(&id);
     let hold = &w.state.status().holds[&cart()];
     assert_eq!(
         (hold.agent, hold.until.since_ms(w.state.now())),
@@ -299,38 +250,25 @@ fn only_a_user_takes_over_or_ends_a_users_hold_also_during_stop() {
     );
     w.stop(false);
     let lift = Command::LiftHold { service: cart() };
-    assert_eq!(
-        refusal_rules(w.send(&SECOPS, lift.clone())),
-        [L::NotAllowed]
-    );
-    assert_eq!(w.send(&human(), lift), Reply::Done);
+    w.expect_refused(&SECOPS, lift.clone(), L::NotAllowed);
+    w.expect_done(&human(), lift);
     assert!(w.state.status().holds.is_empty());
 }
 
 #[test]
 fn a_user_lifts_a_quarantine_for_good_in_a_busy_ledger_without_budget() {
     for result in [Containment::Isolated, Containment::NotVerified] {
-        let settings = Settings {
-            entries_ended_max: 4,
-            ..demo_settings()
-        };
-        let mut w = World::with_settings_and_phase(settings, Phase::Autonomous);
+        let mut w = World::with(|settings| settings.entries_ended_max = 4);
         let id = carry_out(&mut w, quarantine_pod_proposal(cart(), "a"), result);
         for _ in 0..10 {
             w.expect_denied(restart_proposal(service("shop", 99)));
         }
-        w.facts
-            .services
-            .get_mut(&service("pay", 1))
-            .unwrap()
-            .disrupted_by_others = 100;
-        w.advance_ms(400_000);
-        w.advance_and_post_facts();
+        w.facts_of(&service("pay", 1)).disrupted_by_others = 100;
+        w.wait_ms(400_000);
         assert!(w.entry(&id).is_quarantine_in_force(None));
         assert_eq!(w.undo(&id), Reply::Done);
         let undo = w.entry(&id).child.unwrap();
-        w.claim(&undo);
-        w.report(&undo, applied_report());
+        w.carry_out(&undo);
         assert!(!w.entry(&id).is_quarantine_in_force(Some(&w.entry(&undo))));
         let rules = w.expect_denied(quarantine_pod_proposal(cart(), "b"));
         assert!(rules.contains(&L::DeniedBefore), "{rules:?}");
@@ -341,10 +279,6 @@ fn a_user_lifts_a_quarantine_for_good_in_a_busy_ledger_without_budget() {
 fn quarantine_that_may_cut_off_replicas_needs_approval() {
     let mut w = world_with(|facts| (facts.security_rules, facts.shares_network_rules) = (2, true));
     let (id, _) = expect_asked(&mut w, quarantine_pod_proposal(cart(), "cart-1"));
-    assert!(
-        w.entry(&id)
-            .violations
-            .iter()
-            .any(|one| one.reason.as_str().contains("healthy replicas"))
-    );
+    let mut reasons = w.entry(&id).violations.into_iter();
+    assert!(reasons.any(|why| why.reason.contains("healthy replicas")));
 }

@@ -1,34 +1,23 @@
 //! Leases that elect one replica of a process.
 
-use super::world::*;
-use crate::{Reply, RestoreParams};
-use picket_core::coordination::{Command, LeasePriority, Share, ShareRequest};
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::limits::LimitRule as L;
+use super::*;
+use picket_core::coordination::{LeasePriority, Share, ShareRequest};
 use picket_core::scope::Scope;
 
-fn acquire(scopes: Vec<Scope>) -> Command {
-    Command::AcquireLease {
-        scopes,
-        ttl_ms: 60_000,
-    }
-}
-
 fn stand(w: &mut World, who: &Principal) -> Reply {
-    w.send(who, acquire(vec![Scope::election(who)]))
+    w.send(who, acquire_command(vec![Scope::election(who)], 60_000))
 }
 
 #[test]
 fn one_replica_is_elected_until_its_lease_ends() {
     let mut w = World::new();
-    let agent = Principal::Agent(AgentKind::Sre);
-    assert!(matches!(stand(&mut w, &agent), Reply::Leased { .. }));
-    assert_eq!(refusal_rules(stand(&mut w, &agent)), [L::TargetBusy]);
-    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    assert!(matches!(stand(&mut w, &SRE), Reply::Leased { .. }));
+    assert_refusal(stand(&mut w, &SRE), L::TargetBusy);
+    w.expect_permitted(more_memory(1));
     let status = w.state.status();
     assert_eq!((status.leases.len(), status.leases_total), (1, 1));
     w.advance_ms(60_000);
-    assert!(matches!(stand(&mut w, &agent), Reply::Leased { .. }));
+    assert!(matches!(stand(&mut w, &SRE), Reply::Leased { .. }));
 }
 
 #[test]
@@ -36,11 +25,7 @@ fn no_replica_preempts_the_elected_one() {
     let mut w = World::new();
     let scope = Scope::election(&Principal::Notifier);
     for priority in [LeasePriority::Savings, LeasePriority::Containment] {
-        let queue = Command::QueueLease {
-            scopes: vec![scope.clone()],
-            ttl_ms: 60_000,
-            priority,
-        };
+        let queue = queue_command(vec![scope.clone()], 60_000, priority);
         w.send(&Principal::Notifier, queue);
     }
     let lease = w.state.lease(&scope).unwrap();
@@ -50,40 +35,28 @@ fn no_replica_preempts_the_elected_one() {
 #[test]
 fn process_leases_its_own_election_and_nothing_else() {
     let mut w = World::new();
-    let agent = Principal::Agent(AgentKind::Sre);
-    let (shop, notifier) = (
-        Scope::of(&service("shop", 1)),
-        Scope::election(&Principal::Notifier),
-    );
+    let shop = Scope::of(&service("shop", 1));
+    let notifier = Scope::election(&Principal::Notifier);
     for (who, scopes) in [
-        (agent.clone(), vec![notifier.clone()]),
-        (agent.clone(), vec![shop.clone(), Scope::election(&agent)]),
+        (SRE, vec![notifier.clone()]),
+        (SRE, vec![shop.clone(), Scope::election(&SRE)]),
         (actuator(), vec![notifier.clone()]),
         (human(), vec![notifier]),
         (Principal::Notifier, vec![shop]),
     ] {
-        let reply = w.send(&who, acquire(scopes));
-        assert_eq!(refusal_rules(reply), [L::NotAllowed], "{who}");
+        w.expect_refused(&who, acquire_command(scopes, 60_000), L::NotAllowed);
     }
 }
 
 #[test]
 fn election_works_during_a_restore() {
     let mut w = World::new();
-    let params = RestoreParams {
-        by: human(),
-        restore_epoch: 1,
-        at: w.now,
-    };
-    let restored = w.state.clone().restore(&params).unwrap();
-    w.replace_state(restored);
+    w.restore();
     assert!(matches!(
         stand(&mut w, &Principal::Notifier),
         Reply::Leased { .. }
     ));
 }
-
-const SRE: Principal = Principal::Agent(AgentKind::Sre);
 
 fn share(w: &mut World, replica: &str, released: &[&str]) -> Share {
     let request = Box::new(ShareRequest {
@@ -106,7 +79,7 @@ fn names(share: &Share) -> String {
 #[test]
 fn a_cluster_moves_only_when_its_replica_releases_it_or_is_lost() {
     let mut w = World::new();
-    w.send(&human(), Command::Stop { keep_undos: false });
+    w.send(&human(), STOP);
     let first = share(&mut w, "one", &[]);
     assert_eq!((names(&first).as_str(), first.surplus), ("abcd", 0));
     w.advance_ms(20_000);
@@ -133,7 +106,7 @@ fn replicas_of_two_releases_never_work_at_once() {
     assert_eq!(names(&share(&mut w, "new", &[])), "");
     w.advance_ms(60_000);
     assert_eq!(names(&share(&mut w, "new", &[])), "abcd");
-    assert_eq!(refusal_rules(stand(&mut w, &SRE)), [L::TargetBusy]);
+    assert_refusal(stand(&mut w, &SRE), L::TargetBusy);
     w.advance_ms(15_000);
     assert!(matches!(stand(&mut w, &SRE), Reply::Leased { .. }));
     assert_eq!(names(&share(&mut w, "new", &[])), "");

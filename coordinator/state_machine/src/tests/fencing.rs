@@ -1,25 +1,14 @@
 //! An operator can resolve an action with an unknown result, but it keeps its lease and disruption
 //! budget until the actuator confirms that no delayed write can reach the target.
 
-use super::world::*;
-use crate::{Reply, Settings, UnsignedDecision};
-use picket_core::coordination::{Command, Resolution};
-use picket_core::ids::EntryId;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::outcome::Report;
-use picket_core::phase::Phase;
+use super::*;
 
 /// Returns a world with a claim whose actuator never reported, so that its result is unknown.
 fn world_with_unreported_claim() -> (World, EntryId) {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
+    let (mut w, id) = World::claimed();
     w.advance_ms(90_000);
-    assert_eq!(
-        (w.entry_state(&id), w.entry(&id).fenced),
-        (S::Indeterminate, false)
-    );
+    w.assert_state(&id, S::Indeterminate);
+    assert!(!w.entry(&id).fenced);
     w.advance_and_post_facts();
     (w, id)
 }
@@ -33,34 +22,16 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
         let (mut w, id) = world_with_unreported_claim();
         assert_eq!(w.resolve(&id, resolution), Reply::Done);
         let entry = w.entry(&id);
-        assert_eq!(
-            (
-                entry.state,
-                entry.paging,
-                entry.is_over(),
-                entry.holds_budget()
-            ),
-            (at, false, false, true)
-        );
+        assert_eq!(entry.state, at);
+        assert!(!entry.paging && !entry.is_over() && entry.holds_budget());
         assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
-        w.facts
-            .services
-            .get_mut(&service("pay", 9))
-            .unwrap()
-            .disrupted_by_others = 15;
-        w.advance_and_post_facts();
+        w.break_pods_elsewhere(15);
         assert_eq!(
             w.expect_queued(resize_proposal(service("pay", 2))).1,
             [L::FleetBudget]
         );
-        w.facts
-            .services
-            .get_mut(&service("pay", 9))
-            .unwrap()
-            .disrupted_by_others = 0;
-        w.advance_and_post_facts();
-        let (next, ruling) = w.propose(resize_proposal(service("shop", 2)));
-        assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
+        w.break_pods_elsewhere(0);
+        let next = w.expect_position(resize_proposal(service("shop", 2)), 0);
         assert!(
             w.state.entries(0).iter().any(|e| e.id == id),
             "the entry should be listed as open while a delayed write is possible"
@@ -76,7 +47,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
             "the late report should close the entry without changing its state"
         );
         w.advance_and_post_facts();
-        assert_eq!(w.entry_state(&next), S::Permitted);
+        w.assert_state(&next, S::Permitted);
     }
 }
 
@@ -84,9 +55,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
 fn late_report_confirms_fence_without_changing_state() {
     for proof in [
         applied_report(),
-        Report::NoEffect {
-            why: "fenced".into(),
-        },
+        no_effect_report("fenced"),
         cannot_tell_report(true),
     ] {
         let (mut w, id) = world_with_unreported_claim();
@@ -97,10 +66,9 @@ fn late_report_confirms_fence_without_changing_state() {
             "a late report that does not rule out a delayed write should be refused"
         );
         assert_eq!(w.report(&id, proof.clone()), Reply::Done);
-        assert_eq!(
-            (w.entry_state(&id), w.entry(&id).fenced, w.entry(&id).paging),
-            (S::Indeterminate, true, true)
-        );
+        w.assert_state(&id, S::Indeterminate);
+        assert!(w.entry(&id).fenced);
+        assert!(w.entry(&id).paging);
         assert_eq!(
             w.state.revision(),
             before + 1,
@@ -123,12 +91,11 @@ fn late_report_confirms_fence_without_changing_state() {
 
 #[test]
 fn repeated_cannot_tell_report_confirms_fence() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
+    let (mut w, id) = World::claimed();
     assert_eq!(w.report(&id, cannot_tell_report(false)), Reply::Done);
     w.resolve(&id, Resolution::Settled);
-    assert_eq!((w.entry_state(&id), w.leases().len()), (S::Settled, 1));
+    w.assert_state(&id, S::Settled);
+    assert_eq!(w.leases().len(), 1);
     let deposed = w.actuator;
     w.actuator = w.register(&actuator());
     let late = Command::Report {
@@ -147,44 +114,27 @@ fn repeated_cannot_tell_report_confirms_fence() {
 
 #[test]
 fn undo_waits_for_fence() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
-    let Report::Applied { receipt } = applied_report() else {
-        panic!()
-    };
-    w.report(
-        &id,
-        Report::CannotTell {
-            why: "half".into(),
-            landed: Some(receipt),
-            fenced: false,
-        },
-    );
+    let (mut w, id) = World::claimed();
+    w.report(&id, partial_write_report(false));
     assert_eq!(
         (w.entry_state(&id), w.entry(&id).child.clone()),
         (S::Indeterminate, None),
         "no undo should start while the rest of the write may still arrive"
     );
-    assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
+    assert_refusal(w.resolve_by_undo(&id), L::TargetBusy);
     w.report(&id, cannot_tell_report(true));
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 
 #[test]
 fn a_second_undo_waits_for_the_fence_of_the_first() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, regressed_outcome());
-    let child = w.entry(&id).child.unwrap();
+    let (mut w, id, child) = World::undoing();
     w.claim(&child);
     w.advance_ms(90_000);
-    assert_eq!(
-        (w.entry_state(&id), w.entry_state(&child)),
-        (S::UndoFailed, S::Indeterminate)
-    );
+    w.assert_state(&id, S::UndoFailed);
+    w.assert_state(&child, S::Indeterminate);
     w.resolve(&child, Resolution::Failed);
-    assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
+    assert_refusal(w.resolve_by_undo(&id), L::TargetBusy);
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), child.to_string())]);
     w.report(&child, cannot_tell_report(true));
     assert_eq!(
@@ -200,23 +150,10 @@ fn status_is_stopping_until_resolved_action_is_fenced() {
     let (mut w, id) = world_with_unreported_claim();
     w.stop(false);
     w.resolve(&id, Resolution::Failed);
-    let (actuator_epoch, stop_epoch) = (w.actuator, w.stop_epoch());
-    w.send(
-        &actuator(),
-        Command::FenceRaised {
-            actuator_epoch,
-            stop_epoch,
-        },
-    );
+    w.raise_fence();
     let shown = w.state.status().stop;
-    assert_eq!(
-        (
-            shown.stopping,
-            shown.open_claims,
-            shown.fences_missing.len()
-        ),
-        (true, 1, 0)
-    );
+    assert_eq!((shown.stopping, shown.open_claims), (true, 1));
+    assert!(shown.fences_missing.is_empty());
     w.report(&id, cannot_tell_report(true));
     let shown = w.state.status().stop;
     assert_eq!((shown.stopping, shown.open_claims), (false, 0));
@@ -224,14 +161,8 @@ fn status_is_stopping_until_resolved_action_is_fenced() {
 
 #[test]
 fn unfenced_entry_is_not_evicted() {
-    let mut w = World::with_settings_and_phase(
-        Settings {
-            entries_ended_max: 2,
-            ..demo_settings()
-        },
-        Phase::Autonomous,
-    );
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let mut w = World::with(|settings| settings.entries_ended_max = 2);
+    let id = w.expect_permitted(more_memory(1));
     w.claim(&id);
     w.advance_ms(90_000);
     w.resolve(&id, Resolution::Failed);
@@ -239,23 +170,20 @@ fn unfenced_entry_is_not_evicted() {
     for n in 2..8 {
         w.propose(memory_limit_proposal(service("pay", n)));
     }
-    assert_eq!(w.entry_state(&id), S::Failed);
+    w.assert_state(&id, S::Failed);
     w.reload_second_replica_from_snapshot();
 }
 
 #[test]
 fn retired_cluster_needs_no_fence() {
     let (mut w, id) = world_with_unreported_claim();
-    let retire = Command::RetireCluster {
-        cluster: CLUSTER.into(),
-        why: "gone".into(),
-    };
+    let retire = retire_command(CLUSTER);
     assert_eq!(
         refusal_rules(w.send(&human(), retire.clone())),
         [L::TargetBusy],
         "a cluster with an unresolved action should not be retired"
     );
     w.resolve(&id, Resolution::Failed);
-    assert_eq!(w.send(&human(), retire), Reply::Done);
+    w.expect_done(&human(), retire);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
 }

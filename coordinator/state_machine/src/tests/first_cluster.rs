@@ -1,14 +1,9 @@
 //! The same action in several clusters runs in one first.
 
 use super::site::*;
-use super::world::*;
-use crate::{Reply, UnsignedDecision as D};
-use picket_core::coordination::Command;
-use picket_core::ids::EntryId;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
+use super::*;
+use crate::UnsignedDecision as D;
 use picket_core::outcome::{Outcome, Report};
-use picket_core::proposal::Proposal;
 use picket_core::severity::Severity;
 
 /// A repair that is permitted in the first cluster, and waits in two others.
@@ -20,8 +15,7 @@ struct Wave {
 
 impl Wave {
     fn begin() -> Self {
-        let mut w = World::new();
-        let first = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+        let (mut w, first) = World::permitted();
         let others = ["west", "north"].map(|name| {
             let site = Site::join_without_cap(&mut w, name);
             let (id, rules) = w.expect_queued(memory_limit_proposal(site.service("shop", 1)));
@@ -92,8 +86,7 @@ fn if_the_first_has_no_effect_one_other_takes_its_place() {
 
 #[test]
 fn good_grade_of_an_earlier_fault_does_not_count() {
-    let mut w = World::new();
-    let earlier = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (mut w, earlier) = World::applied();
     w.grade(&earlier, recovered_outcome());
     w.advance_ms(1_000);
     let [west, north] = ["west", "north"].map(|name| Site::join_without_cap(&mut w, name));
@@ -106,28 +99,22 @@ fn good_grade_of_an_earlier_fault_does_not_count() {
 fn other_workloads_containment_approved_actions_and_undos_do_not_wait() {
     let mut w = World::new();
     let west = Site::join_without_cap(&mut w, "west");
-    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let first = w.propose_and_apply(more_memory(1));
     w.expect_permitted(quarantine_proposal(service("pay", 1)));
     w.expect_permitted(quarantine_proposal(west.service("pay", 1)));
     let north = Site::join_without_cap(&mut w, "north");
     assert_eq!(north.repair(&mut w, "shop", 2).1, D::Permitted);
-    let (id, decision) = w.propose(Proposal {
+    let id = w.expect_asked(Proposal {
         severity: Severity::Two,
         ..memory_limit_proposal(west.service("shop", 1))
     });
-    assert_eq!(decision, D::AwaitingApproval);
-    let approve = Command::Approve {
-        entry: id.clone(),
-        digest: w.entry(&id).digest,
-        stop_epoch: 0,
-    };
-    assert_eq!(w.send(&human(), approve), Reply::Done);
+    assert_eq!(w.approve(&id), Reply::Done);
     refresh_evidence(&mut w, &id);
     west.claim_and_report(&mut w, &id, applied_report());
     west.grade(&mut w, &id, regressed_outcome());
     w.grade(&first, regressed_outcome());
     for undone in [id, first] {
         let undo = w.entry(&undone).child.unwrap();
-        assert_eq!(w.entry_state(&undo), S::Permitted);
+        w.assert_state(&undo, S::Permitted);
     }
 }

@@ -1,17 +1,9 @@
 //! The disruption budget for clusters of every size (I4), compared with an integer calculation in
 //! this file.
 
-use super::world::*;
-use crate::{Reply, Settings, UnsignedDecision};
-use picket_core::action::Remediation;
-use picket_core::coordination::Command;
-use picket_core::facts::{ClusterFacts, ServiceFacts};
+use super::*;
+use picket_core::facts::ServiceFacts;
 use picket_core::guard::Guard;
-use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
-use picket_core::limits::{LimitRule as L, LimitRules};
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
-use picket_core::proposal::Proposal;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -75,10 +67,7 @@ fn build_proposal(plan: &PlannedAction, service: ServiceId, pods: &PodCounts) ->
             scale
         }
     };
-    Proposal {
-        confidence: plan.confidence,
-        ..made
-    }
+    with_confidence(plan.confidence, made)
 }
 
 /// Returns the pods that the action makes unavailable, by docs/internals/protocol.md, "Limits".
@@ -145,46 +134,29 @@ impl ExpectedBudget {
 }
 
 fn world_with_fleet(fleet: &[PodCounts], thousandths: u32) -> World {
-    let limits = LimitRules {
-        max_fleet_restart_ratio: f64::from(thousandths) / 1000.0,
-        cooldown_ms: 1,
-        max_open_actions: 1000,
-        max_actions_per_hour: 1000,
-        ..LimitRules::default()
-    };
-    let mut w = World::with_settings_and_phase(
-        Settings {
-            limits,
-            lease_through_observing: false,
-            ..demo_settings()
-        },
-        Phase::Autonomous,
-    );
+    let mut w = World::with(|settings| {
+        settings.limits.max_fleet_restart_ratio = f64::from(thousandths) / 1000.0;
+        settings.limits.cooldown_ms = 1;
+        settings.limits.max_open_actions = 1000;
+        settings.limits.max_actions_per_hour = 1000;
+        settings.lease_through_observing = false;
+    });
     let service = |(n, pods): (usize, &PodCounts)| {
         let all = pods.ready + pods.missing;
-        let namespaces_touched = vec![format!("n{n}")];
         let facts = ServiceFacts {
             ready: pods.ready,
             total: all,
             desired: all,
             tier: 3,
-            namespaces_touched,
+            namespaces_touched: vec![format!("n{n}")],
+            disrupted_by_others: pods.others,
+            guard: Guard::Free,
+            kept_ready: Some(1),
             ..ServiceFacts::default()
         };
-        (
-            service_in_own_namespace(n),
-            ServiceFacts {
-                disrupted_by_others: pods.others,
-                guard: Guard::Free,
-                kept_ready: Some(1),
-                ..facts
-            },
-        )
+        (service_in_own_namespace(n), facts)
     };
-    w.facts = ClusterFacts {
-        services: fleet.iter().enumerate().map(service).collect(),
-        ..w.facts
-    };
+    w.facts.services = fleet.iter().enumerate().map(service).collect();
     w.advance_and_post_facts();
     w
 }
@@ -205,7 +177,7 @@ proptest! {
             let proposal = build_proposal(&plan, service_in_own_namespace(n), &fleet[n]);
             if !plan.confidence.is_finite() {
                 let who = Principal::Agent(proposal.agent);
-                prop_assert_eq!(refusal_rules(w.send(&who, Command::Propose { proposal: Box::new(proposal) })), [L::Malformed]);
+                prop_assert_eq!(refusal_rules(w.send(&who, propose_command(proposal))), [L::Malformed]);
                 continue;
             }
             let (id, ruling) = w.propose(proposal);
@@ -228,14 +200,12 @@ proptest! {
 #[test]
 fn denies_action_that_can_never_fit() {
     for (ready, thousandths) in [(2, 250), (3, 250), (1, 0)] {
-        let mut w = world_with_fleet(
-            &[PodCounts {
-                ready,
-                missing: 0,
-                others: 0,
-            }],
-            thousandths,
-        );
+        let pods = PodCounts {
+            ready,
+            missing: 0,
+            others: 0,
+        };
+        let mut w = world_with_fleet(&[pods], thousandths);
         let denied = w.expect_denied(memory_limit_proposal(service_in_own_namespace(0)));
         assert!(denied.contains(&L::FleetBudget), "{ready}: {denied:?}");
     }
@@ -245,22 +215,9 @@ fn denies_action_that_can_never_fit() {
 fn rejects_invalid_ratio() {
     let mut w = World::new();
     for ratio in [f64::NAN, f64::INFINITY, -0.1, 0.26, 1.0] {
-        let limits = LimitRules {
-            max_fleet_restart_ratio: ratio,
-            ..LimitRules::default()
-        };
-        let policy = Policy {
-            version: 1,
-            limits,
-            ..w.state.policy()
-        };
+        let command = w.policy_change(|policy| policy.limits.max_fleet_restart_ratio = ratio);
         // The request does not go through JSON, which cannot represent such numbers.
-        let reply = w.send(
-            &human(),
-            Command::SetPolicy {
-                policy: Box::new(policy),
-            },
-        );
+        let reply = w.send(&human(), command);
         assert!(matches!(reply, Reply::Refused { .. }), "{ratio}");
     }
 }

@@ -1,40 +1,22 @@
 //! I13: without an operator's approval, no action leaves a workload without a ready pod or changes
 //! a workload that the cluster depends on.
 
-use super::world::*;
-use crate::{Reply, Response, RuleLevel, State, UnsignedDecision, apply};
-use picket_core::action::{Action, Remediation};
+use super::*;
 use picket_core::cause::Cause;
-use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::facts::{ClusterFacts, SCALE_TO_ZERO_LABEL, ServiceFacts};
 use picket_core::guard::Guard;
-use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::invariants::Invariant;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::proposal::Proposal;
 use proptest::prelude::*;
 
 /// The FinOps agent's proposal for a workload that seems to be unused.
 pub(super) fn scale_to_zero_proposal(service: ServiceId) -> Proposal {
-    let action = Action {
-        service: service.clone(),
-        remediation: Remediation::Scale {
-            replicas: 0,
-            from: 4,
-        },
+    let mut proposal = resize_proposal(service);
+    proposal.cause = Cause::IdleService;
+    proposal.action.remediation = Remediation::Scale {
+        replicas: 0,
+        from: 4,
     };
-    Proposal {
-        cause: Cause::IdleService,
-        action,
-        ..resize_proposal(service)
-    }
-}
-
-fn set_facts(w: &mut World, service: &ServiceId, change: impl FnOnce(&mut ServiceFacts)) {
-    change(w.facts.services.get_mut(service).unwrap());
-    w.advance_and_post_facts();
+    proposal
 }
 
 fn rules_requiring_approval(w: &World, id: &EntryId) -> Vec<L> {
@@ -48,33 +30,13 @@ fn rules_requiring_approval(w: &World, id: &EntryId) -> Vec<L> {
     reasons.into_iter().map(|reason| reason.rule).collect()
 }
 
-pub(super) fn approve(w: &mut World, id: &EntryId) {
-    let (entry, stop_epoch) = (w.entry(id), w.stop_epoch());
-    let approved = w.send(
-        &human(),
-        Command::Approve {
-            entry: id.clone(),
-            digest: entry.digest.clone(),
-            stop_epoch,
-        },
-    );
-    assert_eq!(approved, Reply::Done);
-    w.advance_and_post_facts();
-    let refresh = Command::Refresh {
-        entry: id.clone(),
-        digest: entry.digest,
-        evidence_echo: w.state.now(),
-    };
-    w.send(&Principal::Agent(entry.proposal.agent), refresh);
-}
-
 #[test]
 fn scaling_cluster_dns_to_zero_needs_approval() {
     let coredns = ServiceId::new(CLUSTER, "kube-system", "coredns");
     // Test the facts of a current observer, and of an older one that does not report whether a
     // workload is protected.
     for guard in [Guard::SystemNamespace, Guard::Unknown] {
-        let mut w = World::with_settings_and_phase(demo_settings(), Phase::Autonomous);
+        let mut w = World::new();
         let known = ServiceFacts {
             ready: 2,
             total: 2,
@@ -85,16 +47,11 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
         };
         w.facts.services.insert(coredns.clone(), known);
         w.advance_and_post_facts();
-        let (id, ruling) = w.propose(scale_to_zero_proposal(coredns.clone()));
-        assert_eq!(
-            (ruling, rules_requiring_approval(&w, &id)),
-            (
-                UnsignedDecision::AwaitingApproval,
-                vec![L::Guarded, L::LastReadyPod]
-            )
-        );
-        assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
-        approve(&mut w, &id);
+        let id = w.expect_asked(scale_to_zero_proposal(coredns.clone()));
+        let rules = rules_requiring_approval(&w, &id);
+        assert_eq!(rules, [L::Guarded, L::LastReadyPod]);
+        w.expect_claim_refused(&id, &[L::NotAllowed]);
+        w.approve_and_refresh(&id);
         assert_eq!(
             w.entry_state(&id),
             S::Permitted,
@@ -106,123 +63,52 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
 
 #[test]
 fn claim_rechecks_workload_protection() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    set_facts(&mut w, &service("shop", 1), |known| {
-        known.guard = Guard::Webhook
-    });
-    assert_eq!(
-        w.try_claim(w.claim_request(&id)),
-        Err(vec![L::NotAllowed, L::Guarded])
-    );
-    set_facts(&mut w, &service("shop", 1), |known| {
+    let (mut w, id) = World::permitted();
+    w.edit_facts(&service("shop", 1), |known| known.guard = Guard::Webhook);
+    w.expect_claim_refused(&id, &[L::NotAllowed, L::Guarded]);
+    w.edit_facts(&service("shop", 1), |known| {
         (known.guard, known.kept_ready) = (Guard::Free, Some(0))
     });
-    assert_eq!(
-        w.try_claim(w.claim_request(&id)),
-        Err(vec![L::NotAllowed, L::LastReadyPod])
-    );
-    set_facts(&mut w, &service("shop", 1), |known| {
-        known.kept_ready = Some(1)
-    });
+    w.expect_claim_refused(&id, &[L::NotAllowed, L::LastReadyPod]);
+    w.edit_facts(&service("shop", 1), |known| known.kept_ready = Some(1));
     w.claim(&id);
 }
 
 #[test]
 fn queued_entry_rechecks_workload_protection_when_granted() {
-    let mut w = World::new();
-    let first = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
-    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
-    set_facts(&mut w, &service("shop", 2), |known| {
-        known.guard = Guard::ApiService
-    });
-    w.claim(&first);
-    w.report(&first, applied_report());
+    let (mut w, first) = World::permitted();
+    let second = w.expect_position(resize_proposal(service("shop", 2)), 0);
+    w.edit_facts(&service("shop", 2), |known| known.guard = Guard::ApiService);
+    w.carry_out(&first);
     w.grade(&first, recovered_outcome());
     w.advance_and_post_facts();
-    assert_eq!(
-        (
-            w.entry_state(&second),
-            rules_requiring_approval(&w, &second)
-        ),
-        (S::AwaitingApproval, vec![L::Guarded])
-    );
+    w.assert_state(&second, S::AwaitingApproval);
+    assert_eq!(rules_requiring_approval(&w, &second), [L::Guarded]);
 }
 
 #[test]
 fn undo_needs_no_approval() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    set_facts(&mut w, &service("shop", 1), |known| {
+    let (mut w, id) = World::applied();
+    w.edit_facts(&service("shop", 1), |known| {
         (known.guard, known.kept_ready) = (Guard::ClusterDns, Some(0))
     });
     w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
-    assert_eq!(w.entry_state(&child), S::Permitted);
+    w.assert_state(&child, S::Permitted);
     w.claim(&child);
 }
 
-/// A state machine at rule level 1, to which the test posts cluster facts.
-struct NodeAtFirstRuleLevel {
-    state: State,
-    said: u64,
-}
-
-impl NodeAtFirstRuleLevel {
-    fn send(&mut self, who: &Principal, command: Command) -> Response {
-        self.said += 1;
-        let request = Request {
-            request_id: format!("r{}", self.said).into(),
-            command,
-        };
-        apply(
-            &mut self.state,
-            &AttributedRequest::new(who.clone(), request),
-            picket_core::time::Timestamp(1_000_000),
-        )
+/// Returns a world that has never left rule level 1, with these facts.
+fn world_at_first_level(facts: ClusterFacts) -> World {
+    let mut w = World::new();
+    w.replace_state(State::new(demo_settings()));
+    w.observer = w.register(&observer());
+    for phase in [Phase::Assist, Phase::Autonomous] {
+        w.set_phase(AgentKind::FinOps, phase);
     }
-
-    fn with_facts(facts: ClusterFacts) -> Self {
-        let mut node = Self {
-            state: State::new(demo_settings()),
-            said: 0,
-        };
-        let Reply::Epoch {
-            epoch: observer_epoch,
-        } = node.send(&observer(), Command::Register).answer
-        else {
-            panic!()
-        };
-        for phase in [Phase::Assist, Phase::Autonomous] {
-            node.send(
-                &human(),
-                Command::SetPhase {
-                    agent: AgentKind::FinOps,
-                    phase,
-                    stop_epoch: 0,
-                    why: "test".into(),
-                },
-            );
-        }
-        let facts = ClusterFacts {
-            observer_epoch,
-            seq: 1,
-            echo: node.state.now(),
-            ..facts
-        };
-        assert_eq!(
-            node.send(
-                &observer(),
-                Command::PostFacts {
-                    facts: Box::new(facts)
-                }
-            )
-            .answer,
-            Reply::Done
-        );
-        node
-    }
+    w.facts = facts;
+    w.post_facts();
+    w
 }
 
 /// Replaying a log at rule level 1 gives the same decisions and stored bytes as the release that
@@ -234,65 +120,20 @@ fn first_rule_level_ignores_workload_protection() {
     for known in older.services.values_mut() {
         (known.guard, known.kept_ready) = (Guard::Unknown, None);
     }
-    let [mut one, mut other] = [newer, older].map(NodeAtFirstRuleLevel::with_facts);
+    let [mut one, mut other] = [newer, older].map(world_at_first_level);
     assert_eq!(one.state.rule_level(), RuleLevel::FIRST);
-    for node in [&mut one, &mut other] {
-        let proposal = Proposal {
-            id: "p".into(),
-            evidence_echo: node.state.now(),
-            ..scale_to_zero_proposal(service("shop", 1))
-        };
-        let answer = node
-            .send(
-                &Principal::Agent(AgentKind::FinOps),
-                Command::Propose {
-                    proposal: Box::new(proposal),
-                },
-            )
-            .answer;
-        assert!(
-            matches!(
-                answer,
-                Reply::Decided {
-                    ruling: UnsignedDecision::Permitted,
-                    ..
-                }
-            ),
-            "{answer:?}"
-        );
+    for w in [&mut one, &mut other] {
+        w.expect_permitted(scale_to_zero_proposal(service("shop", 1)));
     }
-    let bytes = |node: &NodeAtFirstRuleLevel| serde_json::to_string(&node.state).unwrap();
-    assert_eq!(bytes(&one), bytes(&other));
+    assert_eq!(one.stored(), other.stored());
     for unknown in ["guard", "kept_ready", "I13", "rule_level"] {
         assert!(
-            !bytes(&one).contains(unknown),
+            !one.stored().contains(unknown),
             "{unknown} is not known to an older node"
         );
     }
-    one.send(&Principal::Node(1), Command::RaiseRules { level: 2 });
-    let proposal = Proposal {
-        id: "q".into(),
-        evidence_echo: one.state.now(),
-        ..scale_to_zero_proposal(service("pay", 2))
-    };
-    let answer = one
-        .send(
-            &Principal::Agent(AgentKind::FinOps),
-            Command::Propose {
-                proposal: Box::new(proposal),
-            },
-        )
-        .answer;
-    assert!(
-        matches!(
-            answer,
-            Reply::Decided {
-                ruling: UnsignedDecision::AwaitingApproval,
-                ..
-            }
-        ),
-        "{answer:?}"
-    );
+    one.raise_level(RuleLevel(2));
+    one.expect_asked(scale_to_zero_proposal(service("pay", 2)));
 }
 
 const GUARD_VARIANTS: [Guard; 9] = [
@@ -322,7 +163,7 @@ proptest! {
     ) {
         let mut w = World::new();
         let at = service("shop", 1);
-        set_facts(&mut w, &at, |known| {
+        w.edit_facts(&at, |known| {
             (known.guard, known.ready, known.kept_ready) = (guard, ready, kept_ready);
             if label {
                 known.labels.insert(SCALE_TO_ZERO_LABEL.to_owned(), "true".to_owned());

@@ -1,23 +1,17 @@
 //! An action without problems, from the proposal to the grade, and the refusals of a proposal.
 
-use super::world::*;
-use crate::{PermittedAction, Reply, UnsignedDecision, sign_answer, sign_permit_for};
+use super::*;
+use crate::{PermittedAction, sign_answer, sign_permit_for};
 use ed25519_dalek::SigningKey;
-use picket_core::action::Digest;
+use picket_core::cause::Cause;
 use picket_core::claim::ClaimedAction;
-use picket_core::coordination::{Answer, Command, Decision};
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::outcome::Report;
-use picket_core::phase::Phase;
-use picket_core::proposal::Proposal;
+use picket_core::coordination::{Answer, Decision};
+use picket_core::facts::ServiceFacts;
 use picket_core::severity::Severity;
 
 #[test]
 fn action_goes_from_proposal_to_recovery() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let (mut w, id) = World::permitted();
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
     assert_eq!(w.entry(&id).cost_pods, 1);
     let key = SigningKey::from_bytes(&[7; 32]);
@@ -27,13 +21,10 @@ fn action_goes_from_proposal_to_recovery() {
         sign_permit_for(&w.state, &id, &key).is_none(),
         "a claimed permit is no longer available"
     );
-    let Answer::Claimed { confirmation } = sign_answer(
-        &w.state,
-        &Reply::Claimed {
-            claim: claim.clone(),
-        },
-        &key,
-    ) else {
+    let reply = Reply::Claimed {
+        claim: claim.clone(),
+    };
+    let Answer::Claimed { confirmation } = sign_answer(&w.state, &reply, &key) else {
         panic!()
     };
     let claimed =
@@ -54,20 +45,12 @@ fn action_goes_from_proposal_to_recovery() {
 
 #[test]
 fn target_stays_blocked_when_lease_ends_at_report() {
-    let mut w = World::with_settings_and_phase(
-        crate::Settings {
-            lease_through_observing: false,
-            ..demo_settings()
-        },
-        Phase::Autonomous,
-    );
-    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let mut w = World::with(|settings| settings.lease_through_observing = false);
+    let first = w.propose_and_apply(more_memory(1));
     assert!(w.leases().is_empty());
-    let other = w.expect_permitted(memory_limit_proposal(service("shop", 2)));
-    w.claim(&other);
-    w.report(&other, applied_report());
-    let (same, ruling) = w.propose(quarantine_proposal(service("shop", 1)));
-    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
+    let other = w.expect_permitted(more_memory(2));
+    w.carry_out(&other);
+    let same = w.expect_position(quarantine_proposal(service("shop", 1)), 0);
     w.grade(&first, recovered_outcome());
     assert_eq!(
         w.entry_state(&same),
@@ -75,19 +58,18 @@ fn target_stays_blocked_when_lease_ends_at_report() {
         "the entry should wait for cluster facts from after the budget release"
     );
     w.advance_and_post_facts();
-    assert_eq!(w.entry_state(&same), S::Permitted);
+    w.assert_state(&same, S::Permitted);
 }
 
 #[test]
 fn the_permit_is_read_from_the_committed_entry_only() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let (w, id) = World::permitted();
     let permitted: PermittedAction = w.state.permitted_action(&id).unwrap();
     assert_eq!(permitted.body().digest, w.entry(&id).digest);
     assert!(permitted.body().demonstration);
     let (shadow, _) = {
-        let mut o = World::with_settings_and_phase(demo_settings(), Phase::Observe);
-        let made = o.propose(memory_limit_proposal(service("shop", 1)));
+        let mut o = World::in_phase(Phase::Observe);
+        let made = o.propose(more_memory(1));
         assert!(o.state.permitted_action(&made.0).is_none());
         made
     };
@@ -100,194 +82,100 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
     let proposal = Proposal {
         id: "mine".into(),
         evidence_echo: w.now,
-        ..memory_limit_proposal(service("shop", 1))
+        ..more_memory(1)
     };
-    let sre = Principal::Agent(AgentKind::Sre);
-    let first = w.send(
-        &sre,
-        Command::Propose {
-            proposal: Box::new(proposal.clone()),
-        },
-    );
-    let again = w.send(
-        &sre,
-        Command::Propose {
-            proposal: Box::new(proposal),
-        },
-    );
+    let first = w.send(&SRE, propose_command(proposal.clone()));
+    let again = w.send(&SRE, propose_command(proposal));
     assert_eq!(
         first, again,
         "the same proposal under another request id should get the same answer"
     );
     let key = SigningKey::from_bytes(&[7; 32]);
-    let Answer::Decided {
-        entry,
-        decision: Decision::Permitted { permit },
-    } = sign_answer(&w.state, &first, &key)
-    else {
-        panic!()
+    let signed = |w: &World| match sign_answer(&w.state, &first, &key) {
+        Answer::Decided {
+            entry,
+            decision: Decision::Permitted { permit },
+        } => (entry, permit),
+        other => panic!("{other:?}"),
     };
+    let (entry, permit) = signed(&w);
     w.claim(&entry);
-    let Answer::Decided {
-        decision: Decision::Permitted { permit: late },
-        ..
-    } = sign_answer(&w.state, &first, &key)
-    else {
-        panic!()
-    };
-    assert_eq!(permit, late);
+    assert_eq!(signed(&w).1, permit);
 }
-
-type WorldSetup = Box<dyn Fn(&mut World)>;
 
 #[test]
 fn denies_proposal_that_breaks_any_limit() {
-    let shop = || memory_limit_proposal(service("shop", 1));
-    let cases: Vec<(&str, WorldSetup, Proposal, L)> = vec![
-        (
-            "unsure",
-            Box::new(|_| {}),
-            Proposal {
-                confidence: 0.5,
-                ..shop()
-            },
-            L::Confidence,
-        ),
-        (
-            "not undoable, not sure enough",
-            Box::new(|_| {}),
-            Proposal {
-                confidence: 0.88,
-                ..restart_proposal(service("shop", 1))
-            },
-            L::Confidence,
-        ),
-        (
-            "unknown service",
-            Box::new(|_| {}),
-            memory_limit_proposal(service("shop", 99)),
-            L::UnknownService,
-        ),
-        (
-            "not the cause's remedy",
-            Box::new(|_| {}),
-            Proposal {
-                cause: picket_core::cause::Cause::DiskFilling,
-                ..shop()
-            },
-            L::NotAllowed,
-        ),
-        (
-            "protected",
-            Box::new(|w| {
-                w.facts
-                    .services
-                    .get_mut(&service("shop", 1))
-                    .unwrap()
-                    .protected = true
-            }),
-            shop(),
-            L::Protected,
-        ),
-        (
-            "foreign rollout",
-            Box::new(|w| {
-                w.facts
-                    .services
-                    .get_mut(&service("shop", 1))
-                    .unwrap()
-                    .foreign_rollout = true
-            }),
-            shop(),
-            L::ForeignRollout,
-        ),
-        (
-            "reaches too far",
-            Box::new(|w| {
-                let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
-                known.namespaces_touched.push("pay".into());
-                // The rollout leaves no ready pod, so it affects the service's callers.
-                known.kept_ready = Some(0);
-            }),
-            shop(),
-            L::BlastRadius,
-        ),
-        (
-            "too small a fleet",
-            Box::new(|w| w.facts.services.retain(|s, _| s.name == "s1")),
-            shop(),
-            L::FleetBudget,
-        ),
-    ];
-    for (what, arrange, proposal, rule) in cases {
-        let mut w = World::new();
-        arrange(&mut w);
+    let assert_denied = |what: &str, mut w: World, proposal, rule| {
         w.advance_and_post_facts();
         assert_eq!(w.expect_denied(proposal), [rule], "{what}");
         assert!(w.leases().is_empty(), "{what}");
+    };
+    let unsure = with_confidence(0.5, more_memory(1));
+    let restart = with_confidence(0.88, restart_proposal(service("shop", 1)));
+    let unrelated = remedy(Cause::DiskFilling, more_memory(1).action.remediation);
+    for (what, proposal, rule) in [
+        ("unsure", unsure, L::Confidence),
+        ("not undoable, not sure enough", restart, L::Confidence),
+        ("unknown service", more_memory(99), L::UnknownService),
+        ("not the cause's remedy", unrelated, L::NotAllowed),
+    ] {
+        assert_denied(what, World::new(), proposal, rule);
     }
+
+    type Edit = fn(&mut ServiceFacts);
+    let reach_far: Edit = |known| {
+        known.namespaces_touched.push("pay".into());
+        // The rollout leaves no ready pod, so it affects the service's callers.
+        known.kept_ready = Some(0);
+    };
+    let cases: [(Edit, L); 3] = [
+        (|known| known.protected = true, L::Protected),
+        (|known| known.foreign_rollout = true, L::ForeignRollout),
+        (reach_far, L::BlastRadius),
+    ];
+    for (edit, rule) in cases {
+        let mut w = World::new();
+        edit(w.facts_of(&service("shop", 1)));
+        assert_denied("facts of the workload", w, more_memory(1), rule);
+    }
+
+    let mut w = World::new();
+    w.facts.services.retain(|service, _| service.name == "s1");
+    assert_denied("too small a fleet", w, more_memory(1), L::FleetBudget);
 }
 
 #[test]
 fn waits_for_new_facts_but_denies_stale_evidence() {
     let mut w = World::new();
     w.advance_ms(10_001);
-    let (id, rules) = w.expect_queued(memory_limit_proposal(service("shop", 2)));
+    let (id, rules) = w.expect_queued(more_memory(2));
     assert_eq!(rules, [L::StaleFacts]);
     w.advance_and_post_facts();
     w.claim(&id);
     let old = Proposal {
         evidence_echo: w.now.plus_ms(-120_001),
         id: "old".into(),
-        ..memory_limit_proposal(service("shop", 1))
+        ..more_memory(1)
     };
-    let reply = w.send(
-        &Principal::Agent(AgentKind::Sre),
-        Command::Propose {
-            proposal: Box::new(old),
-        },
-    );
-    let Reply::Decided {
-        ruling: UnsignedDecision::Denied { violations },
-        ..
-    } = reply
-    else {
-        panic!()
-    };
-    assert_eq!(violations[0].rule, L::StaleEvidence);
+    let reply = w.send(&SRE, propose_command(old));
+    assert_eq!(denial_rules(reply)[0], L::StaleEvidence);
 }
 
 #[test]
 fn only_records_proposals_in_observe_phase_or_from_replays() {
-    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
-    assert_eq!(
-        w.propose(memory_limit_proposal(service("shop", 1))).1,
-        UnsignedDecision::Shadowed
-    );
+    let mut w = World::in_phase(Phase::Observe);
+    w.expect_shadowed(more_memory(1));
     let mut w = World::new();
-    assert_eq!(
-        w.propose(Proposal {
-            replay: true,
-            ..memory_limit_proposal(service("shop", 1))
-        })
-        .1,
-        UnsignedDecision::Shadowed
-    );
+    w.expect_shadowed(Proposal {
+        replay: true,
+        ..more_memory(1)
+    });
 }
 
 #[test]
 fn queues_proposal_when_too_many_actions_are_open() {
-    let mut w = World::with_settings_and_phase(
-        crate::Settings {
-            limits: picket_core::limits::LimitRules {
-                max_open_actions: 1,
-                ..Default::default()
-            },
-            ..demo_settings()
-        },
-        Phase::Autonomous,
-    );
-    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let mut w = World::with(|settings| settings.limits.max_open_actions = 1);
+    w.expect_permitted(more_memory(1));
     assert_eq!(
         w.expect_queued(resize_proposal(service("pay", 1))).1,
         [L::OpenActions]
@@ -296,101 +184,43 @@ fn queues_proposal_when_too_many_actions_are_open() {
 
 #[test]
 fn rejects_commands_from_wrong_principal() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    let agent = Principal::Agent(AgentKind::Sre);
+    let (mut w, id) = World::permitted();
     let elsewhere = Principal::Actuator("west".into());
+    let claim = w.claim_request(&id);
+    let claim = Command::Claim { claim };
+    let report = Command::Report {
+        entry: id.clone(),
+        actuator_epoch: w.actuator,
+        report: applied_report(),
+    };
+    let grade = Command::Grade {
+        entry: id.clone(),
+        observer_epoch: w.observer,
+        outcome: recovered_outcome(),
+    };
     let cases = [
-        (
-            Principal::Agent(AgentKind::FinOps),
-            Command::Propose {
-                proposal: Box::new(memory_limit_proposal(service("shop", 2))),
-            },
-        ),
-        (
-            human(),
-            Command::Propose {
-                proposal: Box::new(memory_limit_proposal(service("shop", 2))),
-            },
-        ),
-        (
-            agent.clone(),
-            Command::Claim {
-                claim: w.claim_request(&id),
-            },
-        ),
-        (
-            elsewhere.clone(),
-            Command::Claim {
-                claim: w.claim_request(&id),
-            },
-        ),
-        (
-            elsewhere,
-            Command::Report {
-                entry: id.clone(),
-                actuator_epoch: w.actuator,
-                report: applied_report(),
-            },
-        ),
-        (
-            actuator(),
-            Command::Grade {
-                entry: id.clone(),
-                observer_epoch: w.observer,
-                outcome: recovered_outcome(),
-            },
-        ),
+        (FINOPS, propose_command(more_memory(2))),
+        (human(), propose_command(more_memory(2))),
+        (SRE, claim.clone()),
+        (elsewhere.clone(), claim),
+        (elsewhere, report),
+        (actuator(), grade),
         (
             Principal::Observer("west".into()),
-            Command::PostFacts {
-                facts: Box::new(sample_facts()),
-            },
+            facts_command(sample_facts()),
         ),
-        (
-            agent.clone(),
-            Command::Approve {
-                entry: id.clone(),
-                digest: Digest::default(),
-                stop_epoch: 0,
-            },
-        ),
-        (agent.clone(), Command::Stop { keep_undos: false }),
+        (SRE, w.approval(&id)),
+        (SRE, STOP),
         (Principal::Dashboard, Command::Resume { stop_epoch: 0 }),
-        (
-            agent.clone(),
-            Command::SetPhase {
-                agent: AgentKind::Sre,
-                phase: Phase::Autonomous,
-                stop_epoch: 0,
-                why: String::new(),
-            },
-        ),
-        (
-            agent.clone(),
-            Command::AcquireLease {
-                scopes: vec![],
-                ttl_ms: 1000,
-            },
-        ),
-        (agent.clone(), Command::Register),
+        (SRE, phase_command(AgentKind::Sre, Phase::Autonomous, 0)),
+        (SRE, acquire_command(vec![], 1000)),
+        (SRE, Command::Register),
         (human(), Command::Tick),
-        (
-            agent,
-            Command::ReportViolation {
-                invariant: picket_core::invariants::Invariant::I3,
-                agent: None,
-                detail: String::new(),
-            },
-        ),
+        (SRE, violation_command(None)),
     ];
     for (who, command) in cases {
         let before = w.state.revision();
-        assert_eq!(
-            refusal_rules(w.send(&who, command.clone())),
-            [L::NotAllowed],
-            "{who}: {command:?}"
-        );
+        w.expect_refused(&who, command, L::NotAllowed);
         assert_eq!(w.state.revision(), before);
     }
 }
@@ -398,29 +228,19 @@ fn rejects_commands_from_wrong_principal() {
 #[test]
 fn uses_the_more_severe_assessment() {
     let mut w = World::new();
-    w.facts.services.get_mut(&service("shop", 1)).unwrap().tier = 1;
+    w.facts_of(&service("shop", 1)).tier = 1;
     w.advance_and_post_facts();
-    let (id, ruling) = w.propose(Proposal {
+    let id = w.expect_asked(Proposal {
         severity: Severity::Four,
-        ..memory_limit_proposal(service("shop", 1))
+        ..more_memory(1)
     });
-    assert_eq!(
-        (ruling, w.entry(&id).severity),
-        (UnsignedDecision::AwaitingApproval, Severity::Two)
-    );
+    assert_eq!(w.entry(&id).severity, Severity::Two);
 }
 
 #[test]
 fn action_without_effect_fails() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
-    w.report(
-        &id,
-        Report::NoEffect {
-            why: "the fence".into(),
-        },
-    );
-    assert_eq!(w.entry_state(&id), S::Failed);
+    let (mut w, id) = World::claimed();
+    w.report(&id, no_effect_report("the fence"));
+    w.assert_state(&id, S::Failed);
     assert!(w.leases().is_empty());
 }

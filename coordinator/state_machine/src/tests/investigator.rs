@@ -1,25 +1,15 @@
 //! The rules for Picket's own model.
 
 use super::suggestion_samples::suggestion;
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel};
-use picket_core::action::Remediation;
+use super::*;
 use picket_core::approval::ApprovalReason;
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState;
 use picket_core::preview::Preview;
-use picket_core::proposal::Proposal;
-use serde_json::json;
-
-const SRE: Principal = Principal::Agent(AgentKind::Sre);
 
 fn repair(approval_reasons: Vec<ApprovalReason>) -> Proposal {
     Proposal {
         awaits_model: true,
         approval_reasons,
-        ..memory_limit_proposal(service("shop", 1))
+        ..more_memory(1)
     }
 }
 
@@ -35,13 +25,12 @@ fn only_an_unattended_repair_waits_for_the_model() {
         Reply::AwaitsModel
     );
     assert!(w.state.entries.is_empty());
-    let (id, _) = w.propose(repair(vec![ApprovalReason::ModelWarns]));
-    assert_eq!(w.entry_state(&id), EntryState::AwaitingApproval);
+    w.expect_asked(repair(vec![ApprovalReason::ModelWarns]));
 
     // Earlier nodes ignore the field, so this one must too.
-    let mut w = world_at_rule_level(RuleLevel::APPROVAL_REASONS);
+    let mut w = World::at_level(RuleLevel::APPROVAL_REASONS);
     let (id, _) = w.propose(repair(Vec::new()));
-    assert_eq!(w.entry_state(&id), EntryState::Permitted);
+    w.assert_state(&id, S::Permitted);
     assert!(!w.entry(&id).proposal.awaits_model);
 }
 
@@ -58,18 +47,15 @@ fn approving_the_offer_or_the_suggestion_ends_the_other() {
         };
         w.send_preview(&entry, Preview::default());
         let both = [offered, entry];
-        assert_eq!(w.approve_as(&human(), &both[chosen]), Reply::Done);
-        assert_ne!(w.entry_state(&both[chosen]), EntryState::Cancelled);
-        assert_eq!(w.entry_state(&both[1 - chosen]), EntryState::Cancelled);
+        assert_eq!(w.approve(&both[chosen]), Reply::Done);
+        assert_ne!(w.entry_state(&both[chosen]), S::Cancelled);
+        w.assert_state(&both[1 - chosen], S::Cancelled);
     }
 }
 
 /// Proposes a repair of a workload that git may deploy, and answers with `preview`.
 fn previewed_repair(w: &mut World, preview: Preview) -> EntryId {
-    for known in w.facts.services.values_mut() {
-        known.needs_preview = true;
-    }
-    w.advance_and_post_facts();
+    w.edit_all_facts(|known| known.needs_preview = true);
     let (id, _) = w.propose(repair(Vec::new()));
     assert!(w.entry(&id).awaits_preview() && !w.entry(&id).awaits_model());
     w.send_preview(&id, preview);
@@ -80,29 +66,22 @@ fn previewed_repair(w: &mut World, preview: Preview) -> EntryId {
 fn a_previewed_repair_waits_until_its_agent_has_heard_the_model() {
     let mut w = World::new();
     let id = previewed_repair(&mut w, Preview::default());
-    w.advance_ms(40_000);
-    w.advance_and_post_facts();
+    w.wait_ms(40_000);
     assert!(w.entry(&id).awaits_model() && w.leases().is_empty());
-    let refresh = Command::Refresh {
-        entry: id.clone(),
-        digest: w.entry(&id).digest,
-        evidence_echo: w.state.now(),
-    };
-    w.send(&SRE, refresh);
-    assert_eq!(w.entry_state(&id), EntryState::Permitted);
+    w.refresh(&id);
+    w.assert_state(&id, S::Permitted);
     assert!(!w.entry(&id).proposal.awaits_model);
 
-    let mut w = world_at_rule_level(RuleLevel(29));
+    let mut w = World::at_level(RuleLevel(29));
     let id = previewed_repair(&mut w, Preview::default());
-    assert_eq!(w.entry_state(&id), EntryState::Permitted);
+    w.assert_state(&id, S::Permitted);
 }
 
 #[test]
 fn the_wait_ends_if_the_agent_does_not_end_it() {
     let mut w = World::new();
     let id = previewed_repair(&mut w, Preview::default());
-    w.advance_ms(60_000);
-    w.advance_and_post_facts();
+    w.wait_ms(60_000);
     assert!(!w.entry(&id).awaits_model() && !w.entry(&id).is_over());
 }
 
@@ -114,6 +93,6 @@ fn a_preview_for_a_person_waits_for_no_model() {
         ..Preview::default()
     };
     let id = previewed_repair(&mut w, for_person);
-    assert_eq!(w.entry_state(&id), EntryState::AwaitingApproval);
+    w.assert_state(&id, S::AwaitingApproval);
     assert!(!w.entry(&id).proposal.awaits_model);
 }

@@ -1,24 +1,12 @@
 //! Join tokens, caps and the removal of clusters.
 
 use super::site::*;
-use super::world::*;
-use crate::{Reply, RestoreParams, RuleLevel, Settings, State, UnsignedDecision as D};
+use super::*;
+use crate::UnsignedDecision as D;
 use picket_core::access::{AccessChange, SecondAdmin};
 use picket_core::action::Digest;
-use picket_core::coordination::{Command, Resolution};
 use picket_core::fleet::FleetChange;
-use picket_core::ids::{ClusterName, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-
-#[track_caller]
-fn assert_refused(reply: Reply, words: &str) {
-    let Reply::Refused { violations } = reply else {
-        panic!("{reply:?}")
-    };
-    assert!(violations[0].reason.contains(words), "{violations:?}");
-}
+use picket_core::ids::ClusterName;
 
 fn join(w: &mut World, name: &str, token: &str, keys: &str) -> Reply {
     w.send(&Principal::Hub, join_command(name, token, keys, ""))
@@ -36,17 +24,20 @@ fn token_works_once_for_its_own_name_until_it_expires() {
         assert_eq!(add_cluster(&mut w, name, token), Reply::Done);
     }
     for (name, token) in [("west", "first"), ("west", "third"), ("south", "third")] {
-        assert_refused(join(&mut w, name, token, "a"), "does not let a cluster");
+        assert_refusal_says(join(&mut w, name, token, "a"), "does not let a cluster");
     }
-    let by_user = w.send(&human(), join_command("west", "second", "a", ""));
-    assert_eq!(refusal_rules(by_user), [L::NotAllowed]);
+    w.expect_refused(
+        &human(),
+        join_command("west", "second", "a", ""),
+        L::NotAllowed,
+    );
     for _ in 0..2 {
         assert_eq!(join(&mut w, "west", "second", "a"), Reply::Done);
     }
-    assert_refused(join(&mut w, "west", "second", "b"), "was used already");
+    assert_refusal_says(join(&mut w, "west", "second", "b"), "was used already");
     w.advance_ms(TOKEN_TTL_MS);
-    assert_refused(join(&mut w, "west", "second", "a"), "was used already");
-    assert_refused(join(&mut w, "north", "third", "c"), "has expired");
+    assert_refusal_says(join(&mut w, "west", "second", "a"), "was used already");
+    assert_refusal_says(join(&mut w, "north", "third", "c"), "has expired");
     let status = w.state.status();
     let keys = Digest::of(b"a");
     assert_eq!(status.fleet.keys_of(&"west".into()), Some(&keys));
@@ -57,25 +48,21 @@ fn token_works_once_for_its_own_name_until_it_expires() {
 
 #[test]
 fn name_belongs_to_one_cluster_and_the_number_is_limited() {
-    let settings = Settings {
-        clusters_max: 2,
-        ..demo_settings()
-    };
-    let mut w = World::with_settings_and_phase(settings, Phase::Autonomous);
+    let mut w = World::with(|settings| settings.clusters_max = 2);
     Site::join(&mut w, "west");
     for name in ["eu.prod", "eu_prod", "West", "-a"] {
-        assert_refused(add_cluster(&mut w, name, "t"), "cannot be the name");
+        assert_refusal_says(add_cluster(&mut w, name, "t"), "cannot be the name");
     }
     for name in [CLUSTER, "west"] {
-        assert_refused(add_cluster(&mut w, name, "t"), "exists already");
+        assert_refusal_says(add_cluster(&mut w, name, "t"), "exists already");
     }
-    assert_refused(add_cluster(&mut w, "north", "t"), "picket cluster limit");
+    assert_refusal_says(add_cluster(&mut w, "north", "t"), "picket cluster limit");
     let limit = |clusters_max| Command::from(FleetChange::LimitClusters { clusters_max });
-    assert_refused(w.send(&human(), limit(1)), "between 2 and 200");
-    assert_eq!(w.send(&human(), limit(3)), Reply::Done);
+    assert_refusal_says(w.send(&human(), limit(1)), "between 2 and 200");
+    w.expect_done(&human(), limit(3));
     assert_eq!(add_cluster(&mut w, "north", "t"), Reply::Done);
     let same_uid = join_command("north", "t", "other", "west");
-    assert_refused(w.send(&Principal::Hub, same_uid), "under another name");
+    assert_refusal_says(w.send(&Principal::Hub, same_uid), "under another name");
 }
 
 #[test]
@@ -83,19 +70,11 @@ fn new_cluster_is_capped_until_an_admin_grants_assist_or_lifts_the_cap() {
     let mut w = World::new();
     let west = Site::join(&mut w, "west");
     assert_eq!(west.repair(&mut w, "shop", 1).1, D::Shadowed);
-    let grant = AccessChange::GrantAssist {
-        cluster: west.name.clone(),
-        agent: None,
-        stop_epoch: 0,
-        why: "pilot".into(),
-    };
-    assert_eq!(w.send(&human(), grant.into()), Reply::Done);
+    w.expect_done(&human(), grant_assist("west", None, 0).into());
     let (asked, decision) = west.repair(&mut w, "shop", 2);
     assert_eq!(decision, D::AwaitingApproval);
-    let (cluster, agent) = (west.name.clone(), None);
-    let revoke = AccessChange::RevokeAssist { cluster, agent };
-    assert_eq!(w.send(&human(), revoke.into()), Reply::Done);
-    assert_eq!(w.entry_state(&asked), S::Cancelled);
+    w.expect_done(&human(), revoke_assist("west").into());
+    w.assert_state(&asked, S::Cancelled);
     assert_eq!(west.cap(&mut w, Phase::Autonomous), Reply::Done);
     assert_eq!(west.repair(&mut w, "shop", 3).1, D::Permitted);
 }
@@ -124,19 +103,19 @@ fn removal_revokes_at_once_and_frees_the_name_when_the_actions_have_ended() {
     let granted = west.claim(&mut w, &claimed);
     assert!(matches!(granted, Reply::Claimed { .. }));
     assert_eq!(remove(&mut w, "west"), Reply::Done);
-    assert_eq!(w.entry_state(&permitted), S::Cancelled);
-    assert_refused(w.send(&west.actuator(), Command::Register), "was removed");
+    w.assert_state(&permitted, S::Cancelled);
+    assert_refusal_says(w.send(&west.actuator(), Command::Register), "was removed");
     assert_eq!(w.state.access_of(&west.observer()).role(), None);
     assert!(!w.state.status().facts_age_ms.contains_key(&west.name));
-    assert_refused(join(&mut w, "west", "west", "keys"), "does not let");
-    assert_refused(add_cluster(&mut w, "west", "new"), "is still open");
+    assert_refusal_says(join(&mut w, "west", "west", "keys"), "does not let");
+    assert_refusal_says(add_cluster(&mut w, "west", "new"), "is still open");
     w.advance_ms(100_000);
     assert!(w.entry(&claimed).paging);
     assert_eq!(w.resolve(&claimed, Resolution::Failed), Reply::Done);
     w.advance_ms(1);
     assert!(w.state.status().fleet.is_empty());
     assert_eq!(add_cluster(&mut w, "west", "new"), Reply::Done);
-    assert_refused(w.send(&west.actuator(), Command::Register), "not joined");
+    assert_refusal_says(w.send(&west.actuator(), Command::Register), "not joined");
     assert_eq!(join(&mut w, "west", "new", "other keys"), Reply::Done);
     assert_eq!(w.state.fleet().cap_of(&west.name), Phase::Observe);
 }
@@ -145,8 +124,8 @@ fn removal_revokes_at_once_and_frees_the_name_when_the_actions_have_ended() {
 fn removed_cluster_with_a_certificate_issued_by_hand_cannot_register_again() {
     let mut w = World::new();
     assert_eq!(remove(&mut w, CLUSTER), Reply::Done);
-    assert_refused(w.send(&observer(), Command::Register), "was removed");
-    assert_eq!(refusal_rules(remove(&mut w, "typo")), [L::NotAllowed]);
+    assert_refusal_says(w.send(&observer(), Command::Register), "was removed");
+    assert_refusal(remove(&mut w, "typo"), L::NotAllowed);
 }
 
 #[test]
@@ -154,13 +133,8 @@ fn restore_keeps_joined_clusters_and_ends_tokens() {
     let mut w = World::new();
     let west = Site::join(&mut w, "west");
     add_cluster(&mut w, "north", "t");
-    let order = RestoreParams {
-        by: human(),
-        restore_epoch: 1,
-        at: w.now,
-    };
-    w.replace_state(w.state.clone().restore(&order).unwrap());
-    assert_refused(join(&mut w, "north", "t", "keys"), "has expired");
+    w.restore();
+    assert_refusal_says(join(&mut w, "north", "t", "keys"), "has expired");
     w.register(&west.actuator());
     let seen = w.state.status_for(&w.state.access_of(&west.actuator()));
     let missing = seen.restore.unwrap().journals_missing;
@@ -171,14 +145,13 @@ fn restore_keeps_joined_clusters_and_ends_tokens() {
 fn new_commands_and_senders_need_rule_level_nine() {
     let mut w = World::new();
     w.replace_state(State::new(demo_settings()));
-    let level = 8;
-    w.send(&Principal::Node(1), Command::RaiseRules { level });
+    w.raise_level(RuleLevel(8));
     let limit = FleetChange::LimitClusters { clusters_max: 3 };
     for (who, command) in [
         (human(), limit.into()),
         (Principal::Hub, join_command("west", "t", "keys", "")),
         (Principal::Backup, Command::BackupTaken { revision: 0 }),
     ] {
-        assert_refused(w.send(&who, command), "are upgraded");
+        assert_refusal_says(w.send(&who, command), "are upgraded");
     }
 }

@@ -1,25 +1,17 @@
 //! I13: no action erases or endangers a workload's data without a person's approval.
 
-use super::guards::{approve, scale_to_zero_proposal};
+use super::guards::scale_to_zero_proposal;
 use super::playbook_samples::worker;
 use super::revert_samples::{CONFIG, FEWER_REPLICAS, SELECTOR};
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel};
-use picket_core::action::Remediation;
+use super::*;
 use picket_core::cause::Cause;
-use picket_core::coordination::Command;
 use picket_core::facts::SCALE_TO_ZERO_LABEL;
-use picket_core::ids::{Principal, ServiceId};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::proposal::Proposal;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Posts the facts with `fields` in the place of the service's own.
 pub(super) fn attest(w: &mut World, service: &ServiceId, fields: &Value) {
-    let known = w.facts.services.get_mut(service).unwrap();
+    let known = w.facts_of(service);
     let mut all = serde_json::to_value(&*known).unwrap();
     for (key, value) in fields.as_object().unwrap() {
         all[key] = value.clone();
@@ -32,30 +24,17 @@ fn store() -> Value {
     json!({"data": {"is_volatile_store": true}})
 }
 
-fn repair(cause: Cause, remediation: Remediation) -> Proposal {
-    let mut proposal = memory_limit_proposal(worker());
-    proposal.cause = cause;
-    proposal.action.remediation = remediation;
-    proposal
-}
-
 fn rollback(to_revision: i64) -> Proposal {
-    repair(Cause::BadDeployment, Remediation::Rollback { to_revision })
+    remedy(Cause::BadDeployment, Remediation::Rollback { to_revision })
 }
 
 fn scale(replicas: u32) -> Proposal {
     // What the agent says about the present size counts for nothing.
-    repair(Cause::LoadSurge, Remediation::Scale { replicas, from: 1 })
+    remedy(Cause::LoadSurge, Remediation::Scale { replicas, from: 1 })
 }
 
 fn bounds(min: u32, max: u32) -> Proposal {
-    let remediation = Remediation::SetReplicaBounds {
-        autoscaler: "s1".into(),
-        min,
-        max,
-        from_max: 4,
-    };
-    repair(Cause::LoadSurge, remediation)
+    remedy(Cause::LoadSurge, replica_bounds(min, max, 4))
 }
 
 /// Returns what the approver is told, or `None` if the action runs unattended.
@@ -66,8 +45,8 @@ fn reasons(w: &mut World, proposal: Proposal) -> Option<String> {
         return None;
     }
     assert_eq!(entry.state, S::AwaitingApproval, "{:?}", entry.violations);
-    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotAllowed]));
-    approve(w, &id);
+    w.expect_claim_refused(&id, &[L::NotAllowed]);
+    w.approve_and_refresh(&id);
     w.claim(&id);
     Some(entry.safeguard().unwrap().reason.clone())
 }
@@ -133,8 +112,7 @@ fn data_that_appears_before_the_claim_stops_it_but_no_undo() {
     attest(&mut w, &worker(), &store());
     assert!(w.try_claim(w.claim_request(&id)).is_err());
     attest(&mut w, &worker(), &json!({"data": {}}));
-    w.claim(&id);
-    w.report(&id, applied_report());
+    w.carry_out(&id);
     attest(&mut w, &worker(), &store());
     w.grade(&id, regressed_outcome());
     w.claim(&w.entry(&id).child.unwrap());
@@ -168,7 +146,7 @@ fn expanding_a_claim_of_a_chart_needs_approval_with_a_warning() {
             claim: claim.into(),
             size_bytes: 1 << 34,
         };
-        let told = reasons(&mut w, repair(Cause::DiskFilling, expand));
+        let told = reasons(&mut w, remedy(Cause::DiskFilling, expand));
         let warns = told.map(|why| why.contains("upgrades and rollbacks"));
         assert_eq!(warns, asks.then_some(true));
     }
@@ -177,14 +155,12 @@ fn expanding_a_claim_of_a_chart_needs_approval_with_a_warning() {
 /// The observer sends only changes, so what an earlier level dropped would be missing for good.
 #[test]
 fn raising_the_level_asks_for_the_facts_that_were_dropped() {
-    let mut w = world_at_rule_level(RuleLevel::SUGGESTIONS);
+    let mut w = World::at_level(RuleLevel::SUGGESTIONS);
     attest(&mut w, &worker(), &store());
-    let stored = serde_json::to_string(&w.state).unwrap();
-    assert!(!stored.contains("is_volatile_store"));
-    let level = RuleLevel::NEWEST.0;
-    w.send(&Principal::Node(1), Command::RaiseRules { level });
+    assert!(!w.stored().contains("is_volatile_store"));
+    w.raise_level(RuleLevel::NEWEST);
     let (id, _) = w.propose(resize_proposal(worker()));
-    assert_eq!(w.entry_state(&id), S::Queued);
+    w.assert_state(&id, S::Queued);
     let mut changes = w.facts.without_services();
     changes.seq += 1;
     let update = Command::PostChanges {
@@ -194,5 +170,5 @@ fn raising_the_level_asks_for_the_facts_that_were_dropped() {
     };
     assert_ne!(w.send(&observer(), update), Reply::Done);
     w.advance_and_post_facts();
-    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+    w.assert_state(&id, S::AwaitingApproval);
 }

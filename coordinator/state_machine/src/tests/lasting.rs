@@ -1,11 +1,6 @@
 //! Lowered requests count in the agent's track record after a week.
 
-use super::world::*;
-use crate::Reply;
-use picket_core::coordination::Command;
-use picket_core::foreign::ForeignEvidence;
-use picket_core::ids::{AgentKind, EntryId};
-use picket_core::proposal::Proposal;
+use super::*;
 use picket_core::requests::REQUESTS_TOO_LOW;
 
 const DAY_MS: i64 = 86_400_000;
@@ -21,13 +16,7 @@ fn record_after_a_week(meanwhile: fn(&mut World, &EntryId)) -> (u32, u32) {
         (known.episodes, known.correct)
     };
     // Sampled diagnoses that nobody judges would count too.
-    let mut w = World::with_settings_and_phase(
-        crate::Settings {
-            judge_one_in: u32::MAX,
-            ..demo_settings()
-        },
-        picket_core::phase::Phase::Autonomous,
-    );
+    let mut w = World::with(|settings| settings.judge_one_in = u32::MAX);
     let id = w.propose_and_apply(cpu_proposal(800, 400));
     assert_eq!(w.grade(&id, recovered_outcome()), Reply::Done);
     meanwhile(&mut w, &id);
@@ -48,18 +37,7 @@ fn a_saving_that_held_is_right_and_one_that_was_raised_again_is_wrong() {
         });
     });
     let by_user = record_after_a_week(|w, id| {
-        let evidence = ForeignEvidence {
-            agrees: false,
-            what: "raised it".into(),
-            by: "kubectl-edit".into(),
-            at: w.now,
-        };
-        let command = Command::ForeignEvidence {
-            entry: id.clone(),
-            observer_epoch: w.observer,
-            evidence: Box::new(evidence),
-        };
-        assert_eq!(w.send(&observer(), command), Reply::Done);
+        w.expect_done(&observer(), manual_change_command(id, w.observer, false));
     });
     assert_eq!([by_agent, by_user], [(1, 0); 2]);
 }
@@ -67,9 +45,7 @@ fn a_saving_that_held_is_right_and_one_that_was_raised_again_is_wrong() {
 #[test]
 fn a_workload_without_ready_pods_proves_nothing() {
     let stopped = record_after_a_week(|w, _| {
-        let known = w.facts.services.get_mut(&service("shop", 1));
-        known.unwrap().ready = 0;
-        w.advance_and_post_facts();
+        w.edit_facts(&service("shop", 1), |known| known.ready = 0);
     });
     assert_eq!(stopped, (0, 0));
 }

@@ -1,11 +1,8 @@
 //! Changes of the leader: commands of a deposed leader have no effect, and leases keep their
 //! length.
 
-use super::world::*;
-use crate::{Reply, Response, apply};
-use picket_core::coordination::{AttributedRequest, Command, Proposer, Request};
-use picket_core::ids::Principal;
-use picket_core::limits::LimitRule as L;
+use super::*;
+use picket_core::coordination::{AttributedRequest, Proposer};
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 
@@ -30,27 +27,15 @@ fn send_in_term(
     id: &str,
     command: Command,
 ) -> Response {
-    let said = AttributedRequest::new(
-        who.clone(),
-        Request {
-            request_id: id.into(),
-            command,
-        },
-    )
-    .proposed_by(Proposer { node: 3, term });
+    let request = with_id(id, command);
+    let said = AttributedRequest::new(who.clone(), request).proposed_by(Proposer { node: 3, term });
     let response = apply(&mut w.state, &said, at);
     assert_eq!(apply(&mut w.twin, &said, at), response);
     response
 }
 
 fn acquire_lease(w: &mut World, ttl_ms: i64) -> FencingToken {
-    match w.send(
-        &human(),
-        Command::AcquireLease {
-            scopes: vec![test_scope()],
-            ttl_ms,
-        },
-    ) {
+    match w.send(&human(), acquire_command(vec![test_scope()], ttl_ms)) {
         Reply::Leased { tokens, .. } => tokens[&test_scope()],
         other => panic!("{other:?}"),
     }
@@ -63,7 +48,7 @@ fn tick_from_deposed_leader_expires_nothing() {
     let before = w.state.clone();
     let late = w.now.plus_ms(60_000);
     let response = send_in_term(&mut w, 4, late, &Principal::Node(2), "late", Command::Tick);
-    assert_eq!(refusal_rules(response.answer), [L::Deposed]);
+    assert_refusal(response.answer, L::Deposed);
     assert_eq!(w.state, before);
     assert!(w.state.lease(&test_scope()).is_some());
 }
@@ -73,11 +58,7 @@ fn command_from_deposed_leader_can_be_retried() {
     let mut w = world_in_term(5);
     let token = acquire_lease(&mut w, 10_000);
     let now = w.now;
-    let renew = Command::RenewLease {
-        scope: test_scope(),
-        token,
-        ttl_ms: 60_000,
-    };
+    let renew = renew_command(test_scope(), token, 60_000);
     let deposed = send_in_term(&mut w, 4, now, &human(), "renew", renew.clone()).answer;
     assert!(deposed.is_from_deposed_leader());
     assert_eq!(
@@ -111,13 +92,9 @@ fn slow_leader_clock_does_not_extend_leases() {
 fn fast_leader_clock_shortens_leases_within_bound() {
     let mut w = world_in_term(1);
     acquire_lease(&mut w, 10_000);
-    let waits = Command::QueueLease {
-        scopes: vec![test_scope()],
-        ttl_ms: 5_000,
-        priority: Default::default(),
-    };
+    let waits = queue_command(vec![test_scope()], 5_000, Default::default());
     assert!(matches!(
-        w.send(&Principal::Human("next".into()), waits),
+        w.send(&person("next"), waits),
         Reply::Waiting { .. }
     ));
     (w.term, w.skew_ms) = (2, 3_600_000);
@@ -144,10 +121,10 @@ fn fast_leader_clock_shortens_leases_within_bound() {
 #[test]
 fn clock_jump_at_leader_change_expires_permit() {
     let mut w = world_in_term(1);
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let id = w.expect_permitted(more_memory(1));
     (w.term, w.skew_ms) = (2, 20_000);
     w.advance_ms(0);
-    assert_eq!(w.entry_state(&id), picket_core::ledger::EntryState::Expired);
+    w.assert_state(&id, S::Expired);
 }
 
 #[test]

@@ -1,23 +1,13 @@
 //! The order in which waiting entries get a scope.
 
-use super::world::*;
-use crate::{Reply, UnsignedDecision};
-use picket_core::coordination::Command;
-use picket_core::ids::Principal;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::proposal::Proposal;
+use super::*;
 use picket_core::scope::{FencingToken, Scope};
-use picket_core::severity::Severity;
 
 #[test]
 fn two_agents_on_one_namespace_take_turns() {
-    let mut w = World::new();
-    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
-    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
-    let (third, ruling) = w.propose(resize_proposal(service("shop", 3)));
-    assert_eq!(ruling, UnsignedDecision::Queued { position: 1 });
+    let (mut w, first) = World::applied();
+    let second = w.expect_position(resize_proposal(service("shop", 2)), 0);
+    let third = w.expect_position(resize_proposal(service("shop", 3)), 1);
     assert_eq!(
         w.state.status().leases[0].waiting,
         [second.to_string(), third.to_string()]
@@ -25,16 +15,14 @@ fn two_agents_on_one_namespace_take_turns() {
     let token = w.entry(&first).tokens.clone();
     w.grade(&first, recovered_outcome());
     w.advance_and_post_facts();
-    assert_eq!(
-        (w.entry_state(&second), w.entry_state(&third)),
-        (S::Permitted, S::Queued)
-    );
+    w.assert_state(&second, S::Permitted);
+    w.assert_state(&third, S::Queued);
     assert!(
         w.entry(&second).tokens.values().max() > token.values().max(),
         "the next holder should get a higher fencing token (I2)"
     );
     w.advance_ms(20_000);
-    assert_eq!(w.entry_state(&second), S::Expired);
+    w.assert_state(&second, S::Expired);
 }
 
 #[test]
@@ -42,7 +30,7 @@ fn higher_severity_preempts_permitted_action() {
     let mut w = World::new();
     let saver = w.expect_permitted(resize_proposal(service("shop", 1)));
     let (other, _) = w.propose(resize_proposal(service("shop", 2)));
-    let (graver, ruling) = w.propose(memory_limit_proposal(service("shop", 3)));
+    let (graver, ruling) = w.propose(more_memory(3));
     assert_eq!(
         ruling,
         UnsignedDecision::Queued { position: 0 },
@@ -70,16 +58,10 @@ fn higher_severity_preempts_permitted_action() {
 fn preemption_is_cancelled_when_waiting_entry_is_denied() {
     let mut w = World::new();
     let saver = w.expect_permitted(resize_proposal(service("shop", 1)));
-    let (graver, _) = w.propose(memory_limit_proposal(service("shop", 3)));
-    w.send(
-        &human(),
-        Command::Deny {
-            entry: graver,
-            why: "no".into(),
-        },
-    );
+    let (graver, _) = w.propose(more_memory(3));
+    w.deny(&graver);
     w.advance_ms(6_000);
-    w.propose(memory_limit_proposal(service("shop", 4)));
+    w.propose(more_memory(4));
     assert_eq!(
         w.entry_state(&saver),
         S::Permitted,
@@ -91,22 +73,19 @@ fn preemption_is_cancelled_when_waiting_entry_is_denied() {
 fn claimed_action_is_not_preempted() {
     let mut w = World::new();
     let saver = w.expect_permitted(resize_proposal(service("shop", 1)));
-    let (graver, _) = w.propose(memory_limit_proposal(service("shop", 3)));
+    let (graver, _) = w.propose(more_memory(3));
     w.claim(&saver);
     w.advance_ms(10_000);
-    assert_eq!(
-        (w.entry_state(&saver), w.entry_state(&graver)),
-        (S::Claimed, S::Queued)
-    );
+    w.assert_state(&saver, S::Claimed);
+    w.assert_state(&graver, S::Queued);
 }
 
 #[test]
 fn queued_entry_expires() {
-    let mut w = World::new();
-    let first = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (mut w, first) = World::applied();
     let (second, _) = w.propose(resize_proposal(service("shop", 2)));
     w.advance_ms(2 * 60_000);
-    assert_eq!(w.entry_state(&second), S::Expired);
+    w.assert_state(&second, S::Expired);
     w.grade(&first, recovered_outcome());
     assert!(w.leases().is_empty());
 }
@@ -116,15 +95,12 @@ fn rechecks_limits_when_scope_is_freed() {
     for (tier, protected, expected) in [(2, true, S::Denied), (1, false, S::AwaitingApproval)] {
         let mut w = World::new();
         let first = w.propose_and_apply(resize_proposal(service("shop", 1)));
-        let (second, _) = w.propose(Proposal {
-            severity: Severity::Three,
-            ..memory_limit_proposal(service("shop", 2))
-        });
-        let facts = w.facts.services.get_mut(&service("shop", 2)).unwrap();
+        let (second, _) = w.propose(more_memory(2));
+        let facts = w.facts_of(&service("shop", 2));
         (facts.tier, facts.protected) = (tier, protected);
         w.grade(&first, recovered_outcome());
         w.advance_and_post_facts();
-        assert_eq!(w.entry_state(&second), expected);
+        w.assert_state(&second, expected);
         assert!(w.leases().is_empty());
     }
 }
@@ -132,58 +108,31 @@ fn rechecks_limits_when_scope_is_freed() {
 #[test]
 fn external_automation_can_lease_scopes() {
     let mut w = World::new();
-    let gateway = Principal::Human("pipeline".into());
+    let gateway = person("pipeline");
     let scopes = vec![
         Scope::Namespace("east".into(), "pay".into()),
         Scope::Namespace("east".into(), "shop".into()),
     ];
+    let reply = w.send(&gateway, acquire_command(scopes.clone(), 30_000));
     let Reply::Leased {
         tokens, expires_at, ..
-    } = w.send(
-        &gateway,
-        Command::AcquireLease {
-            scopes: scopes.clone(),
-            ttl_ms: 30_000,
-        },
-    )
+    } = reply
     else {
         panic!()
     };
     assert_eq!((tokens.len(), expires_at), (2, w.now.plus_ms(30_000)));
-    let (id, ruling) = w.propose(memory_limit_proposal(service("shop", 1)));
-    assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
-    assert_eq!(
-        refusal_rules(w.send(
-            &human(),
-            Command::AcquireLease {
-                scopes: scopes.clone(),
-                ttl_ms: 30_000
-            }
-        )),
-        [L::TargetBusy]
+    let id = w.expect_position(more_memory(1), 0);
+    w.expect_refused(
+        &human(),
+        acquire_command(scopes.clone(), 30_000),
+        L::TargetBusy,
     );
     let (scope, token) = (scopes[1].clone(), tokens[&scopes[1]]);
-    let wrong = Command::RenewLease {
-        scope: scope.clone(),
-        token: FencingToken(1),
-        ttl_ms: 5_000,
-    };
-    assert_eq!(refusal_rules(w.send(&gateway, wrong)), [L::NotAllowed]);
-    assert!(matches!(
-        w.send(
-            &gateway,
-            Command::RenewLease {
-                scope: scope.clone(),
-                token,
-                ttl_ms: 40_000
-            }
-        ),
-        Reply::Leased { .. }
-    ));
-    assert_eq!(
-        w.send(&gateway, Command::ReleaseLease { scope, token }),
-        Reply::Done
-    );
+    let wrong = renew_command(scope.clone(), FencingToken(1), 5_000);
+    w.expect_refused(&gateway, wrong, L::NotAllowed);
+    let renewed = w.send(&gateway, renew_command(scope.clone(), token, 40_000));
+    assert!(matches!(renewed, Reply::Leased { .. }));
+    w.expect_done(&gateway, release_command(scope, token));
     assert_eq!(
         w.entry_state(&id),
         S::Permitted,
@@ -207,9 +156,6 @@ fn bad_lease_requests_are_refused() {
         (vec![a], 999),
         (vec![b], 3_600_001),
     ] {
-        assert_eq!(
-            refusal_rules(w.send(&human(), Command::AcquireLease { scopes, ttl_ms })),
-            [L::Malformed]
-        );
+        w.expect_refused(&human(), acquire_command(scopes, ttl_ms), L::Malformed);
     }
 }

@@ -1,13 +1,8 @@
 //! An agent's own requirements for promotion, and what autonomy under lowered ones covers.
 
 use super::autonomy_samples::*;
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel, Settings, UnsignedDecision};
+use super::*;
 use picket_core::coordination::PhaseView;
-use picket_core::ids::AgentKind;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
 
 fn sre(w: &World) -> PhaseView {
     w.state.status().phases[&AgentKind::Sre].clone()
@@ -15,15 +10,11 @@ fn sre(w: &World) -> PhaseView {
 
 fn set_gate(w: &mut World, threshold: Option<f64>, episodes: Option<u32>) {
     let command = set_gate_command(w, threshold, episodes);
-    assert_eq!(w.send(&human(), command), Reply::Done);
+    w.expect_done(&human(), command);
 }
 
 fn world_with_lowest_gate() -> World {
-    let settings = Settings {
-        demonstration: false,
-        ..demo_settings()
-    };
-    let mut w = World::with_settings_and_phase(settings, Phase::Observe);
+    let mut w = World::in_phase_with(Phase::Observe, |settings| settings.demonstration = false);
     set_gate(&mut w, Some(0.85), Some(20));
     w
 }
@@ -54,7 +45,7 @@ fn promotion_needs_exactly_the_right_answers_that_the_status_names() {
     let needed = sre(&w).gate.right_answers_needed.unwrap();
     judge_one_a_day(&mut w, needed - 1, true);
     let reply = w.set_phase(AgentKind::Sre, Phase::Assist);
-    assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+    assert_refusal(reply, L::NotAllowed);
     judge_one_a_day(&mut w, 1, true);
     assert_eq!(w.set_phase(AgentKind::Sre, Phase::Assist), Reply::Done);
 }
@@ -65,7 +56,7 @@ fn autonomy_covers_only_reversible_actions_until_the_full_gate_is_passed() {
     assert!(restart_needs_approval(&mut w, 1));
     w.expect_permitted(memory_limit_proposal(service("pay", 1)));
     let reply = w.set_phase(AgentKind::Sre, Phase::Autonomous);
-    assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+    assert_refusal(reply, L::NotAllowed);
 
     set_gate(&mut w, None, None);
     w.stop(false);
@@ -101,7 +92,7 @@ fn demotion_uses_the_threshold_of_the_promotion() {
 
 #[test]
 fn own_gate_and_restoring_need_rule_level_17() {
-    let mut w = world_at_rule_level(RuleLevel(16));
+    let mut w = World::at_level(RuleLevel(16));
     w.stop(false);
     w.resume();
     assert_eq!(w.state.status().stop.taken, []);
@@ -109,6 +100,6 @@ fn own_gate_and_restoring_need_rule_level_17() {
         set_gate_command(&w, None, Some(20)),
         restore_autonomy_command(1),
     ] {
-        assert_eq!(refusal_rules(w.send(&human(), command)), [L::NotAllowed]);
+        w.expect_refused(&human(), command, L::NotAllowed);
     }
 }

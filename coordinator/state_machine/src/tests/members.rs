@@ -1,10 +1,6 @@
 //! The record of current and former nodes.
 
-use super::world::*;
-use crate::{Reply, RestoreParams, State};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::limits::LimitRule as L;
+use super::*;
 use picket_core::membership::MemberChange;
 use std::collections::BTreeMap;
 
@@ -20,147 +16,89 @@ fn world_with_three_members() -> World {
     w
 }
 
-fn request_member_change(w: &mut World, change: MemberChange) -> Reply {
-    w.send(&human(), Command::ChangeMembers { change })
+fn asking(change: MemberChange) -> Command {
+    Command::ChangeMembers { change }
 }
 
-fn add_member_change(id: u64) -> MemberChange {
-    MemberChange::Add {
-        id,
-        address: format!("h:{id}"),
-    }
+fn add(id: u64, address: &str) -> MemberChange {
+    let address = address.to_owned();
+    MemberChange::Add { id, address }
 }
 
 #[test]
 fn never_reuses_member_id() {
     let mut w = world_with_three_members();
-    assert_eq!(
-        request_member_change(&mut w, add_member_change(4)),
-        Reply::Done
-    );
+    w.expect_done(&human(), asking(add(4, "h:4")));
     set_members(&mut w, &[1, 2, 3, 4]);
     set_members(&mut w, &[1, 2, 3]);
     assert_eq!(w.state.removed_members(), [4]);
-    assert_eq!(
-        refusal_rules(request_member_change(&mut w, add_member_change(4))),
-        [L::NotAllowed]
-    );
-    let elsewhere = MemberChange::Add {
-        id: 4,
-        address: "other:1".into(),
-    };
-    assert_eq!(
-        refusal_rules(request_member_change(&mut w, elsewhere)),
-        [L::NotAllowed]
-    );
     for gone in [
+        add(4, "h:4"),
+        add(4, "other:1"),
         MemberChange::Promote { id: 4 },
         MemberChange::Transfer { to: Some(4) },
         MemberChange::Replace { old: 1, new: 4 },
     ] {
-        assert_eq!(
-            refusal_rules(request_member_change(&mut w, gone.clone())),
-            [L::NotAllowed],
-            "{gone}"
-        );
+        w.expect_refused(&human(), asking(gone), L::NotAllowed);
     }
     // A snapshot contains the former members, and so does a group that was restored from a backup.
-    let backup: State = serde_json::from_slice(&serde_json::to_vec(&w.state).unwrap()).unwrap();
-    let mut restored = backup
-        .restore(&RestoreParams {
-            by: human(),
-            restore_epoch: 1,
-            at: w.now,
-        })
-        .unwrap();
-    restored.set_members(BTreeMap::from([(5, "h:5".to_owned())]));
-    assert_eq!(restored.removed_members(), [1, 2, 3, 4]);
-    assert_eq!(restored.current_and_former_members(), [1, 2, 3, 4, 5]);
+    w.restore();
+    set_members(&mut w, &[5]);
+    assert_eq!(w.state.removed_members(), [1, 2, 3, 4]);
+    assert_eq!(w.state.current_and_former_members(), [1, 2, 3, 4, 5]);
 }
 
 #[test]
 fn accepts_repeated_changes_and_rejects_conflicts() {
     let mut w = world_with_three_members();
     for holds in [
-        add_member_change(2),
+        add(2, "h:2"),
         MemberChange::Remove { id: 2 },
         MemberChange::Replace { old: 1, new: 2 },
         MemberChange::Transfer { to: None },
     ] {
-        assert_eq!(
-            request_member_change(&mut w, holds.clone()),
-            Reply::Done,
-            "{holds}"
-        );
+        w.expect_done(&human(), asking(holds));
     }
     set_members(&mut w, &[1, 2]);
     assert_eq!(
-        request_member_change(&mut w, MemberChange::Remove { id: 3 }),
+        w.send(&human(), asking(MemberChange::Remove { id: 3 })),
         Reply::Done,
         "removing a node that was already removed should succeed"
     );
     for no in [
-        MemberChange::Add {
-            id: 2,
-            address: "other:1".into(),
-        },
+        add(2, "other:1"),
         MemberChange::Promote { id: 9 },
         MemberChange::Remove { id: 9 },
         MemberChange::Replace { old: 9, new: 2 },
         MemberChange::Replace { old: 2, new: 2 },
     ] {
-        assert_eq!(
-            refusal_rules(request_member_change(&mut w, no.clone())),
-            [L::NotAllowed],
-            "{no}"
-        );
+        w.expect_refused(&human(), asking(no), L::NotAllowed);
     }
     set_members(&mut w, &[1]);
     assert_eq!(
-        refusal_rules(request_member_change(
-            &mut w,
-            MemberChange::Remove { id: 1 }
-        )),
+        refusal_rules(w.send(&human(), asking(MemberChange::Remove { id: 1 }))),
         [L::NotAllowed],
         "removing the only member should be refused"
     );
-    let long = MemberChange::Add {
-        id: 9,
-        address: "h".repeat(300),
-    };
-    assert_eq!(
-        refusal_rules(request_member_change(&mut w, long)),
-        [L::Malformed]
-    );
+    let long = add(9, &"h".repeat(300));
+    w.expect_refused(&human(), asking(long), L::Malformed);
 }
 
 #[test]
 fn records_recent_changes_by_operators() {
     let mut w = world_with_three_members();
     for who in [
-        Principal::Agent(AgentKind::Sre),
+        SRE,
         observer(),
         actuator(),
         Principal::Node(1),
         Principal::Dashboard,
     ] {
-        assert_eq!(
-            refusal_rules(w.send(
-                &who,
-                Command::ChangeMembers {
-                    change: add_member_change(4)
-                }
-            )),
-            [L::NotAllowed],
-            "{who}"
-        );
+        w.expect_refused(&who, asking(add(4, "h:4")), L::NotAllowed);
     }
     assert_eq!(w.state.member_changes(), []);
     for _ in 0..100 {
-        assert_eq!(
-            request_member_change(&mut w, MemberChange::Transfer { to: None }),
-            Reply::Done
-        );
+        w.expect_done(&human(), asking(MemberChange::Transfer { to: None }));
     }
     let records = w.state.member_changes();
     assert_eq!(records.len(), 64, "bounded");
@@ -176,12 +114,7 @@ fn bounds_member_ids() {
     let mut w = world_with_three_members();
     set_members(&mut w, &(1..=4096).collect::<Vec<_>>());
     set_members(&mut w, &[1, 2, 3]);
-    let Reply::Refused { violations } = request_member_change(&mut w, add_member_change(5000))
-    else {
-        panic!()
-    };
-    assert!(
-        violations[0].rule == L::Capacity && violations[0].reason.contains("former members"),
-        "{violations:?}"
-    );
+    let reply = w.send(&human(), asking(add(5000, "h:5000")));
+    assert_refusal(reply.clone(), L::Capacity);
+    assert_refusal_says(reply, "former members");
 }

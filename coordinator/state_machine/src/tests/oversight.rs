@@ -1,13 +1,8 @@
 //! Tests for idle and read-only clusters, the spelling of addresses, and notes about users.
 
-use super::world::*;
-use crate::Reply;
+use super::*;
 use picket_core::access::{AccessChange, Binding, Role, User, UserKind, UserNote};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, ClusterName, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
+use picket_core::ids::ClusterName;
 
 #[test]
 fn old_facts_that_keep_arriving_restart_no_warm_up_and_permit_nothing() {
@@ -18,33 +13,21 @@ fn old_facts_that_keep_arriving_restart_no_warm_up_and_permit_nothing() {
     for _ in 0..24 {
         w.advance_ms(5_000);
         facts.seq += 1;
-        let facts = Box::new(facts.clone());
-        assert_eq!(
-            w.send(&observer(), Command::PostFacts { facts }),
-            Reply::Done
-        );
+        w.expect_done(&observer(), facts_command(facts.clone()));
     }
     assert_eq!(w.state.status().silence_ms(&cluster), Some(0));
-    let (id, waits_for) = w.expect_queued(memory_limit_proposal(service("shop", 1)));
+    let (id, waits_for) = w.expect_queued(more_memory(1));
     assert_eq!(waits_for, [L::StaleFacts]);
     (facts.seq, facts.echo) = (facts.seq + 1, w.state.now());
-    w.send(
-        &observer(),
-        Command::PostFacts {
-            facts: Box::new(facts),
-        },
-    );
-    assert_eq!((w.entry_state(&id), since(&w)), (S::Permitted, began));
+    w.send(&observer(), facts_command(facts));
+    w.assert_state(&id, S::Permitted);
+    assert_eq!(since(&w), began);
 }
 
 #[test]
 fn cluster_without_an_actuator_is_only_observed() {
     let (mut w, west) = (World::new(), ClusterName::from("west"));
-    let phase = |w: &World| {
-        w.state.status().phases[&AgentKind::Sre]
-            .state
-            .phase_in(&west)
-    };
+    let phase = |w: &World| w.sre_phase_state().phase_in(&west);
     w.register(&Principal::Observer(west.clone()));
     assert!(w.state.status().is_read_only(&west) && phase(&w) == Phase::Observe);
     assert_eq!(
@@ -89,10 +72,7 @@ fn notes_invent_no_approval_and_refusals_are_limited() {
         (human(), "add_user"),
         (observer(), "add_user"),
     ] {
-        assert_eq!(
-            refusal_rules(w.send(&who, note(kind, false))),
-            [L::NotAllowed]
-        );
+        w.expect_refused(&who, note(kind, false), L::NotAllowed);
     }
     for _ in 0..30 {
         w.send(&Principal::Dashboard, note("approve", true));

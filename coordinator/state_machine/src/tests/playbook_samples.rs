@@ -30,12 +30,9 @@ impl World {
     /// Returns a world in Assist. The trigger holds everywhere, and [`worker`] has a standing approval.
     pub fn with_standing_approval(keys: &Value) -> Self {
         let mut w = Self::with_settings_and_phase(demo_settings(), Phase::Assist);
-        assert_eq!(w.send(&human(), w.saving_playbook(keys)), Reply::Done);
+        w.expect_done(&human(), w.saving_playbook(keys));
         w.attest(true);
-        assert_eq!(
-            w.send(&human(), w.standing_approval(&worker(), DAY_MS)),
-            Reply::Done
-        );
+        w.expect_done(&human(), w.standing_approval(&worker(), DAY_MS));
         w
     }
 

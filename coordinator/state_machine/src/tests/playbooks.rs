@@ -1,23 +1,14 @@
 //! Playbooks and their standing approvals.
 
-use super::agent_limits::save;
+use super::autonomy_samples::restore_autonomy_command;
 use super::playbook_samples::{DAY_MS, Misuse, NAME, worker};
-use super::requested::approve;
-use super::teams::{member, world_with_teams};
-use super::world::*;
-use crate::{Reply, RestoreParams, RuleLevel};
+use super::teams::world_with_teams;
+use super::*;
 use picket_core::access::{AccessChange, Binding, Role, SecondAdmin, User, UserKind};
-use picket_core::coordination::Command;
-use picket_core::fleet::FleetChange;
 use picket_core::guard::Guard;
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
 use picket_core::outcome::Outcome;
-use picket_core::phase::Phase;
 use picket_core::playbook::{ApprovalEnd, PlaybookRecord, PlaybookStep, SuspensionReason};
-use picket_core::policy::Policy;
-use serde_json::{Value, from_value, json};
+use serde_json::{Value, from_value};
 
 type Event = fn(&mut World);
 
@@ -30,16 +21,15 @@ fn record(w: &World) -> PlaybookRecord {
 }
 
 fn done(w: &mut World, command: Value) {
-    assert_eq!(w.send(&human(), from_value(command).unwrap()), Reply::Done);
+    w.expect_done(&human(), from_value(command).unwrap());
 }
 
 fn edit(w: &mut World, keys: &Value) {
-    assert_eq!(w.send(&human(), w.saving_playbook(keys)), Reply::Done);
+    w.expect_done(&human(), w.saving_playbook(keys));
 }
 
 fn wait(w: &mut World, ms: i64) {
-    w.advance_ms(ms);
-    w.advance_and_post_facts();
+    w.wait_ms(ms);
     w.advance_and_post_facts();
 }
 
@@ -57,15 +47,9 @@ fn playbook_is_an_offer_even_in_autonomous_and_says_nothing_about_the_agent() {
     w.attest(true);
     let before = w.state.phases.clone();
     let (id, _) = w.propose(w.playbook_proposal());
-    assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
-    let refresh = Command::Refresh {
-        entry: id.clone(),
-        digest: w.entry(&id).digest,
-        evidence_echo: w.state.now(),
-    };
-    w.send(&Principal::Agent(AgentKind::Sre), refresh);
-    w.claim(&id);
-    w.report(&id, applied_report());
+    assert_eq!(w.approve(&id), Reply::Done);
+    w.refresh(&id);
+    w.carry_out(&id);
     w.grade(&id, regressed_outcome());
     // The undo needs no trigger, and is no run.
     w.attest(false);
@@ -88,23 +72,17 @@ fn playbook_runs_unattended_up_to_its_rate_and_is_then_suspended() {
     assert_eq!(w.expect_denied(w.playbook_proposal()), [L::RateLimit]);
     w.send(&human(), PlaybookStep::Resume.into_command(NAME, &worker()));
     // An operator can bring the offer back, but not add unattended runs.
-    let (id, _) = w.propose(w.playbook_proposal());
-    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+    w.expect_asked(w.playbook_proposal());
 }
 
 #[test]
 fn two_runs_in_a_row_without_success_suspend_it() {
     let mut w = World::with_standing_approval(&json!({ "max_runs": 1, "per_ms": 60_000 }));
-    let failed = Outcome::NoEffect {
-        why: "fires".into(),
-    };
     for outcome in [
-        failed.clone(),
+        no_effect_outcome(),
         recovered_outcome(),
-        failed,
-        Outcome::Inconclusive {
-            why: "no data".into(),
-        },
+        no_effect_outcome(),
+        inconclusive_outcome(),
     ] {
         run(&mut w, outcome);
     }
@@ -132,8 +110,7 @@ fn standing_approval_covers_no_other_target_value_or_trigger() {
     let mut proposal = w.playbook_proposal();
     proposal.agent = AgentKind::SecOps;
     assert_eq!(w.expect_denied(proposal), [L::NotAllowed]);
-    let (id, _) = w.propose(restart_proposal(worker()));
-    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+    w.expect_asked(restart_proposal(worker()));
 }
 
 #[test]
@@ -145,20 +122,16 @@ fn claim_checks_trigger_expiry_and_all_that_needs_a_person() {
             w.advance_ms(1000);
         },
         |w| drop(w.send(&human(), hold_command(worker(), 60_000))),
-        |w| w.facts.services.get_mut(&worker()).unwrap().guard = Guard::ClusterDns,
-        |w| w.facts.services.get_mut(&worker()).unwrap().tier = 1,
-        |w| {
-            let mut policy = w.state.policy();
-            policy.caps = from_value(json!([{ "at_most": "assist" }])).unwrap();
-            save(w, policy);
-        },
+        |w| w.facts_of(&worker()).guard = Guard::ClusterDns,
+        |w| w.facts_of(&worker()).tier = 1,
+        |w| w.edit_policy(|policy| policy.caps = vec![cap_everywhere(Phase::Assist)]),
         |w| {
             done(
                 w,
                 json!({ "command": "restrict", "rule": { "cap": { "at_most": "assist" } } }),
             )
         },
-        |w| cap_cluster(w, Phase::Assist),
+        |w| cap(w, Phase::Assist),
     ];
     for (case, event) in events.into_iter().enumerate() {
         let mut w = world();
@@ -172,18 +145,17 @@ fn claim_checks_trigger_expiry_and_all_that_needs_a_person() {
 #[test]
 fn limit_that_only_a_person_can_waive_turns_a_run_into_an_offer() {
     let mut w = World::with_standing_approval(&json!({ "action": "scale", "replicas": 6 }));
-    let known = w.facts.services.get_mut(&worker()).unwrap();
+    let known = w.facts_of(&worker());
     (known.ready, known.total, known.desired) = (0, 0, 0);
     w.advance_and_post_facts();
-    let (id, _) = w.propose(w.playbook_proposal());
-    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+    let id = w.expect_asked(w.playbook_proposal());
     assert_eq!(w.violated_rules(&id), [L::ReplicaCeiling]);
 }
 
 #[test]
 fn unproven_trigger_needs_a_person() {
     let lose_proof: Event = |w| {
-        let known = w.facts.services.get_mut(&worker()).unwrap();
+        let known = w.facts_of(&worker());
         for attested in known.triggers.values_mut() {
             attested.unproven = Some(picket_core::playbook::Unproven::Alert);
         }
@@ -198,13 +170,13 @@ fn unproven_trigger_needs_a_person() {
     lose_proof(&mut w);
     let (id, _) = w.propose(w.playbook_proposal());
     assert_eq!(w.entry(&id).state, S::AwaitingApproval);
-    assert_eq!(approve(&mut w, &human(), &id), Reply::Done);
+    assert_eq!(w.approve(&id), Reply::Done);
 }
 
 #[test]
 fn approver_of_a_playbook_learns_that_the_webhook_token_is_missing() {
     let mut w = world();
-    let known = w.facts.services.get_mut(&worker()).unwrap();
+    let known = w.facts_of(&worker());
     known.lacks_webhook_token = true;
     for attested in known.triggers.values_mut() {
         attested.unproven = Some(picket_core::playbook::Unproven::Alert);
@@ -217,17 +189,8 @@ fn approver_of_a_playbook_learns_that_the_webhook_token_is_missing() {
     assert!(reasons.any(|reason| reason.contains("no webhook token")));
 }
 
-fn cap_cluster(w: &mut World, at_most: Phase) {
-    let change = Box::new(FleetChange::CapCluster {
-        cluster: CLUSTER.into(),
-        at_most,
-        stop_epoch: 0,
-        why: "test".into(),
-    });
-    assert_eq!(
-        w.send(&human(), Command::ChangeFleet { change }),
-        Reply::Done
-    );
+fn cap(w: &mut World, at_most: Phase) {
+    w.expect_done(&human(), cap_cluster(CLUSTER, at_most, 0).into());
 }
 
 #[test]
@@ -235,15 +198,11 @@ fn ended_standing_approval_never_comes_back() {
     let events: [Event; 8] = [
         |w| wait(w, DAY_MS),
         |w| edit(w, &json!({ "max_runs": 1 })),
-        |w| drop(save(w, Policy::default())),
+        |w| drop(w.save(Policy::default())),
         |w| {
             w.stop(false);
             w.resume();
-            let (stop_epoch, why) = (w.stop_epoch(), "over".into());
-            w.send(
-                &human(),
-                AccessChange::RestoreAutonomy { stop_epoch, why }.into(),
-            );
+            w.send(&human(), restore_autonomy_command(w.stop_epoch()));
         },
         |w| run(w, regressed_outcome()),
         |w| {
@@ -251,8 +210,8 @@ fn ended_standing_approval_never_comes_back() {
             w.set_phase(AgentKind::Sre, Phase::Assist);
         },
         |w| {
-            cap_cluster(w, Phase::Observe);
-            cap_cluster(w, Phase::Autonomous);
+            cap(w, Phase::Observe);
+            cap(w, Phase::Autonomous);
         },
         |w| {
             for step in ["grant_assist", "revoke_assist"] {
@@ -270,12 +229,7 @@ fn ended_standing_approval_never_comes_back() {
         assert_eq!(w.entry_state(&id), S::AwaitingApproval, "{case}");
     }
     let mut w = world();
-    let order = RestoreParams {
-        by: human(),
-        restore_epoch: 1,
-        at: w.now,
-    };
-    w.replace_state(w.state.clone().restore(&order).unwrap());
+    w.restore();
     assert_eq!(
         record(&w).approval.unwrap().ended_by,
         Some(ApprovalEnd::Restore)
@@ -285,27 +239,23 @@ fn ended_standing_approval_never_comes_back() {
 #[test]
 fn standing_approval_is_for_what_the_admin_saw_and_never_for_an_error_pattern() {
     let mut w = world();
-    let refusal = |command: Command, w: &mut World| refusal_rules(w.send(&human(), command));
     for (service, ms, rule) in [
         (worker(), 90 * DAY_MS + 1, L::Malformed),
         (service("shop", 99), DAY_MS, L::UnknownService),
         (service("pay", 1), DAY_MS, L::NotAllowed),
     ] {
-        assert_eq!(refusal(w.standing_approval(&service, ms), &mut w), [rule]);
+        let approval = w.standing_approval(&service, ms);
+        w.expect_refused(&human(), approval, rule);
     }
     let seen = w.standing_approval(&worker(), DAY_MS);
     edit(&mut w, &json!({ "trigger": "harm", "error": "timeout" }));
-    assert_eq!(refusal(seen.clone(), &mut w), [L::NotAllowed]);
-    assert_eq!(
-        refusal(w.standing_approval(&worker(), DAY_MS), &mut w),
-        [L::NeedsPerson]
-    );
+    w.expect_refused(&human(), seen.clone(), L::NotAllowed);
+    let approval = w.standing_approval(&worker(), DAY_MS);
+    w.expect_refused(&human(), approval, L::NeedsPerson);
     edit(&mut w, &json!({}));
     w.stop(false);
-    assert_eq!(
-        refusal(w.standing_approval(&worker(), DAY_MS), &mut w),
-        [L::Stopped]
-    );
+    let approval = w.standing_approval(&worker(), DAY_MS);
+    w.expect_refused(&human(), approval, L::Stopped);
     w.resume();
     assert_ne!(w.send(&human(), seen), Reply::Done);
 }
@@ -319,15 +269,10 @@ fn standing_approval_loosens_the_policy_and_needs_a_person() {
     w.send(&human(), AccessChange::GrantRole { binding }.into());
     let token = Principal::from(User::new(UserKind::Service, "ci"));
     let command = w.standing_approval(&worker(), DAY_MS);
-    for who in [
-        token,
-        member("shop"),
-        member("boss"),
-        Principal::Agent(AgentKind::Sre),
-    ] {
+    for who in [token, person("shop"), person("boss"), SRE] {
         assert_ne!(w.send(&who, command.clone()), Reply::Done, "{who}");
     }
-    assert_eq!(w.send(&human(), command.clone()), Reply::Done);
+    w.expect_done(&human(), command.clone());
     let required = SecondAdmin {
         loosen_policy: true,
         ..SecondAdmin::default()
@@ -340,14 +285,14 @@ fn standing_approval_loosens_the_policy_and_needs_a_person() {
     for (team, is_own) in [("pay", false), ("west", false), ("shop", true)] {
         let seen = w
             .state
-            .status_for(&w.state.access_of(&member(team)))
+            .status_for(&w.state.access_of(&person(team)))
             .playbooks;
         assert_eq!(
             (seen.listed.is_empty(), seen.records.is_empty()),
             (team == "pay", !is_own)
         );
         let revoke = PlaybookStep::Revoke.into_command(NAME, &worker());
-        assert_eq!(w.send(&member(team), revoke) == Reply::Done, is_own);
+        assert_eq!(w.send(&person(team), revoke) == Reply::Done, is_own);
     }
     let seen = w.state.status_for(&w.state.access_of(&observer()));
     assert_eq!(seen.playbooks.listed, w.state.playbooks.listed);
@@ -355,13 +300,13 @@ fn standing_approval_loosens_the_policy_and_needs_a_person() {
 
 #[test]
 fn earlier_rule_level_stores_nothing_of_playbooks() {
-    let (newer, mut w) = (world(), World::new());
-    (w.state.rule_level, w.twin.rule_level) = (RuleLevel::STEERING, RuleLevel::STEERING);
+    let newer = world();
+    let mut w = World::at_level(RuleLevel::STEERING);
     for command in [
         w.saving_playbook(&json!({})),
         newer.standing_approval(&worker(), DAY_MS),
     ] {
-        assert_eq!(refusal_rules(w.send(&human(), command)), [L::NotAllowed]);
+        w.expect_refused(&human(), command, L::NotAllowed);
     }
     assert_eq!(w.expect_denied(newer.playbook_proposal()), [L::NotAllowed]);
     w.attest(false);

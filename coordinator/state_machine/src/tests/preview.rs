@@ -1,20 +1,12 @@
 //! The preview agrees with the coordinator. The same proposals go to a coordinator with any policy,
 //! whose ledger the preview reads, and to one for each of the two policies that it compares.
 
-use super::agent_limits::{save, world_with_second_agent};
-use super::world::*;
-use crate::{Reply, UnsignedDecision, build_rule_question};
-use picket_core::action::{Remediation, RemediationKind};
-use picket_core::coordination::Command;
-use picket_core::freeze::{Freeze, FreezeTime};
-use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
-use picket_core::ledger::EntryState;
+use super::agent_limits::world_with_second_agent;
+use super::*;
+use crate::build_rule_question;
+use picket_core::action::RemediationKind;
 use picket_core::limits::LimitRules;
-use picket_core::phase::Phase;
-use picket_core::policy::{
-    AgentLimits, AgentPolicy, PastDecision, PhaseCap, Policy, Verdict, preview,
-};
-use picket_core::proposal::Proposal;
+use picket_core::policy::{AgentLimits, AgentPolicy, PastDecision, Verdict, preview};
 use picket_core::rules::{RuleAnswer, RuleQuestion, Ruled};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -79,17 +71,9 @@ fn any_agent_policy() -> impl Strategy<Value = AgentPolicy> {
     );
     let rules = option::weighted(0.3, select(vec!["only with approval", "pay"]));
     (limits, rules, option::weighted(0.3, 0..120_i64)).prop_map(|(limits, rules, frozen)| {
-        let freeze = frozen.map(|minute| Freeze {
-            agent: None,
-            cluster: None,
-            namespace: None,
-            selector: Default::default(),
-            when: FreezeTime::Between {
-                from: Timestamp(minute * MINUTE_MS),
-                until: Timestamp((minute + 45) * MINUTE_MS),
-            },
-            except: Vec::new(),
-            why: "sale".into(),
+        let freeze = frozen.map(|minute| {
+            let from = Timestamp(minute * MINUTE_MS);
+            freeze_between(from, from.plus_ms(45 * MINUTE_MS))
         });
         AgentPolicy {
             limits: AgentLimits {
@@ -119,14 +103,7 @@ fn any_policy(capped: &'static str) -> impl Strategy<Value = Policy> {
     );
     let cap = option::weighted(0.4, select(vec![Phase::Observe, Phase::Assist]));
     (mesh, cap, any_agent_policy(), any_agent_policy()).prop_map(move |(mesh, cap, sre, cache)| {
-        let cap = cap.map(|at_most| PhaseCap {
-            agent: None,
-            kind: None,
-            cluster: None,
-            namespace: Some(capped.into()),
-            selector: Default::default(),
-            at_most,
-        });
+        let cap = cap.map(|at_most| cap_namespace(capped, at_most));
         let policy = Policy {
             limits: LimitRules {
                 min_confidence: mesh.0,
@@ -155,10 +132,8 @@ fn propose(w: &mut World, proposal: Proposal) -> (EntryId, UnsignedDecision) {
         policy_version,
     });
     let proposal = Box::new(proposal);
-    match w.send(
-        &Principal::Agent(agent),
-        Command::ProposeRuled { proposal, ruled },
-    ) {
+    let command = Command::ProposeRuled { proposal, ruled };
+    match w.send(&Principal::Agent(agent), command) {
         Reply::Decided { entry, ruling } => (entry, ruling),
         other => panic!("{other:?}"),
     }
@@ -166,24 +141,13 @@ fn propose(w: &mut World, proposal: Proposal) -> (EntryId, UnsignedDecision) {
 
 /// Approves until the entry is permitted, and returns how many approvals that took.
 fn approve(w: &mut World, id: &EntryId) -> Verdict {
-    let (entry, stop_epoch) = (w.entry(id), w.stop_epoch());
-    let approval = Command::Approve {
-        entry: id.clone(),
-        digest: entry.digest.clone(),
-        stop_epoch,
-    };
-    w.send(&human(), approval.clone());
+    w.approve(id);
     let mut verdict = Verdict::NeedsApproval;
-    if w.entry_state(id) == EntryState::AwaitingApproval {
-        w.send(&Principal::Human("lee".into()), approval);
+    if w.entry_state(id) == S::AwaitingApproval {
+        w.approve_as(&person("lee"), id);
         verdict = Verdict::NeedsTwoApprovals;
     }
-    let refresh = Command::Refresh {
-        entry: id.clone(),
-        digest: entry.digest,
-        evidence_echo: w.state.now(),
-    };
-    w.send(&Principal::Agent(entry.proposal.agent), refresh);
+    w.refresh(id);
     verdict
 }
 
@@ -194,7 +158,7 @@ fn run(
     steps: &[(i64, Proposal)],
 ) -> (Vec<Verdict>, Vec<PastDecision>) {
     let mut w = world_with_second_agent(phase);
-    assert_eq!(save(&mut w, policy.clone()), Reply::Done);
+    assert_eq!(w.save(policy.clone()), Reply::Done);
     let mut verdicts = Vec::new();
     for (n, (minutes, proposal)) in steps.iter().enumerate() {
         w.advance_ms(minutes * MINUTE_MS);
@@ -215,8 +179,7 @@ fn run(
             _ => Verdict::Allowed,
         };
         if verdict != Verdict::Refused {
-            w.claim(&id);
-            assert_eq!(w.report(&id, applied_report()), Reply::Done);
+            w.carry_out(&id);
             assert_eq!(w.grade(&id, recovered_outcome()), Reply::Done);
         }
         verdicts.push(verdict);
@@ -260,14 +223,7 @@ proptest! {
 #[test]
 fn preview_looks_past_an_observe_cap_and_names_what_it_cannot_replay() {
     let in_force = Policy {
-        caps: vec![PhaseCap {
-            agent: None,
-            kind: None,
-            cluster: None,
-            namespace: None,
-            selector: Default::default(),
-            at_most: Phase::Observe,
-        }],
+        caps: vec![cap_everywhere(Phase::Observe)],
         ..Policy::default()
     };
     let steps =

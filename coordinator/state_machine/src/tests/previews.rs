@@ -1,35 +1,25 @@
 //! Tests for actions that wait for the actuator's preview.
 
-use super::world::*;
-use crate::Reply;
+use super::*;
 use picket_core::approval::ApprovalReason;
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
 use picket_core::preview::{Preview, PreviewUpdate, PullRequestPreview};
 
 fn waiting_entry() -> (World, EntryId) {
     let mut w = World::new();
-    w.facts
-        .services
-        .values_mut()
-        .for_each(|known| known.needs_preview = true);
-    w.advance_and_post_facts();
-    let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
+    w.edit_all_facts(|known| known.needs_preview = true);
+    let id = w.propose(more_memory(1)).0;
     w.advance_and_post_facts();
     assert!(w.entry(&id).awaits_preview() && w.leases().is_empty());
     (w, id)
 }
 
 fn update(w: &mut World, entry: &EntryId, update: PreviewUpdate) -> Reply {
-    w.send(
-        &actuator(),
-        Command::Preview {
-            entry: entry.clone(),
-            update,
-        },
-    )
+    let entry = entry.clone();
+    w.send(&actuator(), Command::Preview { entry, update })
+}
+
+fn impossible(why: &str) -> PreviewUpdate {
+    PreviewUpdate::Impossible { why: why.into() }
 }
 
 fn ready(needs_approval: bool, request: Option<PullRequestPreview>) -> PreviewUpdate {
@@ -49,28 +39,17 @@ fn the_actuators_only_preview_decides_the_next_state() {
     for (news, state) in [
         (ready(false, None), S::Permitted),
         (ready(true, None), S::AwaitingApproval),
-        (
-            PreviewUpdate::Impossible {
-                why: "pinned".into(),
-            },
-            S::Cancelled,
-        ),
+        (impossible("pinned"), S::Cancelled),
     ] {
         let (mut w, id) = waiting_entry();
         let forged = Command::Preview {
             entry: id.clone(),
             update: news.clone(),
         };
-        assert_eq!(
-            refusal_rules(w.send(&Principal::Agent(AgentKind::Sre), forged)),
-            [L::NotAllowed]
-        );
+        w.expect_refused(&SRE, forged, L::NotAllowed);
         assert_eq!(update(&mut w, &id, news), Reply::Done);
-        assert_eq!(
-            refusal_rules(update(&mut w, &id, ready(false, None))),
-            [L::NotAllowed]
-        );
-        assert_eq!(w.entry_state(&id), state);
+        assert_refusal(update(&mut w, &id, ready(false, None)), L::NotAllowed);
+        w.assert_state(&id, state);
     }
 }
 
@@ -86,16 +65,8 @@ fn a_pull_request_holds_nothing_and_its_merge_is_graded() {
         merged_by: None,
     };
     update(&mut w, &id, ready(false, Some(request)));
-    let approve = Command::Approve {
-        entry: id.clone(),
-        digest: w.entry(&id).digest,
-        stop_epoch: w.stop_epoch(),
-    };
-    assert_eq!(refusal_rules(w.send(&human(), approve)), [L::NotAllowed]);
-    assert_eq!(
-        refusal_rules(w.grade(&id, recovered_outcome())),
-        [L::NotAllowed]
-    );
+    assert_refusal(w.approve(&id), L::NotAllowed);
+    assert_refusal(w.grade(&id, recovered_outcome()), L::NotAllowed);
     w.advance_ms(3_600_000);
     assert!(w.entry_state(&id) == S::AwaitingApproval && w.leases().is_empty());
     // The merge can end the incident before the actuator has seen it.
@@ -104,10 +75,7 @@ fn a_pull_request_holds_nothing_and_its_merge_is_graded() {
         actuator_epoch: 0,
         why: "over".into(),
     };
-    assert_eq!(
-        w.send(&Principal::Agent(AgentKind::Sre), withdraw),
-        Reply::Done
-    );
+    w.expect_done(&SRE, withdraw);
     assert_eq!(w.entry(&id).deadline, Some(w.state.now().plus_ms(150_000)));
     let merged = PreviewUpdate::Merged {
         by: "ann".into(),
@@ -134,19 +102,15 @@ fn a_pull_request_holds_nothing_and_its_merge_is_graded() {
 
 #[test]
 fn an_offer_reaches_a_person_after_the_actuators_check_or_a_short_wait() {
-    let refusal = PreviewUpdate::Impossible {
-        why: "over its quota".into(),
-    };
+    let refusal = impossible("over its quota");
     for (news, state) in [
         (Some(ready(false, None)), S::AwaitingApproval),
         (Some(refusal), S::Cancelled),
         (None, S::AwaitingApproval),
     ] {
         let mut w = World::new();
-        let all = w.facts.services.values_mut();
-        all.for_each(|known| known.checks_offers = true);
-        w.advance_and_post_facts();
-        let mut offer = memory_limit_proposal(service("shop", 1));
+        w.edit_all_facts(|known| known.checks_offers = true);
+        let mut offer = more_memory(1);
         offer.approval_reasons = vec![ApprovalReason::SlowStart];
         let id = w.propose(offer).0;
         w.advance_ms(14_000);
@@ -155,12 +119,12 @@ fn an_offer_reaches_a_person_after_the_actuators_check_or_a_short_wait() {
             Some(news) => assert_eq!(update(&mut w, &id, news), Reply::Done),
             None => w.advance_ms(1_000),
         }
-        assert_eq!(w.entry_state(&id), state);
+        w.assert_state(&id, state);
         w.advance_ms(60_000);
-        assert_eq!(w.entry_state(&id), state);
+        w.assert_state(&id, state);
 
         w.advance_and_post_facts();
-        let unattended = w.propose(memory_limit_proposal(service("shop", 2))).0;
+        let unattended = w.propose(more_memory(2)).0;
         assert!(!w.entry(&unattended).awaits_preview());
     }
 }

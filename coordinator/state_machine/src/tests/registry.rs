@@ -1,101 +1,49 @@
 //! Registered agents.
 
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RestoreParams, RuleLevel, UnsignedDecision, snapshot};
+use super::agent_limits::world_with_second_agent;
+use super::*;
+use crate::snapshot;
 use picket_core::action::RemediationKind as R;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::invariants::Invariant;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
 use picket_core::manifest::{AGENTS_MAX, AgentManifest, PriorityClass};
-use picket_core::phase::Phase;
-use picket_core::policy::PhaseCap;
-use picket_core::proposal::Proposal;
-
-fn world_with_autonomous_cache_agent() -> World {
-    let mut w = World::new();
-    let manifest = cache_manifest(PriorityClass::Repair, &[R::RolloutRestart]);
-    assert_eq!(w.register_agent(manifest), Reply::Done);
-    assert_eq!(w.set_phase(CACHE_AGENT, Phase::Autonomous), Reply::Done);
-    w
-}
 
 fn phase(w: &World, agent: AgentKind) -> Phase {
     w.state.status().phases[&agent].state.phase
 }
 
-fn propose(proposal: Proposal) -> Command {
-    let proposal = Box::new(proposal);
-    Command::Propose { proposal }
-}
-
 fn set_cap(w: &World, agent: AgentKind) -> Command {
-    let mut policy = Box::new(w.state.policy());
-    policy.version += 1;
-    policy.caps.push(PhaseCap {
-        agent: Some(agent),
-        kind: None,
-        cluster: None,
-        namespace: None,
-        selector: Default::default(),
-        at_most: Phase::Observe,
-    });
-    Command::SetPolicy { policy }
-}
-
-fn report_violation(agent: Option<AgentKind>) -> Command {
-    Command::ReportViolation {
-        invariant: Invariant::I3,
-        agent,
-        detail: String::new(),
-    }
-}
-
-fn reason(reply: Reply) -> String {
-    match reply {
-        Reply::Refused { mut violations } => violations.remove(0).reason,
-        other => panic!("{other:?}"),
-    }
+    let mut cap = cap_everywhere(Phase::Observe);
+    cap.agent = Some(agent);
+    w.policy_change(|policy| policy.caps.push(cap))
 }
 
 #[test]
 fn agent_acts_only_after_registration_and_promotion() {
     let mut w = World::new();
-    let (agent, proposal) = (
-        Principal::Agent(CACHE_AGENT),
-        cache_proposal(service("shop", 1)),
-    );
-    let refusal = reason(w.send(&agent, propose(proposal.clone())));
-    assert!(
-        refusal.contains("no agent `cache` is registered"),
-        "{refusal}"
-    );
+    let agent = Principal::Agent(CACHE_AGENT);
+    let proposal = cache_proposal(service("shop", 1));
+    let reply = w.send(&agent, propose_command(proposal.clone()));
+    assert_refusal_says(reply, "no agent `cache` is registered");
     let manifest = Box::new(cache_manifest(PriorityClass::Repair, &[R::RolloutRestart]));
     let register = Command::RegisterAgent { manifest };
-    for who in [&agent, &Principal::Agent(AgentKind::Sre), &actuator()] {
-        assert_eq!(
-            refusal_rules(w.send(who, register.clone())),
-            [L::NotAllowed]
-        );
+    for who in [&agent, &SRE, &actuator()] {
+        w.expect_refused(who, register.clone(), L::NotAllowed);
     }
     assert_eq!(
         (w.state.entries(9).len(), w.state.manifests().len()),
         (0, 3)
     );
 
-    assert_eq!(w.send(&human(), register), Reply::Done);
-    assert_eq!(w.propose(proposal.clone()).1, UnsignedDecision::Shadowed);
+    w.expect_done(&human(), register);
+    w.expect_shadowed(proposal.clone());
     assert_eq!(w.set_phase(CACHE_AGENT, Phase::Autonomous), Reply::Done);
     w.propose_and_apply(proposal);
 }
 
 #[test]
 fn agent_proposes_only_what_its_manifest_lists() {
-    let mut w = world_with_autonomous_cache_agent();
+    let mut w = world_with_second_agent(Phase::Autonomous);
     let cart = || service("shop", 1);
     for (agent, cause, proposal) in [
         (CACHE_AGENT, STALE_CACHE, memory_limit_proposal(cart())),
@@ -119,17 +67,17 @@ fn agent_proposes_only_what_its_manifest_lists() {
 #[test]
 fn stop_violations_and_caps_reach_a_registered_agent() {
     let commands: [fn(&World) -> Command; 5] = [
-        |_| Command::Stop { keep_undos: false },
-        |_| report_violation(None),
-        |_| report_violation(Some(CACHE_AGENT)),
-        |_| report_violation(Some(AgentKind::named("lost_in_a_restore"))),
+        |_| STOP,
+        |_| violation_command(None),
+        |_| violation_command(Some(CACHE_AGENT)),
+        |_| violation_command(Some(AgentKind::named("lost_in_a_restore"))),
         |w| set_cap(w, CACHE_AGENT),
     ];
     for command in commands {
-        let mut w = world_with_autonomous_cache_agent();
+        let mut w = world_with_second_agent(Phase::Autonomous);
         let id = w.expect_permitted(cache_proposal(service("shop", 1)));
         let command = command(&w);
-        assert_eq!(w.send(&human(), command.clone()), Reply::Done);
+        w.expect_done(&human(), command.clone());
         assert_eq!(w.entry_state(&id), S::Cancelled, "{command:?}");
         let highest = w.state.policy().highest_phase(CACHE_AGENT);
         assert_eq!(phase(&w, CACHE_AGENT).min(highest), Phase::Observe);
@@ -147,7 +95,7 @@ fn new_manifest_demotes_if_wider_and_cancels_what_it_no_longer_covers() {
         (Repair, &[], (Phase::Autonomous, S::Cancelled)),
         (Savings, &restart, (Phase::Autonomous, S::Cancelled)),
     ] {
-        let mut w = world_with_autonomous_cache_agent();
+        let mut w = world_with_second_agent(Phase::Autonomous);
         let id = w.expect_permitted(cache_proposal(service("shop", 1)));
         let other = w.expect_permitted(restart_proposal(service("pay", 1)));
         let mut manifest = cache_manifest(class, remedies);
@@ -155,7 +103,7 @@ fn new_manifest_demotes_if_wider_and_cancels_what_it_no_longer_covers() {
         assert_eq!(w.register_agent(manifest), Reply::Done);
         let found = (phase(&w, CACHE_AGENT), w.entry_state(&id));
         assert_eq!(found, expected, "{class:?} {remedies:?}");
-        assert_eq!(w.entry_state(&other), S::Permitted);
+        w.assert_state(&other, S::Permitted);
     }
 }
 
@@ -172,7 +120,7 @@ fn built_in_agent_gets_a_new_cause_through_a_wider_manifest() {
         agent: AgentKind::Sre,
         ..cache_proposal(service("shop", 1))
     };
-    assert_eq!(w.propose(proposal).1, UnsignedDecision::Shadowed);
+    w.expect_shadowed(proposal);
 }
 
 #[test]
@@ -203,9 +151,9 @@ fn refuses_foreign_causes_and_too_much() {
         (long, "`checks`"),
         (many, "257 runbooks"),
     ] {
-        let refusal = reason(w.register_agent(manifest));
-        assert!(refusal.contains(expected), "{refusal}");
-        let stored = serde_json::to_string(&w.state).unwrap();
+        let reply = w.register_agent(manifest);
+        assert_refusal_says(reply, expected);
+        let stored = w.stored();
         assert!(!stored.contains(expected), "only a code should be stored");
     }
     let numbered =
@@ -213,71 +161,54 @@ fn refuses_foreign_causes_and_too_much() {
     for n in AgentKind::ALL.len()..AGENTS_MAX {
         assert_eq!(w.register_agent(numbered(n)), Reply::Done);
     }
-    assert_eq!(refusal_rules(w.register_agent(plain())), [L::Capacity]);
+    assert_refusal(w.register_agent(plain()), L::Capacity);
     assert_eq!(w.register_agent(numbered(3)), Reply::Done);
 }
 
 #[test]
 fn misspelt_agent_is_refused_with_the_known_ones() {
-    let mut w = world_with_autonomous_cache_agent();
+    let mut w = world_with_second_agent(Phase::Autonomous);
     let misspelt = AgentKind::named("cahce");
     let cap = set_cap(&w, misspelt);
     for reply in [w.set_phase(misspelt, Phase::Observe), w.send(&human(), cap)] {
-        let refusal = reason(reply);
-        assert!(
-            refusal.contains("only sre, finops, secops, cache"),
-            "{refusal}"
-        );
+        assert_refusal_says(reply, "only sre, finops, secops, cache");
     }
 }
 
 #[test]
 fn new_names_need_the_seventh_level() {
-    let mut w = world_at_rule_level(RuleLevel(6));
-    let sre = Principal::Agent(AgentKind::Sre);
-    let old = restart_proposal(service("shop", 1));
-    let (cause, symptoms) = (STALE_CACHE, vec![Symptom::named("cold")]);
+    let mut w = World::at_level(RuleLevel(6));
+    let mut new_cause = restart_proposal(service("shop", 1));
+    let mut new_symptom = new_cause.clone();
+    new_cause.cause = STALE_CACHE;
+    new_symptom.symptoms = vec![Symptom::named("cold")];
     let manifest = Box::new(cache_manifest(PriorityClass::Savings, &[]));
     let applied = w.propose_and_apply(restart_proposal(service("pay", 1)));
     let mut act = w.journal_record(&applied, None);
     act.proposal.agent = CACHE_AGENT;
-    let journal = Command::UploadJournal {
-        actuator_epoch: w.actuator,
-        acts: vec![act],
-        last: true,
-    };
+    let journal = journal_command(w.actuator, vec![act], true);
     for (who, command) in [
         (
             Principal::Agent(CACHE_AGENT),
             Command::ForgetAnswers { requests: vec![] },
         ),
-        (
-            sre.clone(),
-            propose(Proposal {
-                cause,
-                ..old.clone()
-            }),
-        ),
-        (sre, propose(Proposal { symptoms, ..old })),
+        (SRE, propose_command(new_cause)),
+        (SRE, propose_command(new_symptom)),
         (human(), Command::RegisterAgent { manifest }),
         (human(), set_cap(&w, CACHE_AGENT)),
-        (actuator(), report_violation(Some(CACHE_AGENT))),
+        (actuator(), violation_command(Some(CACHE_AGENT))),
         (actuator(), journal),
     ] {
-        assert!(reason(w.send(&who, command)).contains("are upgraded"));
+        assert_refusal_says(w.send(&who, command), "are upgraded");
     }
 }
 
 #[test]
 fn restore_keeps_the_registry_and_returns_to_observe() {
-    let mut w = world_with_autonomous_cache_agent();
+    let mut w = world_with_second_agent(Phase::Autonomous);
     let manifests = w.state.manifests();
     let backup = snapshot::write(&w.state, w.state.rule_level()).unwrap();
-    let params = RestoreParams {
-        by: human(),
-        restore_epoch: 1,
-        at: w.now,
-    };
+    let params = w.restore_params(1);
     w.replace_state(snapshot::read(&backup).unwrap().restore(&params).unwrap());
     assert_eq!(w.state.manifests(), manifests);
     assert_eq!(phase(&w, CACHE_AGENT), Phase::Observe);

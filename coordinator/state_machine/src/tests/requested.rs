@@ -1,36 +1,19 @@
 //! Actions that a person asks for.
 
-use super::agent_limits::save;
 use super::selectors::freeze_in;
-use super::teams::{member, world_with_teams};
-use super::world::*;
-use crate::{Reply, RuleLevel};
+use super::teams::world_with_teams;
+use super::*;
 use picket_core::access::{AccessChange, Binding, Role, User, UserKind};
-use picket_core::action::{Action, Remediation};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
-use picket_core::preview::{Preview, PreviewUpdate};
+use picket_core::action::Action;
+use picket_core::preview::Preview;
 use picket_core::requested::ActionRequest;
-use serde_json::{Value, json};
-
-const SRE: Principal = Principal::Agent(AgentKind::Sre);
+use serde_json::Value;
 
 /// Returns a world whose policy allows requests, unless `keys` say otherwise.
 fn world(keys: Value) -> World {
     let mut w = world_with_teams();
-    let mut policy = json!(w.state.policy());
-    policy["allow_requests"] = json!(true);
-    for (key, value) in keys.as_object().unwrap() {
-        policy[key] = value.clone();
-    }
-    assert_eq!(
-        save(&mut w, serde_json::from_value(policy).unwrap()),
-        Reply::Done
-    );
+    w.set_policy_keys(&json!({ "allow_requests": true }));
+    w.set_policy_keys(&keys);
     w
 }
 
@@ -46,7 +29,7 @@ fn scale(from: u32, replicas: u32) -> ActionRequest {
 }
 
 fn ask(w: &mut World) -> EntryId {
-    match w.send(&member("shop"), scale(4, 6).into_command(0)) {
+    match w.send(&person("shop"), scale(4, 6).into_command(0)) {
         Reply::Decided { entry, .. } => entry,
         other => panic!("{other:?}"),
     }
@@ -59,15 +42,6 @@ fn refusal(w: &mut World, who: &Principal, request: ActionRequest) -> Vec<L> {
     let reply = w.send(who, command);
     assert_eq!(reply, Reply::Refused { violations });
     refusal_rules(reply)
-}
-
-pub(super) fn approve(w: &mut World, who: &Principal, id: &EntryId) -> Reply {
-    let command = Command::Approve {
-        entry: id.clone(),
-        digest: w.entry(id).digest,
-        stop_epoch: w.stop_epoch(),
-    };
-    w.send(who, command)
 }
 
 #[test]
@@ -83,10 +57,9 @@ fn request_runs_beside_an_offer_and_its_harm_is_undone_but_not_the_agents() {
     assert_eq!(record.subject, id.0);
     assert_eq!(record.comment, "scale east/shop/s1 from 4 to 6: sale");
     assert_eq!(refusal(&mut w, &human(), scale(4, 7)), [L::TargetBusy]);
-    w.claim(&id);
-    w.report(&id, applied_report());
+    w.carry_out(&id);
     w.grade(&id, regressed_outcome());
-    assert_eq!(w.entry_state(&id), S::Undoing);
+    w.assert_state(&id, S::Undoing);
     assert_eq!(w.state.phases, before);
     w.reload_second_replica_from_snapshot();
 }
@@ -95,8 +68,7 @@ fn request_runs_beside_an_offer_and_its_harm_is_undone_but_not_the_agents() {
 fn harm_after_the_grade_of_a_request_pages_and_undoes_nothing() {
     let mut w = world(json!({}));
     let id = ask(&mut w);
-    w.claim(&id);
-    w.report(&id, applied_report());
+    w.carry_out(&id);
     w.grade(&id, recovered_outcome());
     w.advance_and_post_facts();
     assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
@@ -118,11 +90,7 @@ fn request_obeys_the_policy_the_phase_and_the_label() {
         assert_eq!(refusal(&mut world(keys), &human(), scale(4, 6)), [rule]);
     }
     let mut w = world(json!({}));
-    w.facts
-        .services
-        .get_mut(&service("shop", 1))
-        .unwrap()
-        .protected = true;
+    w.facts_of(&service("shop", 1)).protected = true;
     w.advance_and_post_facts();
     assert_eq!(refusal(&mut w, &human(), scale(4, 6)), [L::Protected]);
     let mut w = world(json!({}));
@@ -136,7 +104,7 @@ fn request_obeys_the_policy_the_phase_and_the_label() {
 fn request_has_one_of_three_kinds_and_never_scales_to_zero() {
     let mut w = world(json!({}));
     let mut memory = scale(4, 6);
-    memory.action = memory_limit_proposal(service("shop", 1)).action;
+    memory.action = more_memory(1).action;
     for (request, rule) in [
         (scale(4, 0), L::ReplicaFloor),
         (scale(4, 4), L::NotNeeded),
@@ -153,13 +121,10 @@ fn only_a_person_who_operates_the_namespace_requests() {
     let mut w = world(json!({}));
     for subject in ["service:ci", "user:ci"] {
         let binding = Binding::everywhere(subject.parse().unwrap(), Role::Admin);
-        assert_eq!(
-            w.send(&human(), AccessChange::GrantRole { binding }.into()),
-            Reply::Done
-        );
+        w.expect_done(&human(), AccessChange::GrantRole { binding }.into());
     }
     let [token, chat] = [UserKind::Service, UserKind::Chat].map(|kind| User::new(kind, "ci"));
-    for who in [member("reader"), member("pay"), token.into(), chat.into()] {
+    for who in [person("reader"), person("pay"), token.into(), chat.into()] {
         assert_eq!(refusal(&mut w, &who, scale(4, 6)), [L::Role], "{who}");
     }
 }
@@ -172,8 +137,7 @@ fn agent_neither_forges_nor_withdraws_a_request() {
     let mut of_other = proposal.clone();
     of_other.agent = AgentKind::FinOps;
     let forged = Command::Propose { proposal: of_other };
-    let reply = w.send(&Principal::Agent(AgentKind::FinOps), forged);
-    assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+    w.expect_refused(&FINOPS, forged, L::NotAllowed);
     for command in [
         Command::Propose { proposal },
         scale(4, 6).into_command(0),
@@ -183,7 +147,7 @@ fn agent_neither_forges_nor_withdraws_a_request() {
             why,
         },
     ] {
-        assert_eq!(refusal_rules(w.send(&SRE, command)), [L::NotAllowed]);
+        w.expect_refused(&SRE, command, L::NotAllowed);
     }
 }
 
@@ -191,15 +155,11 @@ fn agent_neither_forges_nor_withdraws_a_request() {
 fn request_is_only_the_first_approval_and_waits_for_fresh_facts() {
     let mut w = world(json!({ "two_person_severities": [2] }));
     let id = ask(&mut w);
-    assert_eq!(
-        refusal_rules(approve(&mut w, &member("shop"), &id)),
-        [L::NotAllowed]
-    );
+    assert_refusal(w.approve_as(&person("shop"), &id), L::NotAllowed);
     w.advance_ms(150_000);
-    assert_eq!(approve(&mut w, &member("mate"), &id), Reply::Done);
+    assert_eq!(w.approve_as(&person("mate"), &id), Reply::Done);
     assert_eq!(w.violated_rules(&id), [L::StaleFacts]);
-    w.advance_ms(290_000);
-    w.advance_and_post_facts();
+    w.wait_ms(290_000);
     w.claim(&id);
 }
 
@@ -211,28 +171,23 @@ fn request_waits_five_minutes_for_fresh_facts() {
     w.advance_ms(299_000);
     assert!(w.entry(&id).why_waiting().unwrap().contains("are late"));
     w.advance_ms(1_000);
-    assert_eq!(w.entry_state(&id), S::Expired);
+    w.assert_state(&id, S::Expired);
 }
 
 #[test]
 fn request_does_not_approve_lines_in_git_that_nobody_has_seen() {
     for (diff, next) in [("", S::Permitted), ("+replicas: 6", S::AwaitingApproval)] {
         let mut w = world(json!({}));
-        w.facts
-            .services
-            .get_mut(&service("shop", 1))
-            .unwrap()
-            .needs_preview = true;
+        w.facts_of(&service("shop", 1)).needs_preview = true;
         w.advance_and_post_facts();
         let id = ask(&mut w);
-        let preview = Box::new(Preview {
+        let preview = Preview {
             diff: diff.into(),
             ..Preview::default()
-        });
-        let (entry, update) = (id.clone(), PreviewUpdate::Ready { preview });
-        w.send(&actuator(), Command::Preview { entry, update });
-        assert_eq!(w.entry_state(&id), next);
-        approve(&mut w, &member("shop"), &id);
+        };
+        w.send_preview(&id, preview);
+        w.assert_state(&id, next);
+        w.approve_as(&person("shop"), &id);
         w.claim(&id);
     }
 }
@@ -241,8 +196,8 @@ fn request_does_not_approve_lines_in_git_that_nobody_has_seen() {
 fn switch_needs_the_rule_level_and_cancels_requests_when_it_goes_off() {
     let mut w = world(json!({}));
     let (id, allowing) = (ask(&mut w), w.state.policy());
-    assert_eq!(save(&mut w, Policy::default()), Reply::Done);
-    assert_eq!(w.entry_state(&id), S::Cancelled);
-    (w.state.rule_level, w.twin.rule_level) = (RuleLevel::SELECTORS, RuleLevel::SELECTORS);
-    assert_eq!(refusal_rules(save(&mut w, allowing)), [L::NotAllowed]);
+    assert_eq!(w.save(Policy::default()), Reply::Done);
+    w.assert_state(&id, S::Cancelled);
+    w.set_level(RuleLevel::SELECTORS);
+    assert_refusal(w.save(allowing), L::NotAllowed);
 }

@@ -3,9 +3,7 @@
 use super::world::*;
 use picket_core::action::Remediation;
 use picket_core::change::{ChangedObject, FieldChange, FieldPath, FieldValue, PathStep};
-use picket_core::coordination::Command;
 use picket_core::ids::ServiceId;
-use picket_core::policy::Policy;
 use picket_core::proposal::Proposal;
 use picket_core::revert::{BAD_CHANGE, Revert};
 
@@ -51,21 +49,11 @@ impl World {
     }
 
     pub fn end_offer(&mut self, service: &ServiceId) {
-        self.facts
-            .services
-            .get_mut(service)
-            .unwrap()
-            .reverts
-            .clear();
-        self.advance_and_post_facts();
+        self.edit_facts(service, |known| known.reverts.clear());
     }
 
     pub fn trust_reverts(&mut self, is_trusted: bool) -> crate::Reply {
-        let policy = Box::new(Policy {
-            version: self.state.policy().version + 1,
-            revert_without_approval: is_trusted,
-            ..self.state.policy()
-        });
-        self.send(&human(), Command::SetPolicy { policy })
+        let change = self.policy_change(|policy| policy.revert_without_approval = is_trusted);
+        self.send(&human(), change)
     }
 }

@@ -1,44 +1,26 @@
 //! The remedy `revert_change`.
 
-use super::guards::approve;
 use super::revert_samples::*;
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel, Settings};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal, ServiceId};
-use picket_core::ledger::EntryState;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::proposal::Proposal;
-
-const SRE: Principal = Principal::Agent(AgentKind::Sre);
+use super::*;
 
 fn cart() -> ServiceId {
     service("shop", 1)
 }
 
-fn propose(proposal: Proposal) -> Command {
-    let proposal = Box::new(proposal);
-    Command::Propose { proposal }
-}
-
 fn trusting_world() -> World {
-    let settings = Settings {
-        revert_without_approval: true,
-        lease_through_observing: false,
-        ..demo_settings()
-    };
-    World::with_settings_and_phase(settings, Phase::Autonomous)
+    World::with(|settings| {
+        settings.revert_without_approval = true;
+        settings.lease_through_observing = false;
+    })
 }
 
 #[test]
 fn nothing_of_it_applies_below_level_twelve() {
-    let mut w = world_at_rule_level(RuleLevel(11));
-    let command = propose(w.offer(cart(), SELECTOR));
-    assert_eq!(refusal_rules(w.send(&SRE, command)), [L::NotAllowed]);
-    assert_eq!(refusal_rules(w.trust_reverts(true)), [L::NotAllowed]);
-    assert!(!serde_json::to_string(&w.state).unwrap().contains("reverts"));
+    let mut w = World::at_level(RuleLevel(11));
+    let command = propose_command(w.offer(cart(), SELECTOR));
+    w.expect_refused(&SRE, command, L::NotAllowed);
+    assert_refusal(w.trust_reverts(true), L::NotAllowed);
+    assert!(!w.stored().contains("reverts"));
 }
 
 #[test]
@@ -46,8 +28,8 @@ fn refuses_other_kinds_and_namespaces_even_on_offer() {
     let mut w = trusting_world();
     let quota = ("ResourceQuota", "spec.hard", "{}");
     for (target, sample) in [(cart(), quota), (service("pay", 1), SELECTOR)] {
-        let command = propose(w.offer(target, sample));
-        assert_eq!(refusal_rules(w.send(&SRE, command)), [L::Malformed]);
+        let command = propose_command(w.offer(target, sample));
+        w.expect_refused(&SRE, command, L::Malformed);
     }
 }
 
@@ -63,7 +45,7 @@ fn exactly_these_values_must_be_on_offer_until_the_claim() {
     }
     let id = w.expect_permitted(offered);
     w.end_offer(&cart());
-    assert_eq!(w.try_claim(w.claim_request(&id)), Err(vec![L::NotPossible]));
+    w.expect_claim_refused(&id, &[L::NotPossible]);
 }
 
 #[test]
@@ -72,12 +54,10 @@ fn needs_a_person_by_default_or_if_it_exposes_more_and_its_undo_needs_no_offer()
         let mut w = World::new();
         assert_eq!(w.trust_reverts(is_trusted), Reply::Done);
         let proposal = w.offer(cart(), sample);
-        let (id, _) = w.propose(proposal);
-        assert_eq!(w.entry_state(&id), EntryState::AwaitingApproval);
+        let id = w.expect_asked(proposal);
         assert_eq!(w.violated_rules(&id), [L::NeedsPerson]);
-        approve(&mut w, &id);
-        w.claim(&id);
-        w.report(&id, applied_report());
+        w.approve_and_refresh(&id);
+        w.carry_out(&id);
         w.end_offer(&cart());
         w.grade(&id, regressed_outcome());
         w.claim(&w.entry(&id).child.unwrap());
@@ -92,7 +72,7 @@ fn costs_the_pods_that_it_removes_and_ends_a_stuck_rollout() {
         (FEWER_REPLICAS, false, 2),
     ] {
         let mut w = trusting_world();
-        w.facts.services.get_mut(&cart()).unwrap().foreign_rollout = is_rolling;
+        w.facts_of(&cart()).foreign_rollout = is_rolling;
         let proposal = w.offer(cart(), sample);
         let id = w.expect_permitted(proposal);
         assert_eq!(w.entry(&id).cost_pods, pods);
@@ -103,7 +83,7 @@ fn costs_the_pods_that_it_removes_and_ends_a_stuck_rollout() {
 fn needs_a_person_if_no_pod_may_stay() {
     for sample in [CONFIG, (FEWER_REPLICAS.0, "spec.scaleTargetRef.name", "1")] {
         let mut w = trusting_world();
-        w.facts.services.get_mut(&cart()).unwrap().kept_ready = Some(0);
+        w.facts_of(&cart()).kept_ready = Some(0);
         let proposal = w.offer(cart(), sample);
         let (id, _) = w.propose(proposal);
         assert_eq!(w.violated_rules(&id), [L::LastReadyPod]);
@@ -120,7 +100,7 @@ fn waits_for_the_grade_of_a_revert_of_the_same_object() {
     assert_eq!(rules, [L::TargetBusy]);
     w.grade(&first, recovered_outcome());
     w.advance_and_post_facts();
-    assert_eq!(w.entry_state(&second), EntryState::Permitted);
+    w.assert_state(&second, S::Permitted);
 }
 
 #[test]
@@ -133,8 +113,7 @@ fn another_object_passes_the_cooldown_and_the_same_one_needs_a_person_after_it()
     }
     let again = w.offer(cart(), CONFIG);
     assert_eq!(w.expect_denied(again.clone()), [L::Cooldown]);
-    w.advance_ms(400_000);
-    w.advance_and_post_facts();
+    w.wait_ms(400_000);
     let (id, _) = w.propose(again);
     assert_eq!(w.violated_rules(&id), [L::Oscillation]);
 }

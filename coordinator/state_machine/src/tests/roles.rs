@@ -2,18 +2,11 @@
 //! commands and roles is in the coordinator's own tests.
 
 use super::autonomy_samples::{restore_autonomy_command, set_gate_command};
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RestoreParams, RuleLevel, Settings};
+use super::*;
 use picket_core::access::{
     AccessChange, AdminRequest, Binding, Confirmed, Role, SecondAdmin, User, UserKind,
 };
 use picket_core::action::Digest;
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
 use picket_core::scope::Scope;
 
 fn user(name: &str) -> Principal {
@@ -50,64 +43,46 @@ fn revoke(subject: &str, role: Role) -> Command {
     AccessChange::RevokeRole { binding }.into()
 }
 
-fn world_with_admins(settings: Settings) -> World {
-    let mut w = World::with_settings_and_phase(settings, Phase::Assist);
+fn world_with_admins(two_person_severities: &[u8]) -> World {
+    let mut w = World::in_phase_with(Phase::Assist, |settings| {
+        settings.two_person_severities = two_person_severities.to_vec()
+    });
     for subject in ["user:kim", "user:ada", "user:lee"] {
-        assert_eq!(w.send(&human(), grant(subject, Role::Admin)), Reply::Done);
+        w.expect_done(&human(), grant(subject, Role::Admin));
     }
     w
-}
-
-fn approve(w: &mut World, who: &Principal, id: &EntryId) -> Reply {
-    let command = Command::Approve {
-        entry: id.clone(),
-        digest: w.entry(id).digest,
-        stop_epoch: w.stop_epoch(),
-    };
-    w.send(who, command)
 }
 
 #[test]
 fn second_approval_needs_another_person_and_another_process() {
     let waiting = || {
-        let mut w = world_with_admins(Settings {
-            two_person_severities: vec![3],
-            ..demo_settings()
-        });
-        let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+        let mut w = world_with_admins(&[3]);
+        let (id, _) = w.propose(more_memory(1));
         (w, id)
     };
     let (w, id) = waiting();
     let (digest, another) = (w.entry(&id).digest, Digest::of(b"another"));
+    let lee = confirming("lee", id.as_str(), &digest);
+    let ada = confirming("ada", id.as_str(), &digest);
+    let lee_for_other_digest = confirming("lee", id.as_str(), &another);
+    let lee_for_other_entry = confirming("lee", "act-0-00000009", &digest);
     for (first, second, refusal) in [
-        (user("ada"), confirming("lee", id.as_str(), &digest), None),
-        (chat("ada"), confirming("lee", id.as_str(), &digest), None),
+        (user("ada"), lee.clone(), None),
+        (chat("ada"), lee, None),
         (user("ada"), chat("lee"), None),
         (user("ada"), human(), None),
         (user("ada"), user("lee"), Some(L::Unconfirmed)),
         (human(), user("lee"), Some(L::Unconfirmed)),
-        (
-            user("ada"),
-            confirming("lee", id.as_str(), &another),
-            Some(L::Unconfirmed),
-        ),
-        (
-            user("ada"),
-            confirming("lee", "act-0-00000009", &digest),
-            Some(L::Unconfirmed),
-        ),
+        (user("ada"), lee_for_other_digest, Some(L::Unconfirmed)),
+        (user("ada"), lee_for_other_entry, Some(L::Unconfirmed)),
         (chat("ada"), chat("lee"), Some(L::NotAllowed)),
-        (
-            chat("ada"),
-            confirming("ada", id.as_str(), &digest),
-            Some(L::NotAllowed),
-        ),
+        (chat("ada"), ada, Some(L::NotAllowed)),
         (user("kim"), human(), Some(L::NotAllowed)),
     ] {
         let (mut w, id) = waiting();
-        approve(&mut w, &first, &id);
-        let reply = approve(&mut w, &second, &id);
-        let is_approved = w.entry_state(&id) == EntryState::Approved;
+        w.approve_as(&first, &id);
+        let reply = w.approve_as(&second, &id);
+        let is_approved = w.entry_state(&id) == S::Approved;
         assert_eq!(is_approved, refusal.is_none(), "{first}, then {second}");
         if let Some(rule) = refusal {
             assert_eq!(refusal_rules(reply), [rule], "{first}, then {second}");
@@ -117,17 +92,11 @@ fn second_approval_needs_another_person_and_another_process() {
 
 #[test]
 fn unconfirmed_pair_does_not_count_as_two_after_the_rule_was_off() {
-    let mut w = world_with_admins(Settings {
-        two_person_severities: vec![3],
-        ..demo_settings()
-    });
-    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
-    approve(&mut w, &user("ada"), &id);
-    let mut policy = Box::new(w.state.policy());
-    policy.version += 1;
-    policy.two_person_severities.clear();
-    assert_eq!(w.send(&human(), Command::SetPolicy { policy }), Reply::Done);
-    assert_eq!(approve(&mut w, &user("lee"), &id), Reply::Done);
+    let mut w = world_with_admins(&[3]);
+    let (id, _) = w.propose(more_memory(1));
+    w.approve_as(&user("ada"), &id);
+    w.edit_policy(|policy| policy.two_person_severities.clear());
+    assert_eq!(w.approve_as(&user("lee"), &id), Reply::Done);
     assert_eq!(w.entry(&id).first_approved_by, None);
 }
 
@@ -138,20 +107,13 @@ fn admin_cannot_give_up_their_own_role() {
         grant("human:kim", Role::Viewer),
         revoke("human:kim", Role::Admin),
     ] {
-        assert_eq!(refusal_rules(w.send(&human(), own)), [L::NotAllowed]);
+        w.expect_refused(&human(), own, L::NotAllowed);
     }
-    assert_eq!(
-        w.send(&human(), grant("user:ada", Role::Admin)),
-        Reply::Done
-    );
-    assert_eq!(
-        w.send(&user("ada"), revoke("human:kim", Role::Admin)),
-        Reply::Done
-    );
-    let stop = Command::Stop { keep_undos: false };
-    assert_eq!(refusal_rules(w.send(&human(), stop)), [L::Role]);
+    w.expect_done(&human(), grant("user:ada", Role::Admin));
+    w.expect_done(&user("ada"), revoke("human:kim", Role::Admin));
+    w.expect_refused(&human(), STOP, L::Role);
     let own = revoke("user:ada", Role::Admin);
-    assert_eq!(refusal_rules(w.send(&user("ada"), own)), [L::NotAllowed]);
+    w.expect_refused(&user("ada"), own, L::NotAllowed);
 }
 
 #[test]
@@ -159,7 +121,7 @@ fn pattern_in_a_scope_is_refused() {
     let mut binding = binding("user:ada", Role::Viewer);
     binding.scope.namespaces.insert("shop-*".to_owned());
     let reply = World::new().send(&human(), AccessChange::GrantRole { binding }.into());
-    assert_eq!(refusal_rules(reply), [L::Malformed]);
+    assert_refusal(reply, L::Malformed);
 }
 
 #[test]
@@ -167,32 +129,28 @@ fn sign_in_process_names_only_the_first_admin() {
     let first = |name: &str| Command::from(AccessChange::GrantFirstAdmin { name: name.into() });
     let mut w = World::new();
     for other in [Principal::Dashboard, Principal::Notifier, user("ada")] {
-        assert_eq!(refusal_rules(w.send(&other, first("ada"))), [L::NotAllowed]);
+        w.expect_refused(&other, first("ada"), L::NotAllowed);
     }
     assert!(w.state.roles().needs_first_admin);
     for _ in 0..2 {
-        assert_eq!(w.send(&Principal::SignIn, first("ada")), Reply::Done);
+        w.expect_done(&Principal::SignIn, first("ada"));
     }
     assert_eq!(w.state.access_of(&user("ada")).role(), Some(Role::Admin));
-    assert_eq!(
-        w.send(&human(), revoke("user:ada", Role::Admin)),
-        Reply::Done
-    );
+    w.expect_done(&human(), revoke("user:ada", Role::Admin));
     for name in ["ada", "lee"] {
-        let reply = w.send(&Principal::SignIn, first(name));
-        assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+        w.expect_refused(&Principal::SignIn, first(name), L::NotAllowed);
     }
 }
 
 fn world_with_second_admin() -> World {
-    let mut w = world_with_admins(demo_settings());
+    let mut w = world_with_admins(&[]);
     let required = SecondAdmin {
         loosen_policy: true,
         grant_role: true,
         raise_phase: true,
     };
     let command = AccessChange::SetSecondAdmin { required }.into();
-    assert_eq!(w.send(&human(), command), Reply::Done);
+    w.expect_done(&human(), command);
     w
 }
 
@@ -210,19 +168,11 @@ fn confirm(request: &AdminRequest) -> Command {
 }
 
 fn set_actions_per_hour(w: &World, count: u32) -> Command {
-    let mut policy = Box::new(w.state.policy());
-    policy.version += 1;
-    policy.limits.max_actions_per_hour = count;
-    Command::SetPolicy { policy }
+    w.policy_change(|policy| policy.limits.max_actions_per_hour = count)
 }
 
 fn set_phase(phase: Phase) -> Command {
-    Command::SetPhase {
-        agent: AgentKind::Sre,
-        phase,
-        stop_epoch: 0,
-        why: "test".into(),
-    }
+    phase_command(AgentKind::Sre, phase, 0)
 }
 
 #[test]
@@ -232,19 +182,13 @@ fn change_takes_effect_only_when_a_second_admin_confirms_it() {
         let phase = w.state.status().phases[&AgentKind::Sre].state.clone();
         (roles.bindings, roles.second_admin, phase, w.state.policy())
     };
-    let assist = AccessChange::GrantAssist {
-        cluster: CLUSTER.into(),
-        agent: None,
-        stop_epoch: 0,
-        why: "test".into(),
-    };
     let required = SecondAdmin::default();
     for command in [
         set_gate_command(&World::new(), None, Some(99)),
         grant("group:ops", Role::Viewer),
         set_actions_per_hour(&World::new(), 100),
         set_phase(Phase::Autonomous),
-        assist.into(),
+        grant_assist(CLUSTER, None, 0).into(),
         AccessChange::SetSecondAdmin { required }.into(),
     ] {
         let mut w = world_with_second_admin();
@@ -256,21 +200,14 @@ fn change_takes_effect_only_when_a_second_admin_confirms_it() {
             (user("lee"), L::Unconfirmed),
             (chat("lee"), L::Role),
         ] {
-            assert_eq!(
-                refusal_rules(w.send(&who, confirm(&asked))),
-                [rule],
-                "{who}"
-            );
+            w.expect_refused(&who, confirm(&asked), rule);
         }
         assert_eq!(effects(&w), before, "{}", asked.summary());
         w.reload_second_replica_from_snapshot();
         let lee = confirming("lee", &asked.id, &asked.digest);
-        assert_eq!(w.send(&lee, confirm(&asked)), Reply::Done);
+        w.expect_done(&lee, confirm(&asked));
         assert_ne!(effects(&w), before, "{}", asked.summary());
-        assert_eq!(
-            refusal_rules(w.send(&lee, confirm(&asked))),
-            [L::NotAllowed]
-        );
+        w.expect_refused(&lee, confirm(&asked), L::NotAllowed);
     }
 }
 
@@ -291,16 +228,14 @@ fn restoring_what_stop_took_needs_a_second_admin_and_is_recorded() {
     assert_eq!(record.kind, "restore_autonomy");
     assert!(record.comment.contains("sre's phase Assist"), "{record:?}");
     let lee = confirming("lee", &asked.id, &asked.digest);
-    assert_eq!(w.send(&lee, confirm(&asked)), Reply::Done);
+    w.expect_done(&lee, confirm(&asked));
     assert_eq!(w.state.status().held_autonomy(), before);
 }
 
 #[test]
 fn gate_below_a_configured_threshold_needs_a_second_admin() {
     let mut w = world_with_second_admin();
-    let mut state = w.state.clone();
-    state.settings.gate.accuracy_threshold = 0.97;
-    w.replace_state(state);
+    w.edit_state(|state| state.settings.gate.accuracy_threshold = 0.97);
     let command = set_gate_command(&w, Some(0.95), None);
     request(&mut w, command);
 }
@@ -314,11 +249,10 @@ fn caution_needs_no_second_admin_and_a_hopeless_change_does_not_wait() {
         set_phase(Phase::Observe),
         revoke("user:lee", Role::Admin),
     ] {
-        assert_eq!(w.send(&user("ada"), command), Reply::Done);
+        w.expect_done(&user("ada"), command);
     }
     w.stop(false);
-    let reply = w.send(&user("ada"), set_phase(Phase::Assist));
-    assert_eq!(refusal_rules(reply), [L::Stopped]);
+    w.expect_refused(&user("ada"), set_phase(Phase::Assist), L::Stopped);
 }
 
 #[test]
@@ -326,26 +260,13 @@ fn request_is_void_once_what_it_rested_on_has_changed() {
     let changes: [fn(&mut World, &AdminRequest); 5] = [
         |w, _| w.advance_ms(24 * 3_600_000),
         |w, _| w.stop(false),
-        |w, _| {
-            assert_eq!(
-                w.send(&human(), revoke("user:ada", Role::Admin)),
-                Reply::Done
-            )
-        },
+        |w, _| w.expect_done(&human(), revoke("user:ada", Role::Admin)),
         |w, asked| {
             let request = asked.id.clone();
             let reject = AccessChange::RejectRequest { request };
-            assert_eq!(w.send(&human(), reject.into()), Reply::Done);
+            w.expect_done(&human(), reject.into());
         },
-        |w, _| {
-            let params = RestoreParams {
-                by: human(),
-                restore_epoch: 1,
-                at: w.now,
-            };
-            let restored = w.state.clone().restore(&params).unwrap();
-            w.replace_state(restored);
-        },
+        |w, _| w.restore(),
     ];
     for change in changes {
         let mut w = world_with_second_admin();
@@ -359,14 +280,14 @@ fn request_is_void_once_what_it_rested_on_has_changed() {
 
 #[test]
 fn commands_are_recorded_under_the_name_of_their_user() {
-    let mut w = world_with_admins(demo_settings());
+    let mut w = world_with_admins(&[]);
     let everything = w.state.access_of(&Principal::Recorder);
     let after = w.state.activity(0, &everything).last().unwrap().number;
     let commands = w.state.roles().certificates["kim"].commands;
-    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
-    approve(&mut w, &user("stranger"), &id);
-    approve(&mut w, &user("ada"), &id);
-    approve(&mut w, &chat("lee"), &id);
+    let (id, _) = w.propose(more_memory(1));
+    w.approve_as(&user("stranger"), &id);
+    w.approve_as(&user("ada"), &id);
+    w.approve_as(&chat("lee"), &id);
     w.advance_ms(1_000);
     w.stop(false);
     let activity = w.state.activity(after, &everything);
@@ -386,13 +307,18 @@ fn commands_are_recorded_under_the_name_of_their_user() {
     assert_eq!((used.commands, used.last_at), (commands + 1, w.now));
 }
 
+fn world_with_reader_of_shop() -> World {
+    let mut w = World::new();
+    let mut binding = binding("user:ada", Role::Viewer);
+    binding.scope.namespaces.insert("shop".to_owned());
+    w.send(&human(), AccessChange::GrantRole { binding }.into());
+    w
+}
+
 #[test]
 fn reader_of_one_namespace_does_not_learn_who_depends_on_it() {
-    let mut w = World::new();
-    let mut viewer = binding("user:ada", Role::Viewer);
-    viewer.scope.namespaces.insert("shop".to_owned());
-    w.send(&human(), AccessChange::GrantRole { binding: viewer }.into());
-    let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
+    let mut w = world_with_reader_of_shop();
+    let known = w.facts_of(&service("shop", 1));
     known.namespaces_touched.push("payroll".to_owned());
     w.advance_and_post_facts();
     let rules = w.expect_denied(quarantine_proposal(service("shop", 1)));
@@ -408,10 +334,7 @@ fn reader_of_one_namespace_does_not_learn_who_depends_on_it() {
 
 #[test]
 fn reader_of_one_namespace_reads_no_diagnosis_of_another_teams_workload() {
-    let mut w = World::new();
-    let mut viewer = binding("user:ada", Role::Viewer);
-    viewer.scope.namespaces.insert("shop".to_owned());
-    w.send(&human(), AccessChange::GrantRole { binding: viewer }.into());
+    let mut w = world_with_reader_of_shop();
     let ledger = picket_core::ids::ServiceId::new(CLUSTER, "pay", "ledger");
     let known = w.facts.services[&service("pay", 1)].clone();
     w.facts.services.insert(ledger, known);
@@ -420,7 +343,7 @@ fn reader_of_one_namespace_reads_no_diagnosis_of_another_teams_workload() {
         (1, "s1 leaks"),
         (2, "s2 waits for ledger. It logs: overdrawn"),
     ] {
-        let mut proposal = memory_limit_proposal(service("shop", n));
+        let mut proposal = more_memory(n);
         proposal.sentence = sentence.to_owned();
         w.propose(proposal);
     }
@@ -443,21 +366,17 @@ fn reader_of_one_namespace_reads_no_diagnosis_of_another_teams_workload() {
 
 #[test]
 fn seventh_level_knows_no_roles() {
-    let mut w = world_at_rule_level(RuleLevel(7));
+    let mut w = World::at_level(RuleLevel(7));
     let before = w.state.access.clone();
-    let agent = Principal::Agent(AgentKind::Sre);
-    let election = Command::AcquireLease {
-        scopes: vec![Scope::election(&agent)],
-        ttl_ms: 60_000,
-    };
+    let election = acquire_command(vec![Scope::election(&SRE)], 60_000);
     let forget = Command::ForgetAnswers { requests: vec![] };
     for (who, command) in [
         (human(), grant("user:ada", Role::Admin)),
-        (user("ada"), Command::Stop { keep_undos: false }),
+        (user("ada"), STOP),
         (Principal::Notifier, forget),
-        (agent, election),
+        (SRE, election),
     ] {
-        assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
+        w.expect_refused(&who, command, L::NotAllowed);
     }
     w.stop(false);
     assert_eq!(w.state.access, before);
@@ -465,42 +384,30 @@ fn seventh_level_knows_no_roles() {
 
 #[test]
 fn restore_revives_no_role_before_an_admin_confirms_it() {
-    let newest = RuleLevel::NEWEST.0;
-    for level in [RuleLevel::SUGGESTIONS.0, newest] {
+    for level in [RuleLevel::SUGGESTIONS, RuleLevel::NEWEST] {
         let mut w = World::new();
-        w.replace_state(crate::State::new(demo_settings()));
-        w.send(&Principal::Node(1), Command::RaiseRules { level });
+        w.replace_state(State::new(demo_settings()));
+        w.raise_level(level);
         // No certificate of this mesh is an admin any more.
         w.send(&human(), grant("user:ada", Role::Admin));
         w.send(&human(), grant("user:lee", Role::Admin));
         let narrow = grant("human:kim", Role::Viewer);
-        assert_eq!(w.send(&user("ada"), narrow), Reply::Done);
-        let params = RestoreParams {
-            by: human(),
-            restore_epoch: 1,
-            at: w.now,
-        };
-        w.replace_state(w.state.clone().restore(&params).unwrap());
-        w.send(&Principal::Node(1), Command::RaiseRules { level: newest });
+        w.expect_done(&user("ada"), narrow);
+        w.restore();
+        w.raise_level(RuleLevel::NEWEST);
         let roles = |w: &World| {
             [user("ada"), user("lee"), human()].map(|who| w.state.access_of(&who).role())
         };
         assert_eq!(roles(&w), [None, None, Some(Role::Admin)]);
         let confirm = || Command::from(AccessChange::ConfirmRestoredAccess);
-        assert_eq!(refusal_rules(w.send(&user("lee"), confirm())), [L::Role]);
+        w.expect_refused(&user("lee"), confirm(), L::Role);
         w.advance_ms(24 * 3_600_000);
-        assert_eq!(refusal_rules(w.resume()), [L::Restoring]);
+        assert_refusal(w.resume(), L::Restoring);
 
-        assert_eq!(
-            w.send(&human(), revoke("user:lee", Role::Admin)),
-            Reply::Done
-        );
-        assert_eq!(w.send(&human(), confirm()), Reply::Done);
+        w.expect_done(&human(), revoke("user:lee", Role::Admin));
+        w.expect_done(&human(), confirm());
         assert_eq!(roles(&w), [Some(Role::Admin), None, Some(Role::Viewer)]);
         let stop_epoch = w.stop_epoch();
-        assert_eq!(
-            w.send(&user("ada"), Command::Resume { stop_epoch }),
-            Reply::Done
-        );
+        w.expect_done(&user("ada"), Command::Resume { stop_epoch });
     }
 }

@@ -1,18 +1,9 @@
 //! Patterns and lists in the policy, limits for places, and clients that know neither.
 
-use super::agent_limits::{run_and_wait, save};
-use super::requested::approve;
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
+use super::agent_limits::run_and_wait;
+use super::*;
 use picket_core::requested::ActionRequest;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub(super) fn policy_with(key: &str, value: Value) -> Policy {
     let mut policy = serde_json::to_value(Policy::default()).unwrap();
@@ -54,8 +45,8 @@ fn earlier_policies_decide_as_before_apart_from_patterns() {
                 ("caps", cap, S::Shadowed),
                 ("freezes", freeze_in(place), S::Denied),
             ] {
-                let mut w = world_at_rule_level(level);
-                assert_eq!(save(&mut w, policy_with(key, json!([entry]))), Reply::Done);
+                let mut w = World::at_level(level);
+                assert_eq!(w.save(policy_with(key, json!([entry]))), Reply::Done);
                 let view = w.state.policy_view(&w.state.access_of(&human()));
                 let one = restart_proposal(service("shop", 1));
                 let obstacle = view.obstacle_to_approval(one.agent, &one.action, w.now);
@@ -104,19 +95,19 @@ fn selectors_need_all_nodes_and_a_client_that_knows_them() {
         ("agents", json!({ "sre": { "places": [{ "limits": {} }] } })),
     ] {
         let narrow = policy_with(key, value);
-        let mut w = world_at_rule_level(RuleLevel::MITIGATIONS);
-        assert_eq!(refusal_rules(save(&mut w, narrow.clone())), [L::NotAllowed]);
+        let mut w = World::at_level(RuleLevel::MITIGATIONS);
+        assert_refusal(w.save(narrow.clone()), L::NotAllowed);
 
         let save_plainly = |w: &mut World| {
-            assert_eq!(save(w, narrow.clone()), Reply::Done);
+            assert_eq!(w.save(narrow.clone()), Reply::Done);
             let mut policy = Box::<Policy>::default();
             policy.version = w.state.policy().version + 1;
             w.send(&human(), Command::SetPolicy { policy })
         };
         assert_eq!(save_plainly(&mut World::new()), Reply::Done);
-        let mut w = world_at_rule_level(RuleLevel::SUGGESTIONS);
-        assert_eq!(refusal_rules(save_plainly(&mut w)), [L::NotAllowed]);
-        assert_eq!(save(&mut w, Policy::default()), Reply::Done);
+        let mut w = World::at_level(RuleLevel::SUGGESTIONS);
+        assert_refusal(save_plainly(&mut w), L::NotAllowed);
+        assert_eq!(w.save(Policy::default()), Reply::Done);
     }
 }
 
@@ -125,7 +116,7 @@ fn limits_of_a_place_apply_and_count_only_there() {
     let world = |limits: Value| {
         let mut w = World::new();
         let own = json!({ "sre": { "places": [{ "namespaces": "sh*", "limits": limits }] } });
-        let reply = save(&mut w, policy_with("agents", own));
+        let reply = w.save(policy_with("agents", own));
         (w, reply)
     };
     for limits in [
@@ -140,7 +131,7 @@ fn limits_of_a_place_apply_and_count_only_there() {
     let (mut w, _) = world(json!({ "approval_severities": [3] }));
     assert_eq!(decisions(&mut w), [S::AwaitingApproval, S::Permitted]);
     let (_, looser) = world(json!({ "min_confidence": 0.5 }));
-    assert_eq!(refusal_rules(looser), [L::Malformed]);
+    assert_refusal(looser, L::Malformed);
 }
 
 #[test]
@@ -152,7 +143,7 @@ fn approval_that_a_limit_would_void_is_refused_and_the_entry_waits_on() {
         (json!({ "max_actions_per_hour": 1 }), 2, Some(L::RateLimit)),
     ] {
         let mut w = World::new();
-        save(&mut w, policy_with("allow_requests", json!(true)));
+        w.save(policy_with("allow_requests", json!(true)));
         w.set_phase(AgentKind::Sre, Phase::Assist);
         let (id, _) = w.propose(restart_proposal(service("shop", 1)));
         let request = ActionRequest {
@@ -163,25 +154,19 @@ fn approval_that_a_limit_would_void_is_refused_and_the_entry_waits_on() {
         let Reply::Decided { entry, .. } = w.send(&human(), request.into_command(0)) else {
             panic!("the request was refused");
         };
-        w.claim(&entry);
-        w.report(&entry, applied_report());
+        w.carry_out(&entry);
         w.grade(&entry, recovered_outcome());
         let own = json!({ "sre": { "places": [{ "namespaces": "shop", "limits": limits }] } });
-        assert_eq!(save(&mut w, policy_with("agents", own)), Reply::Done);
+        assert_eq!(w.save(policy_with("agents", own)), Reply::Done);
         // The evidence and the facts are then both old, which denies nothing.
         w.advance_ms(180_000);
-        let reply = approve(&mut w, &human(), &id);
+        let reply = w.approve(&id);
         if let Some(rule) = expected {
-            assert_eq!(refusal_rules(reply), [rule]);
-            assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+            assert_refusal(reply, rule);
+            w.assert_state(&id, S::AwaitingApproval);
             continue;
         }
-        let refresh = Command::Refresh {
-            entry: id.clone(),
-            digest: w.entry(&id).digest,
-            evidence_echo: w.state.now(),
-        };
-        w.send(&Principal::Agent(AgentKind::Sre), refresh);
-        assert_eq!(w.entry_state(&id), S::Queued);
+        w.refresh(&id);
+        w.assert_state(&id, S::Queued);
     }
 }

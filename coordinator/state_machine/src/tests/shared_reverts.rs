@@ -2,33 +2,20 @@
 
 use super::kept_data::attest;
 use super::revert_samples::CONFIG;
-use super::world::*;
-use picket_core::coordination::Command;
-use picket_core::ids::ServiceId;
-use picket_core::ledger::EntryState as S;
-use serde_json::{Value, from_value, json};
+use super::*;
 
 fn other() -> ServiceId {
     service("shop", 2)
 }
 
-fn set_policy(w: &mut World, key: &str, value: Value) {
-    let mut policy = serde_json::to_value(w.state.policy()).unwrap();
-    policy["version"] = json!(w.state.policy().version + 1);
-    policy[key] = value;
-    let policy = from_value(policy).unwrap();
-    let saved = w.send(&human(), Command::SetPolicyWithSelectors { policy });
-    assert_eq!(saved, crate::Reply::Done);
-}
-
 fn freeze(w: &mut World) {
     let when = json!({"kind": "between", "from": 0, "until": 9_000_000});
     let freeze = json!({"workloads": ["s2"], "when": when, "why": "release"});
-    set_policy(w, "freezes", json!([freeze]));
+    w.set_policy_keys(&json!({"freezes": [freeze]}));
 }
 
 fn cap(w: &mut World, phase: &str) {
-    set_policy(w, "caps", json!([{"workloads": ["s2"], "at_most": phase}]));
+    w.set_policy_keys(&json!({"caps": [{"workloads": ["s2"], "at_most": phase}]}));
 }
 
 #[test]
@@ -36,7 +23,7 @@ fn revert_answers_to_the_safeguards_of_every_user_of_the_object() {
     type Safeguard = fn(&mut World);
     let cases: [(Safeguard, S); 8] = [
         (
-            |w| attest(w, &other(), &json!({"protected": true})),
+            |w| w.edit_facts(&other(), |known| known.protected = true),
             S::Denied,
         ),
         (freeze, S::Denied),

@@ -1,26 +1,8 @@
 //! Shares of the disruption budget: what counts against an action, when it returns its share, and
 //! how it waits for one.
 
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel, UnsignedDecision};
-use picket_core::coordination::Command;
+use super::*;
 use picket_core::facts::ServiceFacts;
-use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-
-fn edit_facts(w: &mut World, id: &ServiceId, edit: impl FnOnce(&mut ServiceFacts)) {
-    edit(w.facts.services.get_mut(id).unwrap());
-    w.advance_and_post_facts();
-}
-
-/// Breaks pods of an unrelated service. The budget of the sample cluster is 16 pods.
-fn break_pods_elsewhere(w: &mut World, pods: u32) {
-    edit_facts(w, &service("pay", 19), |known| {
-        known.disrupted_by_others = pods
-    });
-}
 
 /// Returns a cluster of six pods in three namespaces. Every rollout starts a new pod first.
 fn small_world() -> World {
@@ -42,7 +24,7 @@ fn small_world() -> World {
 
 fn complete_rollout(w: &mut World, id: &EntryId) {
     let target = w.entry(id).work.action().service.clone();
-    edit_facts(w, &target, |known| known.rolled_out = Some(id.clone()));
+    w.edit_facts(&target, |known| known.rolled_out = Some(id.clone()));
 }
 
 /// Returns a small cluster with a memory change that has returned its share, and a second action
@@ -59,10 +41,8 @@ fn world_with_share_passed_on() -> (World, EntryId, EntryId) {
 #[test]
 fn broken_pods_elsewhere_hold_back_only_actions_that_take_a_ready_pod() {
     let mut w = World::new();
-    break_pods_elsewhere(&mut w, 40);
-    edit_facts(&mut w, &service("shop", 2), |known| {
-        known.kept_ready = Some(4)
-    });
+    w.break_pods_elsewhere(40);
+    w.edit_facts(&service("shop", 2), |known| known.kept_ready = Some(4));
     let (waits, rules) = w.expect_queued(restart_proposal(service("shop", 1)));
     assert_eq!(rules, [L::FleetBudget]);
     // The waiting entry does not block its namespace.
@@ -70,7 +50,7 @@ fn broken_pods_elsewhere_hold_back_only_actions_that_take_a_ready_pod() {
     w.grade(&surges, recovered_outcome());
     let revision = w.state.revision();
     for pods in [39, 30, 16] {
-        break_pods_elsewhere(&mut w, pods);
+        w.break_pods_elsewhere(pods);
     }
     assert_eq!(
         w.state.revision(),
@@ -78,11 +58,9 @@ fn broken_pods_elsewhere_hold_back_only_actions_that_take_a_ready_pod() {
         "waiting must not fill the ledger"
     );
     w.reload_second_replica_from_snapshot();
-    break_pods_elsewhere(&mut w, 15);
-    assert_eq!(
-        (w.entry_state(&waits), w.entry(&waits).violations),
-        (S::Permitted, vec![])
-    );
+    w.break_pods_elsewhere(15);
+    w.assert_state(&waits, S::Permitted);
+    assert_eq!(w.entry(&waits).violations, vec![]);
     w.claim(&waits);
 }
 
@@ -92,13 +70,13 @@ fn own_broken_pods_never_block_a_repair() {
     // pod and the PodDisruptionBudget does not apply. With 61, it takes one.
     for (ready, disruptions_allowed) in [(0, 0), (60, 0), (61, 1)] {
         for (level, expected) in [(RuleLevel(5), S::Denied), (RuleLevel(6), S::Permitted)] {
-            let mut w = world_at_rule_level(level);
-            edit_facts(&mut w, &service("shop", 1), |known| {
+            let mut w = World::at_level(level);
+            w.edit_facts(&service("shop", 1), |known| {
                 (known.ready, known.total, known.desired) = (ready, 90, 90);
                 (known.disrupted_by_others, known.kept_ready) = (90 - ready, Some(60));
                 known.disruptions_allowed = Some(disruptions_allowed);
             });
-            let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+            let (id, _) = w.propose(more_memory(1));
             assert_eq!(w.entry_state(&id), expected, "{ready} ready at {level:?}");
         }
     }
@@ -130,15 +108,11 @@ fn small_cluster_rolls_out_one_service_at_a_time() {
 
 #[test]
 fn complete_rollout_changes_nothing_below_level_six() {
-    let mut w = world_at_rule_level(RuleLevel(5));
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let mut w = World::at_level(RuleLevel(5));
+    let id = w.propose_and_apply(more_memory(1));
     complete_rollout(&mut w, &id);
     assert_eq!(w.entry(&id).cost_pods, 1);
-    assert!(
-        !serde_json::to_string(&w.state)
-            .unwrap()
-            .contains("rolled_out")
-    );
+    assert!(!w.stored().contains("rolled_out"));
 }
 
 #[test]
@@ -149,12 +123,10 @@ fn undo_waits_for_a_share_and_goes_first() {
     let undo = w.entry(&first).child.unwrap();
     assert_eq!(w.entry(&undo).violations[0].rule, L::FleetBudget);
     complete_rollout(&mut w, &second);
-    assert_eq!(w.entry_state(&undo), S::Queued);
+    w.assert_state(&undo, S::Queued);
     w.advance_and_post_facts();
-    assert_eq!(
-        (w.entry_state(&undo), w.entry_state(&third)),
-        (S::Permitted, S::Queued)
-    );
+    w.assert_state(&undo, S::Permitted);
+    w.assert_state(&third, S::Queued);
     w.claim(&undo);
     w.report(&undo, cannot_tell_report(true));
     w.advance_and_post_facts();
@@ -174,10 +146,8 @@ fn undo_that_gets_no_share_pages_and_can_be_repeated() {
     let (mut w, first, second) = world_with_share_passed_on();
     w.grade(&first, regressed_outcome());
     w.advance_ms(3 * demo_settings().queue_ttl_ms);
-    assert_eq!(
-        (w.entry_state(&first), w.entry(&first).paging),
-        (S::UndoFailed, true)
-    );
+    w.assert_state(&first, S::UndoFailed);
+    assert!(w.entry(&first).paging);
     assert!(
         w.leases()
             .iter()
@@ -187,24 +157,21 @@ fn undo_that_gets_no_share_pages_and_can_be_repeated() {
     w.advance_and_post_facts();
     assert_eq!(w.resolve_by_undo(&first), Reply::Done);
     let undo = w.entry(&first).child.unwrap();
-    w.claim(&undo);
-    w.report(&undo, applied_report());
-    assert_eq!(w.entry_state(&first), S::RolledBack);
+    w.carry_out(&undo);
+    w.assert_state(&first, S::RolledBack);
 }
 
 #[test]
 fn waiting_entry_needs_new_evidence() {
     let mut w = World::new();
-    break_pods_elsewhere(&mut w, 16);
+    w.break_pods_elsewhere(16);
     let (id, _) = w.expect_queued(restart_proposal(service("shop", 1)));
     w.advance_ms(101_000);
     assert!(w.violated_rules(&id).contains(&L::StaleEvidence));
     w.advance_ms(20_000);
-    break_pods_elsewhere(&mut w, 0);
-    assert_eq!(
-        (w.entry_state(&id), w.violated_rules(&id)),
-        (S::Queued, vec![L::StaleEvidence])
-    );
+    w.break_pods_elsewhere(0);
+    w.assert_state(&id, S::Queued);
+    assert_eq!(w.violated_rules(&id), [L::StaleEvidence]);
     let revision = w.state.revision();
     for _ in 0..6 {
         w.advance_ms(5_000);
@@ -215,15 +182,8 @@ fn waiting_entry_needs_new_evidence() {
         revision + 1,
         "the request is repeated every 30 s"
     );
-    let refresh = |w: &mut World, ahead_ms| {
-        let command = Command::Refresh {
-            entry: id.clone(),
-            digest: w.entry(&id).digest,
-            evidence_echo: w.now.plus_ms(ahead_ms),
-        };
-        w.send(&Principal::Agent(AgentKind::Sre), command)
-    };
-    assert_eq!(refusal_rules(refresh(&mut w, 1)), [L::Malformed]);
+    let refresh = |w: &mut World, ahead_ms| w.refresh_as_of(&id, w.now.plus_ms(ahead_ms));
+    assert_refusal(refresh(&mut w, 1), L::Malformed);
     assert!(matches!(
         refresh(&mut w, 0),
         Reply::Decided {
@@ -237,14 +197,14 @@ fn waiting_entry_needs_new_evidence() {
 #[test]
 fn entry_that_waits_too_long_says_what_to_do() {
     let mut w = World::new();
-    break_pods_elsewhere(&mut w, 16);
+    w.break_pods_elsewhere(16);
     let (id, _) = w.expect_queued(restart_proposal(service("shop", 1)));
     assert_eq!(
         w.expect_denied(restart_proposal(service("shop", 1))),
         [L::TargetBusy]
     );
     w.advance_ms(3 * demo_settings().queue_ttl_ms - 1);
-    assert_eq!(w.entry_state(&id), S::Queued);
+    w.assert_state(&id, S::Queued);
     w.advance_ms(1);
     let why = w.entry(&id).why_not_done().unwrap();
     assert!(

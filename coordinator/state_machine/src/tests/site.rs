@@ -1,15 +1,12 @@
 //! Further clusters for the test world, with the same workloads as its first.
 
-use super::world::*;
-use crate::{Reply, UnsignedDecision};
+use super::*;
 use picket_core::action::Digest;
 use picket_core::claim::ClaimRequest;
-use picket_core::coordination::Command;
 use picket_core::facts::ClusterFacts;
 use picket_core::fleet::FleetChange;
-use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal, ServiceId};
+use picket_core::ids::ClusterName;
 use picket_core::outcome::{Outcome, Report};
-use picket_core::phase::Phase;
 
 pub const TOKEN_TTL_MS: i64 = 60_000;
 
@@ -42,7 +39,7 @@ impl Site {
     pub fn join(w: &mut World, name: &str) -> Self {
         assert_eq!(add_cluster(w, name, name), Reply::Done);
         let join = join_command(name, name, "keys", name);
-        assert_eq!(w.send(&Principal::Hub, join), Reply::Done);
+        w.expect_done(&Principal::Hub, join);
         let site = Self {
             name: name.into(),
             observer_epoch: w.register(&Principal::Observer(name.into())),
@@ -74,12 +71,7 @@ impl Site {
     }
 
     pub fn cap(&self, w: &mut World, at_most: Phase) -> Reply {
-        let change = FleetChange::CapCluster {
-            cluster: self.name.clone(),
-            at_most,
-            stop_epoch: w.stop_epoch(),
-            why: "test".into(),
-        };
+        let change = cap_cluster(self.name.as_str(), at_most, w.stop_epoch());
         w.send(&human(), change.into())
     }
 
@@ -120,7 +112,7 @@ impl Site {
             actuator_epoch: self.actuator_epoch,
             report,
         };
-        assert_eq!(w.send(&self.actuator(), report), Reply::Done);
+        w.expect_done(&self.actuator(), report);
     }
 
     pub fn grade(&self, w: &mut World, id: &EntryId, outcome: Outcome) {
@@ -129,17 +121,12 @@ impl Site {
             observer_epoch: self.observer_epoch,
             outcome,
         };
-        assert_eq!(w.send(&self.observer(), grade), Reply::Done);
+        w.expect_done(&self.observer(), grade);
     }
 }
 
 /// Confirms the evidence of the SRE agent's entry as of now.
 pub fn refresh_evidence(w: &mut World, id: &EntryId) {
-    let refresh = Command::Refresh {
-        entry: id.clone(),
-        digest: w.entry(id).digest,
-        evidence_echo: w.state.now(),
-    };
-    let reply = w.send(&Principal::Agent(AgentKind::Sre), refresh);
+    let reply = w.refresh(id);
     assert!(matches!(reply, Reply::Decided { .. }), "{reply:?}");
 }

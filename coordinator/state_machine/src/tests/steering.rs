@@ -1,17 +1,11 @@
 //! Acknowledgements, notes, mutes and second offers.
 
-use super::requested::approve;
-use super::teams::{member, world_with_teams};
-use super::world::*;
+use super::teams::world_with_teams;
+use super::*;
 use crate::steering::{MUTES_PER_USER_MAX, PAGE_SETTINGS_PER_NAMESPACE_MAX, REMARKS_MAX, steer};
-use crate::{Reply, UnsignedDecision};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::Obstacle;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
 use picket_core::steering::{IncidentRef, MuteRequest, MutedPages, Steering, SteeringStep as Step};
-use serde_json::{from_value, json};
+use serde_json::from_value;
 
 fn incident(id: &str, namespace: &str) -> IncidentRef {
     IncidentRef {
@@ -33,17 +27,14 @@ fn mute(namespaces: &[&str], duration_ms: i64, why: &str) -> Command {
 
 fn shown_to(w: &World, name: &str) -> Steering {
     w.state
-        .status_for(&w.state.access_of(&member(name)))
+        .status_for(&w.state.access_of(&person(name)))
         .steering
 }
 
 #[test]
 fn mute_stays_in_its_authors_scope_and_expires() {
     let mut w = world_with_teams();
-    assert_eq!(
-        w.send(&member("shop"), mute(&["*"], 60_000, "test")),
-        Reply::Done
-    );
+    w.expect_done(&person("shop"), mute(&["*"], 60_000, "test"));
     w.reload_second_replica_from_snapshot();
     let (all, now) = (shown_to(&w, "kim"), w.now);
     for (namespace, ms, is_muted) in [
@@ -74,13 +65,10 @@ fn team_sees_its_part_of_a_wider_mute_and_cannot_end_it() {
     w.send(&human(), mute(&["shop", "pay"], 60_000, "test"));
     let shown = shown_to(&w, "shop").mutes.remove(0);
     assert_eq!(shown.pages.to_string(), "namespaces shop, (hidden)");
-    assert!(!shown.may_end(&w.state.access_of(&member("shop"))));
+    assert!(!shown.may_end(&w.state.access_of(&person("shop"))));
     let end = Command::from(Step::Unmute { id: shown.id });
-    assert_eq!(
-        refusal_rules(w.send(&member("shop"), end.clone())),
-        [L::Role]
-    );
-    assert_eq!(w.send(&human(), end), Reply::Done);
+    w.expect_refused(&person("shop"), end.clone(), L::Role);
+    w.expect_done(&human(), end);
     assert!(shown_to(&w, "shop").is_empty());
 }
 
@@ -89,7 +77,7 @@ fn mute_needs_a_reason_an_expiry_the_role_and_room() {
     let mut w = world_with_teams();
     for n in (0..MUTES_PER_USER_MAX).chain([0]) {
         let name = format!("n{n}");
-        assert_eq!(w.send(&human(), mute(&[&name], 1000, "test")), Reply::Done);
+        w.expect_done(&human(), mute(&[&name], 1000, "test"));
     }
     for (name, command, rule) in [
         ("shop", mute(&[], 1000, " "), L::Malformed),
@@ -100,7 +88,7 @@ fn mute_needs_a_reason_an_expiry_the_role_and_room() {
         ("reader", mute(&[], 1000, "test"), L::Role),
         ("kim", mute(&[], 1000, "test"), L::Capacity),
     ] {
-        assert_eq!(refusal_rules(w.send(&member(name), command)), [rule]);
+        w.expect_refused(&person(name), command, rule);
     }
 }
 
@@ -123,17 +111,13 @@ fn page_setting_belongs_to_its_namespace_outlasts_the_policy_and_is_audited() {
         ("reader", "fault", L::Role),
         ("shop", "outage", L::Malformed),
     ] {
-        let reply = w.send(&member(name), not_needed("shop", "Slow", stake));
-        assert_eq!(refusal_rules(reply), [rule], "{name}");
+        w.expect_refused(&person(name), not_needed("shop", "Slow", stake), rule);
     }
-    let mut policy = w.state.policy();
+    let policy = w.state.policy();
     let saving = not_needed("shop", "Slow", "fault");
-    assert_eq!(w.send(&member("shop"), saving), Reply::Done);
+    w.expect_done(&person("shop"), saving);
     assert_eq!(w.state.policy(), policy);
-    policy.version += 1;
-    policy.file = Some("values.yaml".into());
-    let policy = Box::new(policy);
-    assert_eq!(w.send(&human(), Command::SetPolicy { policy }), Reply::Done);
+    w.edit_policy(|policy| policy.file = Some("values.yaml".into()));
     w.reload_second_replica_from_snapshot();
     assert!(shown_to(&w, "pay").is_empty());
 
@@ -141,13 +125,10 @@ fn page_setting_belongs_to_its_namespace_outlasts_the_policy_and_is_audited() {
     let end = Command::from(Step::EndPageSetting {
         id: setting.id.clone(),
     });
-    assert_eq!(
-        refusal_rules(w.send(&member("pay"), end.clone())),
-        [L::Role]
-    );
-    assert_eq!(w.send(&member("shop"), end), Reply::Done);
+    w.expect_refused(&person("pay"), end.clone(), L::Role);
+    w.expect_done(&person("shop"), end);
     assert!(shown_to(&w, "shop").is_empty());
-    let mut audit = w.state.activity(0, &w.state.access_of(&member("shop")));
+    let mut audit = w.state.activity(0, &w.state.access_of(&person("shop")));
     audit.retain(|record| record.result == "done" && record.kind.contains("page"));
     let audit = Vec::from_iter(
         audit
@@ -166,11 +147,14 @@ fn full_namespace_leaves_room_for_the_page_settings_of_others() {
     let mut w = world_with_teams();
     for n in (0..PAGE_SETTINGS_PER_NAMESPACE_MAX).chain([0]) {
         let saving = not_needed("shop", &format!("A{n}"), "fault");
-        assert_eq!(w.send(&member("shop"), saving), Reply::Done);
+        w.expect_done(&person("shop"), saving);
     }
-    let reply = w.send(&member("shop"), not_needed("shop", "Slow", "fault"));
-    assert_eq!(refusal_rules(reply), [L::Capacity]);
-    let reply = w.send(&member("pay"), not_needed("pay", "Slow", "fault"));
+    w.expect_refused(
+        &person("shop"),
+        not_needed("shop", "Slow", "fault"),
+        L::Capacity,
+    );
+    let reply = w.send(&person("pay"), not_needed("pay", "Slow", "fault"));
     assert_eq!(reply, Reply::Done);
 }
 
@@ -188,11 +172,8 @@ fn acknowledgement_and_mute_follow_the_harm_to_a_new_id() {
         },
         Step::Mute(request),
     ] {
-        assert_eq!(
-            refusal_rules(w.send(&member("pay"), step.clone().into())),
-            [L::Role]
-        );
-        assert_eq!(w.send(&member("shop"), step.into()), Reply::Done);
+        w.expect_refused(&person("pay"), step.clone().into(), L::Role);
+        w.expect_done(&person("shop"), step.into());
     }
     assert!(shown_to(&w, "pay").is_empty());
     let all = shown_to(&w, "reader");
@@ -219,17 +200,14 @@ fn note_is_audited_whole_and_no_other_user_displaces_it() {
         text: text.into(),
     };
     let text = "é".repeat(2000);
-    assert_eq!(
-        w.send(&member("shop"), note("shop", &text).into()),
-        Reply::Done
-    );
+    w.expect_done(&person("shop"), note("shop", &text).into());
     assert_eq!(w.state.access.activity.back().unwrap().comment, text);
     w.reload_second_replica_from_snapshot();
     for _ in 0..REMARKS_MAX {
-        steer(&mut w.state, &member("pay"), &note("pay", "again"));
+        steer(&mut w.state, &person("pay"), &note("pay", "again"));
     }
     assert_eq!(w.state.steering.notes.kept.len(), REMARKS_MAX);
-    let notes = w.state.notes_for(&w.state.access_of(&member("reader")));
+    let notes = w.state.notes_for(&w.state.access_of(&person("reader")));
     assert_eq!((notes.kept.len(), notes.dropped_until), (1, Some(w.now)));
 }
 
@@ -237,19 +215,16 @@ fn note_is_audited_whole_and_no_other_user_displaces_it() {
 fn denial_holds_until_a_person_of_its_namespace_asks_again() {
     let mut w = world_with_teams();
     let restart = restart_proposal(service("shop", 1));
-    let (entry, why) = (w.propose(by_model(restart.clone())).0, String::new());
-    w.send(&human(), Command::Deny { entry, why });
+    let id = w.propose(by_model(restart.clone())).0;
+    w.deny(&id);
     for team in ["pay", "shop"] {
         assert_eq!(w.expect_denied(restart.clone()), [L::DeniedBefore]);
         let incident = incident("inc-s1", team);
-        assert_eq!(
-            w.send(&member(team), Step::AskAgain { incident }.into()),
-            Reply::Done
-        );
+        w.expect_done(&person(team), Step::AskAgain { incident }.into());
     }
     let at = shown_to(&w, "shop").asked_again_at(&incident("inc-s1", "shop"), w.now);
     assert_eq!(at, Some(w.now));
-    assert_eq!(w.propose(restart).1, UnsignedDecision::AwaitingApproval);
+    w.expect_asked(restart);
 }
 
 #[test]
@@ -259,26 +234,16 @@ fn what_stop_cancelled_needs_one_approval_under_any_incident_id() {
     let id = w.expect_permitted(restart.clone());
     w.stop(false);
     assert_eq!(w.entry(&id).obstacle, Some(Obstacle::Stop));
-    let fence = Command::FenceRaised {
-        actuator_epoch: w.actuator,
-        stop_epoch: w.stop_epoch(),
-    };
-    w.send(&actuator(), fence);
+    w.raise_fence();
     w.resume();
     let (id, _) = w.propose(restart.clone());
     assert_eq!(w.entry(&id).obstacle, Some(Obstacle::Observe));
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
     w.advance_and_post_facts();
     restart.incident = "renamed".into();
-    let (id, decision) = w.propose(restart);
-    assert_eq!(decision, UnsignedDecision::AwaitingApproval);
-    approve(&mut w, &human(), &id);
-    let refresh = Command::Refresh {
-        entry: id.clone(),
-        digest: w.entry(&id).digest,
-        evidence_echo: w.now,
-    };
-    w.send(&"agent:sre".parse().unwrap(), refresh);
+    let id = w.expect_asked(restart);
+    w.approve(&id);
+    w.refresh(&id);
     w.claim(&id);
     assert!(w.state.steering.is_empty());
 }

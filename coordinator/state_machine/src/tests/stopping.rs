@@ -1,37 +1,16 @@
-use super::world::*;
-use crate::{Reply, UnsignedDecision};
-use picket_core::coordination::{Command, Resolution};
-use picket_core::ids::{AgentKind, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
+use super::*;
 
 #[test]
 fn stop_cancels_unclaimed_entries_only() {
-    let mut w = World::new();
-    let claimed = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&claimed);
+    let (mut w, claimed) = World::claimed();
     let permitted = w.expect_permitted(resize_proposal(service("pay", 1)));
     let (queued, _) = w.propose(resize_proposal(service("shop", 2)));
     w.stop(false);
-    assert_eq!(
-        [
-            w.entry_state(&claimed),
-            w.entry_state(&permitted),
-            w.entry_state(&queued)
-        ],
-        [S::Claimed, S::Cancelled, S::Cancelled]
-    );
+    let states = [&claimed, &permitted, &queued].map(|id| w.entry_state(id));
+    assert_eq!(states, [S::Claimed, S::Cancelled, S::Cancelled]);
     let status = w.state.status();
-    assert_eq!(
-        (
-            status.stop.set,
-            status.stop.epoch,
-            status.stop.open_claims,
-            status.stop.by
-        ),
-        (true, 1, 1, "human:kim".into())
-    );
+    assert!(status.stop.set && status.stop.by == "human:kim");
+    assert_eq!((status.stop.epoch, status.stop.open_claims), (1, 1));
     assert!(
         status
             .phases
@@ -39,80 +18,61 @@ fn stop_cancels_unclaimed_entries_only() {
             .all(|p| p.state.phase == Phase::Observe)
     );
     w.report(&claimed, applied_report());
-    assert_eq!(
-        (w.entry_state(&claimed), w.state.status().stop.open_claims),
-        (S::Observing, 0)
-    );
+    w.assert_state(&claimed, S::Observing);
+    assert_eq!(w.state.status().stop.open_claims, 0);
 }
 
 #[test]
 fn under_stop_nothing_is_permitted_or_promoted() {
     let mut w = World::new();
     w.stop(false);
-    assert_eq!(
-        w.propose(memory_limit_proposal(service("shop", 1))).1,
-        UnsignedDecision::Shadowed
-    );
-    assert_eq!(
-        refusal_rules(w.set_phase(AgentKind::Sre, Phase::Autonomous)),
-        [L::Stopped]
-    );
+    w.expect_shadowed(more_memory(1));
+    assert_refusal(w.set_phase(AgentKind::Sre, Phase::Autonomous), L::Stopped);
     w.resume();
     assert_eq!(
-        w.propose(memory_limit_proposal(service("shop", 2))).1,
+        w.propose(more_memory(2)).1,
         UnsignedDecision::Shadowed,
         "agents stay in Observe"
     );
     assert_eq!(w.set_phase(AgentKind::Sre, Phase::Autonomous), Reply::Done);
-    w.expect_permitted(memory_limit_proposal(service("shop", 3)));
+    w.expect_permitted(more_memory(3));
 }
 
 #[test]
 fn regression_during_stop_waits_for_operator() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (mut w, id) = World::applied();
     w.stop(false);
     w.grade(&id, regressed_outcome());
-    assert_eq!(
-        (w.entry_state(&id), w.entry(&id).paging),
-        (S::Inconclusive, true)
-    );
-    assert_eq!(refusal_rules(w.undo(&id)), [L::Stopped]);
+    w.assert_state(&id, S::Inconclusive);
+    assert!(w.entry(&id).paging);
+    assert_refusal(w.undo(&id), L::Stopped);
     w.resume();
     w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
-    assert_eq!(w.entry_state(&id), S::Undoing);
+    w.assert_state(&id, S::Undoing);
 }
 
 #[test]
 fn keep_undos_lets_undos_continue() {
     for keep in [true, false] {
-        let mut w = World::new();
-        let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-        w.grade(&id, regressed_outcome());
-        let child = w.entry(&id).child.unwrap();
+        let (mut w, id, child) = World::undoing();
         w.stop(keep);
         if keep {
-            w.claim(&child);
-            w.report(&child, applied_report());
-            assert_eq!(w.entry_state(&id), S::RolledBack);
+            w.carry_out(&child);
+            w.assert_state(&id, S::RolledBack);
         } else {
-            assert_eq!(
-                (w.entry_state(&child), w.entry_state(&id)),
-                (S::Cancelled, S::UndoFailed)
-            );
+            w.assert_state(&child, S::Cancelled);
+            w.assert_state(&id, S::UndoFailed);
         }
     }
 }
 
 fn report_fence_raised(w: &mut World, actuator_epoch: u64, stop_epoch: u64) -> Reply {
-    w.send(
-        &actuator(),
-        Command::FenceRaised {
-            actuator_epoch,
-            stop_epoch,
-        },
-    )
+    let raised = Command::FenceRaised {
+        actuator_epoch,
+        stop_epoch,
+    };
+    w.send(&actuator(), raised)
 }
 
 #[test]
@@ -120,14 +80,8 @@ fn a_fence_is_raised_by_the_current_actuator_only() {
     let mut w = World::new();
     w.stop(false);
     let epoch = w.actuator;
-    assert_eq!(
-        refusal_rules(report_fence_raised(&mut w, epoch - 1, 1)),
-        [L::NotAllowed]
-    );
-    assert_eq!(
-        refusal_rules(report_fence_raised(&mut w, epoch, 2)),
-        [L::Malformed]
-    );
+    assert_refusal(report_fence_raised(&mut w, epoch - 1, 1), L::NotAllowed);
+    assert_refusal(report_fence_raised(&mut w, epoch, 2), L::Malformed);
     assert_eq!(report_fence_raised(&mut w, epoch, 1), Reply::Done);
 }
 
@@ -136,7 +90,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     let mut w = World::new();
     w.register(&Principal::Actuator("west".into()));
     w.register(&Principal::Observer("north".into()));
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let id = w.expect_permitted(more_memory(1));
     let token = w.claim(&id).token;
     assert!(
         !w.state.status().stop.stopping && w.state.status().stop.fences_missing.is_empty(),
@@ -157,13 +111,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
         (shown.fences_confirmed, shown.fences_missing),
         (vec![CLUSTER.into()], vec!["west".into()])
     );
-    w.send(
-        &human(),
-        Command::RetireCluster {
-            cluster: "west".into(),
-            why: "gone".into(),
-        },
-    );
+    w.send(&human(), retire_command("west"));
     assert!(
         w.state.status().stop.stopping,
         "the status should be stopping while a claim is unresolved"
@@ -177,21 +125,13 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
         "each STOP should require the clusters to confirm their fences again"
     );
     w.resume();
-    assert_eq!(
-        (
-            w.state.status().stop.stopping,
-            w.state.status().stop.released_by.as_str()
-        ),
-        (false, "human:kim")
-    );
+    let shown = w.state.status().stop;
+    assert!(!shown.stopping && shown.released_by == "human:kim");
 }
 
 #[test]
 fn reissued_undo_has_token_above_fence() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, regressed_outcome());
-    let child = w.entry(&id).child.unwrap();
+    let (mut w, _, child) = World::undoing();
     let before = w.entry(&child).tokens.values().max().copied();
     w.stop(true);
     let token = w.claim(&child).token;
@@ -202,8 +142,7 @@ fn reissued_undo_has_token_above_fence() {
 /// a STOP is refused after it.
 #[test]
 fn rejects_authorisation_from_before_stop() {
-    let mut w = World::new();
-    let observing = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (mut w, observing) = World::applied();
     w.stop(false);
     let release = Command::Resume { stop_epoch: 1 };
     w.stop(false);
@@ -215,12 +154,7 @@ fn rejects_authorisation_from_before_stop() {
     assert!(w.state.status().stop.set);
     assert_eq!(w.resume(), Reply::Done);
     let late = [
-        Command::SetPhase {
-            agent: AgentKind::Sre,
-            phase: Phase::Autonomous,
-            stop_epoch: 1,
-            why: String::new(),
-        },
+        phase_command(AgentKind::Sre, Phase::Autonomous, 1),
         Command::Undo {
             entry: observing.clone(),
             stop_epoch: 1,
@@ -228,16 +162,11 @@ fn rejects_authorisation_from_before_stop() {
         Command::Resume { stop_epoch: 3 },
     ];
     for command in late {
-        assert_eq!(refusal_rules(w.send(&human(), command)), [L::Stopped]);
+        w.expect_refused(&human(), command, L::Stopped);
     }
     assert_eq!(w.undo(&observing), Reply::Done);
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
-    let lower = Command::SetPhase {
-        agent: AgentKind::Sre,
-        phase: Phase::Observe,
-        stop_epoch: 0,
-        why: String::new(),
-    };
+    let lower = phase_command(AgentKind::Sre, Phase::Observe, 0);
     assert_eq!(
         w.send(&human(), lower),
         Reply::Done,
@@ -247,9 +176,7 @@ fn rejects_authorisation_from_before_stop() {
 
 #[test]
 fn rejects_resolve_by_undo_from_before_stop() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, regressed_outcome());
+    let (mut w, id) = World::graded(regressed_outcome());
     w.advance_ms(20_000);
     assert_eq!(
         w.entry_state(&id),
@@ -258,9 +185,9 @@ fn rejects_resolve_by_undo_from_before_stop() {
     );
     w.stop(false);
     w.resume();
-    assert_eq!(
-        refusal_rules(w.resolve(&id, Resolution::Undo { stop_epoch: 0 })),
-        [L::Stopped]
+    assert_refusal(
+        w.resolve(&id, Resolution::Undo { stop_epoch: 0 }),
+        L::Stopped,
     );
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
@@ -272,8 +199,7 @@ fn second_stop_can_forbid_but_not_allow_undos() {
         (true, false, false),
         (true, true, true),
     ] {
-        let mut w = World::new();
-        let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+        let (mut w, id) = World::applied();
         w.stop(first);
         w.stop(second);
         assert_eq!(w.state.status().stop.keep_undos, kept);

@@ -43,11 +43,10 @@ impl World {
         for binding in ["kim", "lee"].map(operator_of_shop) {
             w.send(&human(), AccessChange::GrantRole { binding }.into());
         }
-        for known in w.facts.services.values_mut() {
+        w.edit_all_facts(|known| {
             known.is_harmed = true;
             known.memory_limits.insert("app".into(), 100 << 20);
-        }
-        w.advance_and_post_facts();
+        });
         w
     }
 
@@ -59,10 +58,7 @@ impl World {
             policy[key] = value.clone();
         }
         let policy: picket_core::policy::Policy = serde_json::from_value(policy).unwrap();
-        assert_eq!(
-            self.send(&human(), policy.into_command(&current)),
-            Reply::Done
-        );
+        self.expect_done(&human(), policy.into_command(&current));
     }
 
     pub fn send_preview(&mut self, id: &EntryId, preview: Preview) {
@@ -70,10 +66,7 @@ impl World {
             preview: Box::new(preview),
         };
         let entry = id.clone();
-        assert_eq!(
-            self.send(&actuator(), Command::Preview { entry, update }),
-            Reply::Done
-        );
+        self.expect_done(&actuator(), Command::Preview { entry, update });
     }
 
     /// Returns an entry that waits for its preview.
@@ -88,14 +81,5 @@ impl World {
         let id = self.suggest(n, remediation);
         self.send_preview(&id, Preview::default());
         id
-    }
-
-    pub fn approve_as(&mut self, who: &Principal, id: &EntryId) -> Reply {
-        let command = Command::Approve {
-            entry: id.clone(),
-            digest: self.entry(id).digest,
-            stop_epoch: self.stop_epoch(),
-        };
-        self.send(who, command)
     }
 }

@@ -2,20 +2,18 @@
 
 use super::selectors::freeze_in;
 use super::suggestion_samples::*;
-use super::world::*;
-use crate::{Reply, RuleLevel};
+use super::*;
 use picket_core::access::{AccessChange, Confirmed, User, UserKind};
 use picket_core::action::Remediation::{self, RolloutRestart};
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
 use picket_core::preview::{Preview, PullRequestPreview};
 use picket_core::suggested::SuggestionRequest;
-use serde_json::json;
 
 fn world() -> World {
     World::with_suggestions(&json!({}))
+}
+
+fn restart(n: usize) -> SuggestionRequest {
+    suggestion(n, RolloutRestart)
 }
 
 const fn scale(from: u32, replicas: u32) -> Remediation {
@@ -44,7 +42,7 @@ fn confirming(w: &World, name: &str, id: &EntryId) -> Principal {
 
 /// Also asserts that the dry run foretells the refusal.
 #[track_caller]
-fn assert_refused(w: &mut World, who: &Principal, sent: SuggestionRequest, why: &str) {
+fn assert_refused_to(w: &mut World, who: &Principal, sent: SuggestionRequest, why: &str) {
     let violations = w.state.check_suggestion(who, &sent, None).refusals;
     assert!(
         violations.iter().any(|v| v.reason.contains(why)),
@@ -56,18 +54,14 @@ fn assert_refused(w: &mut World, who: &Principal, sent: SuggestionRequest, why: 
     );
 }
 
-fn deny(w: &mut World, id: &EntryId) {
-    let command = Command::Deny {
-        entry: id.clone(),
-        why: "no".into(),
-    };
-    assert_eq!(w.send(&human(), command), Reply::Done);
+#[track_caller]
+fn assert_refused(w: &mut World, sent: SuggestionRequest, why: &str) {
+    assert_refused_to(w, &assistant(), sent, why);
 }
 
 fn carry_out(w: &mut World, id: &EntryId) {
-    assert_eq!(w.approve_as(&human(), id), Reply::Done);
-    w.claim(id);
-    w.report(id, applied_report());
+    assert_eq!(w.approve(id), Reply::Done);
+    w.carry_out(id);
 }
 
 #[test]
@@ -75,16 +69,13 @@ fn only_a_confirmed_person_approves_and_two_are_two() {
     let mut w = World::with_suggestions(&json!({ "two_person_severities": [2] }));
     let id = w.suggest_and_preview(1, RolloutRestart);
     assert_eq!(w.entry(&id).first_approved_by, None);
-    assert_eq!(
-        refusal_rules(w.approve_as(&assistant(), &id)),
-        [L::NotAllowed]
-    );
+    assert_refusal(w.approve_as(&assistant(), &id), L::NotAllowed);
     let login = User::new(UserKind::Person, "kim").into();
-    assert_eq!(refusal_rules(w.approve_as(&login, &id)), [L::Unconfirmed]);
+    assert_refusal(w.approve_as(&login, &id), L::Unconfirmed);
     let [kim, lee] = ["kim", "lee"].map(|name| confirming(&w, name, &id));
     w.approve_as(&kim, &id);
     w.approve_as(&kim, &id);
-    assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+    w.assert_state(&id, S::AwaitingApproval);
     w.approve_as(&lee, &id);
     w.claim(&id);
     w.reload_second_replica_from_snapshot();
@@ -93,37 +84,23 @@ fn only_a_confirmed_person_approves_and_two_are_two() {
 #[test]
 fn a_model_sends_nothing_else_and_nobody_else_suggests() {
     let mut w = world();
-    let request = suggestion(1, RolloutRestart).request.into_command(0);
+    let request = restart(1).request.into_command(0);
     let hold = hold_command(service("shop", 1), 60_000);
-    for command in [
-        request,
-        hold,
-        Command::Stop { keep_undos: false },
-        Command::Register,
-    ] {
-        assert_eq!(
-            refusal_rules(w.send(&assistant(), command)),
-            [L::NotAllowed]
-        );
+    for command in [request, hold, STOP, Command::Register] {
+        w.expect_refused(&assistant(), command, L::NotAllowed);
     }
-    (
-        w.state.settings.demonstration,
-        w.twin.settings.demonstration,
-    ) = (false, false);
+    w.edit_state(|state| state.settings.demonstration = false);
     let users = [UserKind::Person, UserKind::Service, UserKind::Chat]
         .map(|kind| User::new(kind, "kim").into());
-    for who in users
-        .into_iter()
-        .chain([human(), Principal::Agent(AgentKind::FinOps)])
-    {
-        assert_refused(&mut w, &who, suggestion(1, RolloutRestart), "--suggest");
+    for who in users.into_iter().chain([human(), FINOPS]) {
+        assert_refused_to(&mut w, &who, restart(1), "--suggest");
     }
-    let mut foreign = suggestion(1, RolloutRestart);
+    let mut foreign = restart(1);
     foreign.request.action.service = service("pay", 1);
-    assert_refused(&mut w, &assistant(), foreign, "role");
+    assert_refused(&mut w, foreign, "role");
     let binding = operator_of_shop("kim");
     w.send(&human(), AccessChange::RevokeRole { binding }.into());
-    assert_refused(&mut w, &assistant(), suggestion(1, RolloutRestart), "role");
+    assert_refused(&mut w, restart(1), "role");
 }
 
 #[test]
@@ -138,11 +115,11 @@ fn the_policy_applies_and_requests_do_not_switch_suggestions_on() {
         (json!({ "freezes": [freeze_in(json!({}))] }), "freeze"),
     ] {
         let mut w = World::with_suggestions(&keys);
-        assert_refused(&mut w, &assistant(), suggestion(1, RolloutRestart), why);
+        assert_refused(&mut w, restart(1), why);
     }
     let mut w = world();
     w.stop(false);
-    assert_refused(&mut w, &assistant(), suggestion(1, RolloutRestart), "STOP");
+    assert_refused(&mut w, restart(1), "STOP");
 }
 
 #[test]
@@ -160,22 +137,16 @@ fn amounts_only_rise_and_at_most_fourfold_in_a_day() {
         (memory(401), "here to 400Mi"),
         (resize, "cannot be suggested"),
     ] {
-        assert_refused(&mut w, &assistant(), suggestion(1, remediation), why);
+        assert_refused(&mut w, suggestion(1, remediation), why);
     }
     let id = w.suggest_and_preview(1, memory(300));
     carry_out(&mut w, &id);
     w.grade(&id, recovered_outcome());
-    let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
+    let known = w.facts_of(&service("shop", 1));
     known.memory_limits.insert("app".into(), 300 << 20);
     w.advance_and_post_facts();
-    assert_refused(
-        &mut w,
-        &assistant(),
-        suggestion(1, memory(600)),
-        "here to 400Mi",
-    );
-    w.advance_ms(86_400_000);
-    w.advance_and_post_facts();
+    assert_refused(&mut w, suggestion(1, memory(600)), "here to 400Mi");
+    w.wait_ms(86_400_000);
     let check = w
         .state
         .check_suggestion(&assistant(), &suggestion(1, memory(600)), None);
@@ -186,36 +157,18 @@ fn amounts_only_rise_and_at_most_fourfold_in_a_day() {
 fn a_suggestion_blocks_nothing_and_ends_with_the_harm_or_the_switch() {
     let mut w = World::with_suggestions(&json!({ "allow_requests": true }));
     let ids = [1, 2, 3].map(|n| w.suggest_and_preview(n, scale(4, 6)));
-    assert_refused(
-        &mut w,
-        &assistant(),
-        suggestion(1, RolloutRestart),
-        "still open",
-    );
-    let request = suggestion(2, RolloutRestart).request;
+    assert_refused(&mut w, restart(1), "still open");
+    let request = restart(2).request;
     assert_eq!(w.state.check_request(&human(), &request, None).refusals, []);
-    w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.facts
-        .services
-        .get_mut(&service("shop", 2))
-        .unwrap()
-        .is_harmed = false;
+    w.expect_permitted(more_memory(1));
+    w.facts_of(&service("shop", 2)).is_harmed = false;
     w.advance_and_post_facts();
-    assert!(
-        w.entry(&ids[1])
-            .why_not_done()
-            .unwrap()
-            .contains("stopped failing")
-    );
-    assert_refused(
-        &mut w,
-        &assistant(),
-        suggestion(2, RolloutRestart),
-        "nor a caller failing",
-    );
-    assert_eq!(w.entry_state(&ids[2]), S::AwaitingApproval);
+    let why = w.entry(&ids[1]).why_not_done().unwrap();
+    assert!(why.contains("stopped failing"), "{why}");
+    assert_refused(&mut w, restart(2), "nor a caller failing");
+    w.assert_state(&ids[2], S::AwaitingApproval);
     w.set_policy_keys(&json!({ "allow_suggestions": false }));
-    assert_eq!(w.entry_state(&ids[2]), S::Cancelled);
+    w.assert_state(&ids[2], S::Cancelled);
 }
 
 #[test]
@@ -224,31 +177,25 @@ fn denials_bind_all_models_and_three_suspend_the_owner() {
     let waiting = w.suggest_and_preview(9, RolloutRestart);
     for n in 1..=3 {
         let id = w.suggest_and_preview(n, RolloutRestart);
-        deny(&mut w, &id);
+        assert_eq!(w.deny(&id), Reply::Done);
     }
-    assert_eq!(w.entry_state(&waiting), S::Cancelled);
+    w.assert_state(&waiting, S::Cancelled);
     let other_token = User::new(UserKind::Model, "kim/other").into();
-    assert_refused(
-        &mut w,
-        &other_token,
-        suggestion(4, RolloutRestart),
-        "suspended",
-    );
-    let sre = Principal::Agent(AgentKind::Sre);
-    assert_refused(&mut w, &sre, suggestion(1, RolloutRestart), "denied");
+    assert_refused_to(&mut w, &other_token, restart(4), "suspended");
+    assert_refused_to(&mut w, &SRE, restart(1), "denied");
     let named = by_model(restart_proposal(service("shop", 1)));
     assert_eq!(w.expect_denied(named), [L::DeniedBefore]);
     let resume = Command::ResumeSuggester {
         owner: "user:kim".into(),
     };
     let kim = User::new(UserKind::Person, "kim").into();
-    assert_eq!(refusal_rules(w.send(&kim, resume.clone())), [L::Role]);
-    assert_eq!(w.send(&human(), resume), Reply::Done);
+    w.expect_refused(&kim, resume.clone(), L::Role);
+    w.expect_done(&human(), resume);
     w.suggest(4, RolloutRestart);
-    assert_refused(
+    assert_refused_to(
         &mut w,
         &other_token,
-        suggestion(5, RolloutRestart),
+        restart(5),
         "5 suggestions within an hour",
     );
     // The agent's own diagnosis is not bound.
@@ -262,20 +209,13 @@ fn harm_is_undone_and_counts_against_the_model_alone() {
     let id = w.suggest_and_preview(1, scale(4, 6));
     carry_out(&mut w, &id);
     w.grade(&id, regressed_outcome());
-    assert_eq!(w.entry_state(&id), S::Undoing);
+    w.assert_state(&id, S::Undoing);
     assert_eq!(w.state.phases, before);
     let all = w.state.status().suggestions;
     let record = &all.records[0];
     assert_eq!(record.by.to_string(), "assistant of user:kim");
-    assert_eq!(
-        [
-            record.suggested,
-            record.approved,
-            record.helped,
-            record.harmed
-        ],
-        [1, 1, 0, 1]
-    );
+    assert_eq!((record.suggested, record.approved), (1, 1));
+    assert_eq!((record.helped, record.harmed), (0, 1));
     assert!(all.suspended["user:kim"].has_harmed);
     let lee = w
         .state
@@ -297,26 +237,22 @@ fn a_pull_request_opens_only_after_the_approval_and_gets_no_permit() {
     for request in [Some(request), None] {
         let mut w = world();
         let id = w.suggest(1, scale(4, 6));
-        w.send_preview(
-            &id,
-            Preview {
-                opens_request: true,
-                ..Preview::default()
-            },
-        );
+        let preview = Preview {
+            opens_request: true,
+            ..Preview::default()
+        };
+        w.send_preview(&id, preview);
         assert!(w.entry(&id).is_only_suggested());
-        w.approve_as(&human(), &id);
+        w.approve(&id);
         w.advance_and_post_facts();
         assert!(w.entry(&id).awaits_preview() && !w.entry(&id).is_only_suggested());
         let is_opened = request.is_some();
-        w.send_preview(
-            &id,
-            Preview {
-                request,
-                ..Preview::default()
-            },
-        );
-        assert_eq!(w.entry_state(&id), S::AwaitingApproval);
+        let preview = Preview {
+            request,
+            ..Preview::default()
+        };
+        w.send_preview(&id, preview);
+        w.assert_state(&id, S::AwaitingApproval);
         assert_eq!(w.entry(&id).approved_by.is_some(), is_opened);
     }
 }
@@ -331,52 +267,32 @@ fn suggestion_outlasts_a_restart_of_the_actuator_which_may_still_declare() {
     let mut w = world();
     let waiting = w.suggest(1, RolloutRestart);
     w.actuator = w.register(&actuator());
-    assert_eq!(w.send(&actuator(), declaration(w.actuator)), Reply::Done);
-    assert_eq!(w.entry_state(&waiting), S::Queued);
+    w.expect_done(&actuator(), declaration(w.actuator));
+    w.assert_state(&waiting, S::Queued);
 }
 
 #[test]
 fn older_coordinators_observers_and_actuators_get_no_suggestion() {
     let mut w = world();
-    w.state.rule_level = RuleLevel::SUGGESTIONS;
-    w.twin.rule_level = RuleLevel::SUGGESTIONS;
+    w.set_level(RuleLevel::SUGGESTIONS);
     w.send(&observer(), declaration(w.observer));
     w.send(&actuator(), declaration(w.actuator));
     let waiting = w.suggest(1, RolloutRestart);
     let old_epoch = w.actuator;
     w.register(&actuator());
-    assert_eq!(w.entry_state(&waiting), S::Cancelled);
-    assert_eq!(
-        refusal_rules(w.send(&actuator(), declaration(old_epoch))),
-        [L::NotAllowed]
-    );
-    assert_refused(
-        &mut w,
-        &assistant(),
-        suggestion(1, RolloutRestart),
-        "the actuator of east",
-    );
+    w.assert_state(&waiting, S::Cancelled);
+    w.expect_refused(&actuator(), declaration(old_epoch), L::NotAllowed);
+    assert_refused(&mut w, restart(1), "the actuator of east");
     w.register(&observer());
-    assert_refused(
-        &mut w,
-        &assistant(),
-        suggestion(1, RolloutRestart),
-        "the observer of east",
-    );
+    assert_refused(&mut w, restart(1), "the observer of east");
 
     let policy = Box::new(w.state.policy());
-    (w.state.rule_level, w.twin.rule_level) =
-        (RuleLevel::LASTING_APPROVALS, RuleLevel::LASTING_APPROVALS);
-    assert_refused(
-        &mut w,
-        &assistant(),
-        suggestion(1, RolloutRestart),
-        "upgraded",
-    );
+    w.set_level(RuleLevel::LASTING_APPROVALS);
+    assert_refused(&mut w, restart(1), "upgraded");
     for (who, command) in [
         (human(), Command::SetPolicy { policy }),
         (assistant(), Command::Tick),
     ] {
-        assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
+        w.expect_refused(&who, command, L::NotAllowed);
     }
 }

@@ -1,17 +1,11 @@
 //! Restoring the phases and grants that STOP took.
 
 use super::autonomy_samples::*;
-use super::world::*;
-use crate::{Reply, RestoreParams};
-use picket_core::access::{AccessChange, AccessScope, Grant, Role};
+use super::*;
+use picket_core::access::{AccessScope, Grant, Role};
 use picket_core::action::RemediationKind;
-use picket_core::coordination::Command;
-use picket_core::fleet::FleetChange;
-use picket_core::ids::AgentKind;
-use picket_core::invariants::Invariant;
-use picket_core::limits::LimitRule as L;
 use picket_core::manifest::PriorityClass;
-use picket_core::phase::{HeldAutonomy, Phase};
+use picket_core::phase::HeldAutonomy;
 
 const HELD: &str = "sre's phase Autonomous; cache's grant of Assist in east";
 
@@ -20,17 +14,12 @@ fn register_cache(w: &mut World, class: PriorityClass) -> Reply {
 }
 
 fn grant_to_cache(w: &mut World) {
-    let grant = AccessChange::GrantAssist {
-        cluster: CLUSTER.into(),
-        agent: Some(CACHE_AGENT),
-        stop_epoch: w.stop_epoch(),
-        why: "pilot".into(),
-    };
-    assert_eq!(w.send(&human(), grant.into()), Reply::Done);
+    let grant = grant_assist(CLUSTER, Some(CACHE_AGENT), w.stop_epoch());
+    w.expect_done(&human(), grant.into());
 }
 
 fn stopped_world() -> World {
-    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
+    let mut w = World::in_phase(Phase::Observe);
     w.set_phase(AgentKind::Sre, Phase::Autonomous);
     register_cache(&mut w, PriorityClass::Savings);
     grant_to_cache(&mut w);
@@ -51,15 +40,14 @@ fn what_stop_took_comes_back_once_after_its_release() {
     let mut w = stopped_world();
     w.stop(false);
     assert_eq!(taken(&w), HELD, "a second STOP takes nothing");
-    assert_eq!(refusal_rules(restore(&mut w)), [L::Stopped]);
+    assert_refusal(restore(&mut w), L::Stopped);
     w.resume();
-    let late = w.send(&human(), restore_autonomy_command(1));
-    assert_eq!(refusal_rules(late), [L::Stopped]);
+    w.expect_refused(&human(), restore_autonomy_command(1), L::Stopped);
     w.reload_second_replica_from_snapshot();
     assert!(w.state.status().stop.can_restore());
     assert_eq!(restore(&mut w), Reply::Done);
     assert_eq!(HeldAutonomy::list(&w.state.status().held_autonomy()), HELD);
-    assert_eq!(refusal_rules(restore(&mut w)), [L::NotAllowed]);
+    assert_refusal(restore(&mut w), L::NotAllowed);
 }
 
 #[test]
@@ -83,45 +71,25 @@ fn what_would_have_ended_a_phase_or_grant_bars_restoring() {
     type Event = fn(&mut World);
     let events: [(&str, Event); 8] = [
         ("I3 was violated", |w| {
-            let report = Command::ReportViolation {
-                invariant: Invariant::I3,
-                agent: None,
-                detail: String::new(),
-            };
-            w.send(&actuator(), report);
+            w.send(&actuator(), violation_command(None));
         }),
         ("cache was demoted", |w| {
             w.set_phase(CACHE_AGENT, Phase::Observe);
         }),
         ("sre was demoted", |w| judge_one_a_day(w, 5, false)),
         ("sre was demoted", |w| {
-            let (agent, why) = (AgentKind::Sre, "another model".into());
-            w.send(&human(), Command::RestartEvidence { agent, why });
+            w.send(&human(), new_model_command());
         }),
         ("manifest of cache", |w| {
             register_cache(w, PriorityClass::Containment);
         }),
         ("Assist in east", |w| {
-            let cap = FleetChange::CapCluster {
-                cluster: CLUSTER.into(),
-                at_most: Phase::Observe,
-                stop_epoch: 0,
-                why: "migration".into(),
-            };
-            w.send(&human(), cap.into());
+            w.send(&human(), cap_cluster(CLUSTER, Phase::Observe, 0).into());
         }),
         ("Assist in east", |w| {
-            let (cluster, why) = (CLUSTER.into(), "gone".into());
-            w.send(&human(), Command::RetireCluster { cluster, why });
+            w.send(&human(), retire_command(CLUSTER));
         }),
-        ("backup", |w| {
-            let params = RestoreParams {
-                by: human(),
-                restore_epoch: 1,
-                at: w.now,
-            };
-            w.replace_state(w.state.clone().restore(&params).unwrap());
-        }),
+        ("backup", World::restore),
     ];
     for (reason, event) in events {
         let mut w = stopped_world();
@@ -139,12 +107,8 @@ fn grant_that_was_given_again_and_revoked_does_not_come_back() {
     let mut w = stopped_world();
     w.resume();
     grant_to_cache(&mut w);
-    let (cluster, agent) = (CLUSTER.into(), None);
-    w.send(
-        &human(),
-        AccessChange::RevokeAssist { cluster, agent }.into(),
-    );
-    assert_eq!(refusal_rules(restore(&mut w)), [L::NotAllowed]);
+    w.send(&human(), revoke_assist(CLUSTER).into());
+    assert_refusal(restore(&mut w), L::NotAllowed);
 }
 
 #[test]

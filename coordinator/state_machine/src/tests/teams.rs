@@ -1,30 +1,19 @@
 //! What a team may see, add and end.
 
-use super::agent_limits::save;
 use super::selectors::{decisions, freeze_in, policy_with};
-use super::world::*;
+use super::*;
+use crate::build_rule_question;
 use crate::restrictions::PER_TEAM_MAX;
-use crate::{Reply, State, apply, build_rule_question};
 use picket_core::access::{AccessChange, SecondAdmin, Target};
-use picket_core::coordination::{AttributedRequest, Command, Request};
-use picket_core::ids::Principal;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
-use picket_core::proposal::Proposal;
+use picket_core::coordination::AttributedRequest;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::cell::Cell;
 
 const TEAMS: [&str; 6] = ["shop", "pay", "capital", "east", "west", "cost"];
-
-pub(super) fn member(name: &str) -> Principal {
-    Principal::Human(name.into())
-}
 
 pub(super) fn world_with_teams() -> World {
     let mut w = World::new();
@@ -50,14 +39,14 @@ pub(super) fn world_with_teams() -> World {
         let binding = json!({ "subject": format!("human:{name}"), "role": role, "scope": scope });
         let binding = serde_json::from_value(binding).unwrap();
         let grant = AccessChange::GrantRole { binding };
-        assert_eq!(w.send(&human(), grant.into()), Reply::Done);
+        w.expect_done(&human(), grant.into());
     }
     w
 }
 
 fn restrict(w: &mut World, name: &str, rule: Value) -> Reply {
     let rule = serde_json::from_value(rule).unwrap();
-    w.send(&member(name), Command::Restrict { rule })
+    w.send(&person(name), Command::Restrict { rule })
 }
 
 fn freeze(w: &mut World, name: &str, place: Value) -> Reply {
@@ -67,7 +56,7 @@ fn freeze(w: &mut World, name: &str, place: Value) -> Reply {
 fn end(w: &mut World, name: &str, index: usize) -> Reply {
     let found = w.state.policy_record.restrictions.get(index);
     let id = found.map_or_else(|| "none".to_owned(), |one| one.id.clone());
-    w.send(&member(name), Command::EndRestriction { id })
+    w.send(&person(name), Command::EndRestriction { id })
 }
 
 #[test]
@@ -75,10 +64,7 @@ fn freeze_of_a_team_stays_in_its_scope_and_outlasts_a_policy_file() {
     let mut w = world_with_teams();
     let everywhere = json!({ "namespaces": "*" });
     assert_eq!(freeze(&mut w, "shop", everywhere), Reply::Done);
-    assert_eq!(
-        save(&mut w, policy_with("file", json!("helm"))),
-        Reply::Done
-    );
+    assert_eq!(w.save(policy_with("file", json!("helm"))), Reply::Done);
     w.reload_second_replica_from_snapshot();
     assert_eq!(decisions(&mut w), [S::Denied, S::Permitted]);
     w.advance_ms(86_400_000);
@@ -107,8 +93,8 @@ fn cap_of_a_team_cancels_its_permits_and_is_hidden_from_rules() {
     let own = w.expect_permitted(proposal.clone());
     let other = w.expect_permitted(restart_proposal(service("pay", 2)));
     restrict(&mut w, "shop", json!({ "cap": { "at_most": "observe" } }));
-    assert_eq!(w.entry_state(&own), S::Cancelled);
-    assert_eq!(w.entry_state(&other), S::Permitted);
+    w.assert_state(&own, S::Cancelled);
+    w.assert_state(&other, S::Permitted);
     assert_eq!(
         build_rule_question(&w.state, &proposal).phase,
         Phase::Autonomous
@@ -151,10 +137,7 @@ fn team_fills_only_its_own_room() {
         let place = json!({ "workloads": format!("s{n}") });
         assert_eq!(freeze(&mut w, "shop", place), Reply::Done);
     }
-    assert_eq!(
-        refusal_rules(freeze(&mut w, "mate", json!({}))),
-        [L::Capacity]
-    );
+    assert_refusal(freeze(&mut w, "mate", json!({})), L::Capacity);
     for name in ["pay", "east", "boss", "kim"] {
         assert_eq!(freeze(&mut w, name, json!({})), Reply::Done);
     }
@@ -173,10 +156,10 @@ fn team_reads_what_concerns_it_and_no_name_of_another() {
     );
     policy.freezes = serde_json::from_value(json!([freeze_in(both.clone())])).unwrap();
     policy.rules = serde_json::from_value(json!({ "sre": "// pay" })).unwrap();
-    assert_eq!(save(&mut w, policy), Reply::Done);
+    assert_eq!(w.save(policy), Reply::Done);
     assert_eq!(freeze(&mut w, "east", both), Reply::Done);
     assert_eq!(freeze(&mut w, "pay", json!({})), Reply::Done);
-    let access = w.state.access_of(&member("reader"));
+    let access = w.state.access_of(&person("reader"));
     let (view, known) = (w.state.policy_view(&access), w.state.workloads_for(&access));
     let text = json!([view, known, w.state.activity(0, &access)]).to_string();
     assert!(!text.contains("pay"), "{text}");
@@ -193,10 +176,10 @@ fn team_reads_what_concerns_it_and_no_name_of_another() {
 fn ends_a_single_freeze_of_the_policy() {
     let mut w = World::new();
     let freezes = ["shop", "pay"].map(|name| freeze_in(json!({ "namespaces": name })));
-    save(&mut w, policy_with("freezes", json!(freezes)));
+    w.save(policy_with("freezes", json!(freezes)));
     let view = w.state.policy_view(&w.state.access_of(&human()));
     let command = view.command_to_end(&view.freezes_and_caps(w.now)[0]);
-    assert_eq!(w.send(&human(), command.unwrap()), Reply::Done);
+    w.expect_done(&human(), command.unwrap());
     assert_eq!(decisions(&mut w), [S::Permitted, S::Denied]);
 }
 
@@ -231,14 +214,11 @@ fn policy_of(rule: &Value) -> Policy {
 fn strictness(state: &State, proposal: &Proposal) -> usize {
     let (mut state, now) = (state.clone(), state.now());
     let sender = Principal::Agent(proposal.agent);
-    let proposal = Box::new(Proposal {
+    let proposal = Proposal {
         evidence_echo: now,
         ..proposal.clone()
-    });
-    let request = Request {
-        request_id: "probe".into(),
-        command: Command::Propose { proposal },
     };
+    let request = with_id("probe", propose_command(proposal));
     let response = apply(&mut state, &AttributedRequest::new(sender, request), now);
     let decided = state.entry(&response.changed[0]).unwrap().state;
     let order = [S::Permitted, S::AwaitingApproval, S::Shadowed, S::Denied];
@@ -262,12 +242,12 @@ fn no_change_by_a_team_loosens_what_an_admin_set_or_reaches_another_scope() {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[1; 32]);
     let run = |(of_policy, of_admin, steps): (Value, Value, Vec<(&str, u8, Value)>)| {
         let mut w = world_with_teams();
-        assert_eq!(save(&mut w, policy_of(&of_policy)), Reply::Done);
+        assert_eq!(w.save(policy_of(&of_policy)), Reply::Done);
         restrict(&mut w, "boss", of_admin);
         let (in_force, floor) = (w.state.policy(), decide(&w));
         let mut before = floor.clone();
         for (team, choice, rule) in steps {
-            let who = member(team);
+            let who = person(team);
             let of_others = |w: &World| {
                 let mut all = w.state.policy_record.restrictions.clone();
                 all.retain(|one| one.by != Some(who.to_string()));

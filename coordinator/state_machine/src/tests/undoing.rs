@@ -1,27 +1,13 @@
 //! Undoing actions.
 
-use super::world::*;
-use crate::Reply;
-use picket_core::coordination::{Command, Resolution};
-use picket_core::ids::EntryId;
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::outcome::{Outcome, Report};
+use super::*;
+use picket_core::outcome::Outcome;
 use picket_core::proposal::Work;
 use picket_core::scope::Scope;
 
-fn world_with_pending_undo() -> (World, EntryId, EntryId) {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, regressed_outcome());
-    assert_eq!(w.entry_state(&id), S::Undoing);
-    let child = w.entry(&id).child.unwrap();
-    (w, id, child)
-}
-
 #[test]
 fn undoes_regression() {
-    let (mut w, id, child) = world_with_pending_undo();
+    let (mut w, id, child) = World::undoing();
     let made = w.entry(&child);
     assert_eq!(
         (made.state, made.parent.as_ref(), made.cost_pods),
@@ -33,72 +19,48 @@ fn undoes_regression() {
         made.tokens.values().max() > w.entry(&id).tokens.values().max(),
         "the undo should get a higher fencing token than the original action"
     );
-    w.claim(&child);
-    w.report(&child, applied_report());
-    assert_eq!(
-        (w.entry_state(&id), w.entry_state(&child)),
-        (S::RolledBack, S::Observing)
-    );
+    w.carry_out(&child);
+    w.assert_state(&id, S::RolledBack);
+    w.assert_state(&child, S::Observing);
     w.grade(&child, recovered_outcome());
-    assert_eq!(w.entry_state(&child), S::Settled);
+    w.assert_state(&child, S::Settled);
     assert!(w.leases().is_empty());
 }
 
 #[test]
 fn failed_undo_pages_operator_and_keeps_scope() {
-    let (mut w, id, child) = world_with_pending_undo();
+    let (mut w, id, child) = World::undoing();
     w.claim(&child);
-    w.report(
-        &child,
-        Report::NoEffect {
-            why: "another client changed it".into(),
-        },
-    );
-    assert_eq!(
-        (
-            w.entry_state(&id),
-            w.entry_state(&child),
-            w.entry(&id).paging
-        ),
-        (S::UndoFailed, S::Failed, true)
-    );
+    w.report(&child, no_effect_report("another client changed it"));
+    w.assert_state(&id, S::UndoFailed);
+    w.assert_state(&child, S::Failed);
+    assert!(w.entry(&id).paging);
     assert_eq!(w.leases(), [("ns:east/shop".to_owned(), id.to_string())]);
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
     let second = w.entry(&id).child.unwrap();
     assert_ne!(second, child);
-    w.claim(&second);
-    w.report(&second, applied_report());
-    assert_eq!(w.entry_state(&id), S::RolledBack);
+    w.carry_out(&second);
+    w.assert_state(&id, S::RolledBack);
 }
 
 #[test]
 fn indeterminate_undo_must_be_resolved_before_retry() {
-    let (mut w, id, child) = world_with_pending_undo();
+    let (mut w, id, child) = World::undoing();
     w.claim(&child);
     w.report(&child, cannot_tell_report(true));
-    assert_eq!(
-        (w.entry_state(&id), w.entry_state(&child)),
-        (S::UndoFailed, S::Indeterminate)
-    );
-    assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
-    w.send(
-        &human(),
-        Command::Resolve {
-            entry: child,
-            resolution: Resolution::Failed,
-        },
-    );
+    w.assert_state(&id, S::UndoFailed);
+    w.assert_state(&child, S::Indeterminate);
+    assert_refusal(w.resolve_by_undo(&id), L::TargetBusy);
+    w.resolve(&child, Resolution::Failed);
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
 
 #[test]
 fn unclaimed_undo_fails() {
-    let (mut w, id, child) = world_with_pending_undo();
+    let (mut w, id, child) = World::undoing();
     w.advance_ms(20_000);
-    assert_eq!(
-        (w.entry_state(&id), w.entry_state(&child)),
-        (S::UndoFailed, S::Expired)
-    );
+    w.assert_state(&id, S::UndoFailed);
+    w.assert_state(&child, S::Expired);
 }
 
 #[test]
@@ -111,20 +73,14 @@ fn irreversible_regression_pages_operator() {
         (entry.state, entry.paging, entry.outcome, entry.child),
         (S::Inconclusive, true, Some(regressed_outcome()), None)
     );
-    assert_eq!(refusal_rules(w.undo(&id)), [L::NotAllowed]);
+    assert_refusal(w.undo(&id), L::NotAllowed);
 }
 
 #[test]
 fn operator_can_undo_inconclusive_action() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(
-        &id,
-        Outcome::Inconclusive {
-            why: "no data".into(),
-        },
-    );
-    assert_eq!((w.entry_state(&id), w.leases().len()), (S::Inconclusive, 0));
+    let (mut w, id) = World::graded(inconclusive_outcome());
+    w.assert_state(&id, S::Inconclusive);
+    assert_eq!(w.leases().len(), 0);
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::StaleFacts],
@@ -132,7 +88,7 @@ fn operator_can_undo_inconclusive_action() {
     );
     let other = w.propose(resize_proposal(service("shop", 2))).0;
     w.advance_and_post_facts();
-    assert_eq!(w.entry_state(&other), S::Permitted);
+    w.assert_state(&other, S::Permitted);
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
     assert_eq!(
@@ -150,14 +106,13 @@ fn operator_can_undo_inconclusive_action() {
 
 #[test]
 fn inconclusive_action_closes_with_its_fault_and_keeps_its_grade() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
+    let (mut w, id) = World::applied();
     let why = || "an operator overwrote it".to_owned();
     let grade = Outcome::Inconclusive { why: why() };
     w.grade(&id, grade.clone());
     for other in [grade.clone(), Outcome::Recovered { why: why() }] {
         w.grade(&id, other);
-        assert_eq!(w.entry_state(&id), S::Inconclusive);
+        w.assert_state(&id, S::Inconclusive);
     }
     w.grade(&id, Outcome::NoEffect { why: why() });
     let entry = w.entry(&id);
@@ -169,21 +124,16 @@ fn inconclusive_action_closes_with_its_fault_and_keeps_its_grade() {
 
 #[test]
 fn an_undo_is_not_undone() {
-    let (mut w, _, child) = world_with_pending_undo();
-    w.claim(&child);
-    w.report(&child, applied_report());
+    let (mut w, _, child) = World::undoing();
+    w.carry_out(&child);
     w.grade(&child, regressed_outcome());
-    assert_eq!(
-        (w.entry_state(&child), w.entry(&child).paging),
-        (S::Inconclusive, true)
-    );
+    w.assert_state(&child, S::Inconclusive);
+    assert!(w.entry(&child).paging);
 }
 
 #[test]
 fn operator_can_undo_completed_action() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, recovered_outcome());
+    let (mut w, id) = World::graded(recovered_outcome());
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::StaleFacts],
@@ -192,27 +142,19 @@ fn operator_can_undo_completed_action() {
     w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
-    assert_eq!(
-        (
-            w.entry_state(&id),
-            w.entry_state(&child),
-            w.entry(&child).parent
-        ),
-        (S::Settled, S::Permitted, Some(id.clone()))
-    );
+    w.assert_state(&id, S::Settled);
+    w.assert_state(&child, S::Permitted);
+    assert_eq!(w.entry(&child).parent, Some(id.clone()));
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::TargetBusy],
         "a second undo should be refused while the first is in progress"
     );
-    w.claim(&child);
-    w.report(&child, applied_report());
+    w.carry_out(&child);
     w.grade(&child, recovered_outcome());
     w.advance_and_post_facts();
-    assert_eq!(
-        (w.entry_state(&id), w.entry_state(&child)),
-        (S::Settled, S::Settled)
-    );
+    w.assert_state(&id, S::Settled);
+    w.assert_state(&child, S::Settled);
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::NotAllowed],
@@ -227,19 +169,12 @@ fn operator_can_undo_completed_action() {
 
 #[test]
 fn failed_undo_of_completed_action_can_be_retried() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, recovered_outcome());
+    let (mut w, id) = World::graded(recovered_outcome());
     w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
     let first = w.entry(&id).child.unwrap();
     w.claim(&first);
-    w.report(
-        &first,
-        Report::NoEffect {
-            why: "something else has changed it".into(),
-        },
-    );
+    w.report(&first, no_effect_report("something else has changed it"));
     w.advance_and_post_facts();
     assert_eq!(
         (w.entry_state(&first), w.entry_state(&id), w.undo(&id)),
@@ -249,9 +184,7 @@ fn failed_undo_of_completed_action_can_be_retried() {
 
 #[test]
 fn undoes_late_regression() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, recovered_outcome());
+    let (mut w, id) = World::graded(recovered_outcome());
     let next = w.propose(resize_proposal(service("shop", 2))).0;
     assert_eq!(
         refusal_rules(w.grade(&id, regressed_outcome())),
@@ -300,17 +233,13 @@ fn late_irreversible_regression_pages_until_resolved() {
         (S::Settled, Some(regressed_outcome()), None, true)
     );
     assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
-    assert_eq!(
-        (w.entry_state(&id), w.entry(&id).paging),
-        (S::Settled, false)
-    );
+    w.assert_state(&id, S::Settled);
+    assert!(!w.entry(&id).paging);
 }
 
 #[test]
 fn late_regression_pages_when_undo_fails() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, recovered_outcome());
+    let (mut w, id) = World::graded(recovered_outcome());
     w.advance_and_post_facts();
     assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let child = w.entry(&id).child.unwrap();
@@ -319,34 +248,17 @@ fn late_regression_pages_when_undo_fails() {
         "a regression should not page an operator while its undo is pending"
     );
     w.claim(&child);
-    w.report(
-        &child,
-        Report::NoEffect {
-            why: "another client has changed it".into(),
-        },
-    );
+    w.report(&child, no_effect_report("another client has changed it"));
     let entry = w.entry(&id);
-    assert_eq!(
-        (
-            entry.state,
-            entry.paging,
-            entry.violations[0].reason.as_str()
-        ),
-        (S::Settled, true, "another client has changed it")
-    );
+    assert_eq!((entry.state, entry.paging), (S::Settled, true));
+    assert_eq!(entry.violations[0].reason, "another client has changed it");
     w.advance_and_post_facts();
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
     let second = w.entry(&id).child.unwrap();
-    w.claim(&second);
-    w.report(&second, applied_report());
-    assert_eq!(
-        (
-            w.entry_state(&id),
-            w.entry(&id).paging,
-            w.entry(&id).violations.len()
-        ),
-        (S::Settled, false, 0)
-    );
+    w.carry_out(&second);
+    w.assert_state(&id, S::Settled);
+    assert!(!w.entry(&id).paging);
+    assert_eq!(w.entry(&id).violations.len(), 0);
 }
 
 #[test]
@@ -356,35 +268,19 @@ fn queued_undo_of_completed_action_rechecks_budget() {
     w.grade(&id, recovered_outcome());
     w.advance_and_post_facts();
     let shop = Scope::Namespace(CLUSTER.into(), "shop".into());
-    let held = w.send(
-        &human(),
-        Command::AcquireLease {
-            scopes: vec![shop],
-            ttl_ms: 20_000,
-        },
-    );
+    let held = w.send(&human(), acquire_command(vec![shop], 20_000));
     assert!(matches!(held, Reply::Leased { .. }), "{held:?}");
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
-    w.facts
-        .services
-        .get_mut(&service("pay", 1))
-        .unwrap()
-        .disrupted_by_others = 16;
-    w.advance_and_post_facts();
+    w.break_pods_elsewhere(16);
     w.advance_ms(20_000);
     assert_eq!(
         (w.entry_state(&child), w.leases().len()),
         (S::Queued, 0),
         "the undo should stay queued while the disruption budget is exhausted"
     );
-    w.facts
-        .services
-        .get_mut(&service("pay", 1))
-        .unwrap()
-        .disrupted_by_others = 0;
-    w.advance_and_post_facts();
-    assert_eq!(w.entry_state(&child), S::Permitted);
+    w.break_pods_elsewhere(0);
+    w.assert_state(&child, S::Permitted);
 }
 
 #[test]
@@ -392,12 +288,7 @@ fn lifting_quarantine_needs_no_budget() {
     let mut w = World::new();
     let id = w.propose_and_apply(quarantine_proposal(service("shop", 1)));
     w.grade(&id, recovered_outcome());
-    w.facts
-        .services
-        .get_mut(&service("pay", 1))
-        .unwrap()
-        .disrupted_by_others = 16;
-    w.advance_and_post_facts();
+    w.break_pods_elsewhere(16);
     assert_eq!(w.undo(&id), Reply::Done);
     let child = w.entry(&id).child.unwrap();
     assert_eq!(

@@ -1,30 +1,21 @@
 //! Tests for actions that are allowed but not carried out.
 
-use super::world::*;
-use crate::Reply;
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
-use picket_core::phase::Phase;
+use super::*;
 
 const WITHDRAWAL_REASON: &str = "the HorizontalPodAutoscaler catalog sets its replicas";
 
 fn withdraw(w: &mut World, who: &Principal, entry: &EntryId, actuator_epoch: u64) -> Reply {
-    w.send(
-        who,
-        Command::Withdraw {
-            entry: entry.clone(),
-            actuator_epoch,
-            why: WITHDRAWAL_REASON.into(),
-        },
-    )
+    let withdraw = Command::Withdraw {
+        entry: entry.clone(),
+        actuator_epoch,
+        why: WITHDRAWAL_REASON.into(),
+    };
+    w.send(who, withdraw)
 }
 
 #[test]
 fn actuator_withdraws_permit_with_reason() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
+    let (mut w, id) = World::permitted();
     let epoch = w.actuator;
     assert_eq!(
         refusal_rules(withdraw(&mut w, &actuator(), &id, epoch + 1)),
@@ -33,14 +24,9 @@ fn actuator_withdraws_permit_with_reason() {
     );
     assert_eq!(withdraw(&mut w, &actuator(), &id, epoch), Reply::Done);
     let entry = w.entry(&id);
-    assert_eq!(
-        (
-            entry.state,
-            entry.violations[0].rule,
-            entry.why_not_done().as_deref()
-        ),
-        (S::Cancelled, L::NotPossible, Some(WITHDRAWAL_REASON))
-    );
+    assert_eq!(entry.state, S::Cancelled);
+    assert_eq!(entry.violations[0].rule, L::NotPossible);
+    assert_eq!(entry.why_not_done().as_deref(), Some(WITHDRAWAL_REASON));
     assert!(
         w.leases().is_empty(),
         "withdrawing the permit should release its lease"
@@ -50,105 +36,54 @@ fn actuator_withdraws_permit_with_reason() {
 
 #[test]
 fn agent_withdraws_approved_action() {
-    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
-    let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
-    let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
+    let (mut w, id) = World::awaiting_approval();
     assert_eq!(
         refusal_rules(withdraw(&mut w, &actuator(), &id, 0)),
         [L::NotAllowed],
         "an actuator should not be able to withdraw an entry that has no permit"
     );
-    w.send(
-        &human(),
-        Command::Approve {
-            entry: id.clone(),
-            digest,
-            stop_epoch,
-        },
-    );
-    assert_eq!(
-        refusal_rules(withdraw(
-            &mut w,
-            &Principal::Agent(AgentKind::FinOps),
-            &id,
-            0
-        )),
-        [L::NotAllowed]
-    );
-    assert_eq!(
-        withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0),
-        Reply::Done
-    );
-    assert_eq!(
-        (w.entry_state(&id), w.entry(&id).violations[0].rule),
-        (S::Cancelled, L::NotNeeded)
-    );
+    w.approve(&id);
+    assert_refusal(withdraw(&mut w, &FINOPS, &id, 0), L::NotAllowed);
+    assert_eq!(withdraw(&mut w, &SRE, &id, 0), Reply::Done);
+    w.assert_state(&id, S::Cancelled);
+    assert_eq!(w.entry(&id).violations[0].rule, L::NotNeeded);
 }
 
 #[test]
 fn cannot_withdraw_claimed_action() {
-    let mut w = World::new();
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
-    w.claim(&id);
+    let (mut w, id) = World::claimed();
     let epoch = w.actuator;
-    assert_eq!(
-        refusal_rules(withdraw(&mut w, &actuator(), &id, epoch)),
-        [L::NotAllowed]
-    );
-    assert_eq!(
-        refusal_rules(withdraw(&mut w, &Principal::Agent(AgentKind::Sre), &id, 0)),
-        [L::NotAllowed]
-    );
-    assert_eq!(w.entry_state(&id), S::Claimed);
+    assert_refusal(withdraw(&mut w, &actuator(), &id, epoch), L::NotAllowed);
+    assert_refusal(withdraw(&mut w, &SRE, &id, 0), L::NotAllowed);
+    w.assert_state(&id, S::Claimed);
 }
 
 #[test]
 fn withdrawn_undo_pages_immediately() {
-    let mut w = World::new();
-    let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
-    w.grade(&id, regressed_outcome());
+    let (mut w, id) = World::graded(regressed_outcome());
     let (child, epoch) = (w.entry(&id).child.unwrap(), w.actuator);
     assert_eq!(
-        refusal_rules(withdraw(
-            &mut w,
-            &Principal::Agent(AgentKind::Sre),
-            &child,
-            0
-        )),
+        refusal_rules(withdraw(&mut w, &SRE, &child, 0)),
         [L::NotAllowed],
         "an agent cannot withdraw an undo"
     );
     assert_eq!(withdraw(&mut w, &actuator(), &child, epoch), Reply::Done);
-    assert_eq!(
-        (
-            w.entry_state(&child),
-            w.entry_state(&id),
-            w.entry(&id).paging
-        ),
-        (S::Cancelled, S::UndoFailed, true)
-    );
+    w.assert_state(&child, S::Cancelled);
+    w.assert_state(&id, S::UndoFailed);
+    assert!(w.entry(&id).paging);
 }
 
 #[test]
 fn expiry_reason_names_missed_deadline() {
-    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
-    let id = w.propose(memory_limit_proposal(service("shop", 1))).0;
-    let (digest, stop_epoch) = (w.entry(&id).digest, w.stop_epoch());
-    w.send(
-        &human(),
-        Command::Approve {
-            entry: id.clone(),
-            digest,
-            stop_epoch,
-        },
-    );
+    let (mut w, id) = World::awaiting_approval();
+    w.approve(&id);
     w.advance_ms(crate::APPROVAL_WAIT_MS);
     assert_eq!(
         w.entry(&id).why_not_done().as_deref(),
         Some("its agent did not confirm in time that it is still needed")
     );
     w.advance_and_post_facts();
-    let other = w.propose(memory_limit_proposal(service("shop", 2))).0;
+    let other = w.propose(more_memory(2)).0;
     w.advance_ms(15 * 60_000);
     assert_eq!(
         w.entry(&other).why_not_done().as_deref(),

@@ -1,17 +1,12 @@
 //! The text of a refusal depends on the rule level.
 
-use super::workload_kinds::world_at_rule_level;
-use super::world::*;
-use crate::{Reply, RuleLevel, State};
+use super::*;
 use picket_core::cause::Cause;
-use picket_core::coordination::{Command, Request};
-use picket_core::ids::Principal;
-use picket_core::proposal::Proposal;
 
 #[test]
 fn low_confidence_names_the_setting_that_applies() {
     let reason = |level, mut proposal: Proposal| {
-        let mut w = world_at_rule_level(level);
+        let mut w = World::at_level(level);
         proposal.confidence = 0.5;
         let (id, _) = w.propose(proposal);
         w.entry(&id).violations[0].reason.clone()
@@ -33,21 +28,14 @@ fn low_confidence_names_the_setting_that_applies() {
 
 #[test]
 fn retry_gets_same_refusal_text_after_rule_level_rises() {
-    let refusal = |w: &mut World, id: &str| {
-        let request = Request {
-            request_id: id.into(),
-            command: Command::Register,
-        };
-        match w.send_request(&human(), request).answer {
-            Reply::Refused { violations } => violations[0].reason.clone(),
-            other => panic!("{other:?}"),
-        }
+    let refusal = |w: &mut World, id: &str| match w.send_as(&human(), id, Command::Register) {
+        Reply::Refused { violations } => violations[0].reason.clone(),
+        other => panic!("{other:?}"),
     };
-    let mut w = world_at_rule_level(RuleLevel(4));
+    let mut w = World::at_level(RuleLevel(4));
     let before = refusal(&mut w, "before");
     assert!(before.contains("may not say this"), "{before}");
-    let level = 5;
-    w.send(&Principal::Node(1), Command::RaiseRules { level });
+    w.raise_level(RuleLevel(5));
     assert_eq!(refusal(&mut w, "before"), before);
     assert!(refusal(&mut w, "after").contains("may not send this command"));
 }
@@ -58,13 +46,13 @@ fn seventh_level_stores_codes_and_shows_sentences() {
         (RuleLevel(6), "the catalogue does not allow the sre agent"),
         (RuleLevel(7), "the manifest of the sre agent does not allow"),
     ] {
-        let mut w = world_at_rule_level(level);
+        let mut w = World::at_level(level);
         let (id, _) = w.propose(Proposal {
             cause: Cause::DiskFilling,
             confidence: 0.5,
             ..restart_proposal(service("shop", 1))
         });
-        let stored = serde_json::to_string(&w.state).unwrap();
+        let stored = w.stored();
         let code = r#"{"code":"not_in_catalogue","args":["rollout_restart","disk_filling","sre"]}"#;
         // The entry, the log of changes and the cached answer each hold the refusal.
         let counts = [sentence, "is below", code].map(|text| stored.matches(text).count());

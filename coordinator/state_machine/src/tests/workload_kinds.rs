@@ -1,12 +1,7 @@
 //! Actions on workloads other than Deployments.
 
-use super::guards::{approve, scale_to_zero_proposal};
-use super::world::*;
-use crate::RuleLevel;
-use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal, ServiceId};
-use picket_core::ledger::EntryState as S;
-use picket_core::limits::LimitRule as L;
+use super::guards::scale_to_zero_proposal;
+use super::*;
 
 fn add_workload(w: &mut World, kind: &str, pods: u32) -> ServiceId {
     let id = ServiceId::of_workload(CLUSTER, "shop", kind, "s1");
@@ -18,14 +13,6 @@ fn add_workload(w: &mut World, kind: &str, pods: u32) -> ServiceId {
     id
 }
 
-pub(super) fn world_at_rule_level(level: RuleLevel) -> World {
-    let mut w = World::new();
-    let mut state = w.state.clone();
-    state.rule_level = level;
-    w.replace_state(state);
-    w
-}
-
 #[test]
 fn replacing_pods_needs_approval() {
     for kind in ["StatefulSet", "DaemonSet", "Rollout"] {
@@ -33,12 +20,10 @@ fn replacing_pods_needs_approval() {
         let workload = add_workload(&mut w, kind, 4);
         let (id, _) = w.propose(restart_proposal(workload));
         assert_eq!(w.entry_state(&id), S::AwaitingApproval, "{kind}");
-        approve(&mut w, &id);
+        w.approve_and_refresh(&id);
         w.claim(&id);
-        assert_eq!(
-            (w.entry_state(&id), w.entry(&id).cost_pods),
-            (S::Claimed, 1)
-        );
+        w.assert_state(&id, S::Claimed);
+        assert_eq!(w.entry(&id).cost_pods, 1);
     }
 }
 
@@ -72,26 +57,18 @@ fn denies_actions_that_do_not_fit_the_kind() {
 #[test]
 fn daemon_sets_do_not_enlarge_the_budget_from_the_fifth_level() {
     for (level, state) in [(RuleLevel(4), S::Permitted), (RuleLevel(5), S::Denied)] {
-        let mut w = world_at_rule_level(level);
-        let other = w.facts.services.get_mut(&service("pay", 0)).unwrap();
+        let mut w = World::at_level(level);
+        let other = w.facts_of(&service("pay", 0));
         other.disrupted_by_others = 16;
         add_workload(&mut w, "DaemonSet", 500);
-        let (id, _) = w.propose(memory_limit_proposal(service("shop", 2)));
-        assert_eq!(w.entry_state(&id), state);
+        let (id, _) = w.propose(more_memory(2));
+        w.assert_state(&id, state);
     }
 }
 
 #[test]
 fn fourth_level_accepts_only_deployments() {
-    let mut w = world_at_rule_level(RuleLevel(4));
-    let proposal = Box::new(memory_limit_proposal(add_workload(
-        &mut w,
-        "StatefulSet",
-        4,
-    )));
-    let answer = w.send(
-        &Principal::Agent(AgentKind::Sre),
-        Command::Propose { proposal },
-    );
-    assert_eq!(refusal_rules(answer), [L::Malformed]);
+    let mut w = World::at_level(RuleLevel(4));
+    let proposal = memory_limit_proposal(add_workload(&mut w, "StatefulSet", 4));
+    w.expect_refused(&SRE, propose_command(proposal), L::Malformed);
 }

@@ -3,6 +3,9 @@
 mod acts;
 #[path = "../../src/tests/autonomy_samples.rs"]
 mod autonomy_samples;
+#[path = "../../src/tests/commands.rs"]
+#[allow(dead_code, reason = "the crate's own tests use more of it")]
+mod commands;
 mod moves;
 #[cfg(feature = "planted-faults")]
 mod planted;
@@ -14,6 +17,9 @@ mod recorded;
 mod revert_samples;
 mod sequences;
 mod snapshots;
+#[path = "../../src/tests/steps.rs"]
+#[allow(dead_code, reason = "the crate's own tests use more of it")]
+mod steps;
 #[path = "../../src/tests/suggestion_samples.rs"]
 mod suggestion_samples;
 #[path = "../../src/tests/world.rs"]

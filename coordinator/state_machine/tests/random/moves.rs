@@ -1,6 +1,8 @@
 //! Random test steps ("moves") for agents, operators, observers, actuators and external clients.
 
 use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 /// One step of a randomised test. It refers to an entry by its position, so that random sequences
 /// affect entries that exist.
@@ -282,6 +284,18 @@ pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
             late,
         });
     prop_oneof![24 => arbitrary_move(), 6 => roles.prop_map(Move::Role), 2 => holds, 1 => reverts, 1 => requests]
+}
+
+/// Returns the steps of one fixed run.
+pub fn seeded_moves(seed: u8, moves: impl Strategy<Value = Move>, count: usize) -> Vec<Move> {
+    let config = Config {
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
+    let tree =
+        prop::collection::vec(moves, count).new_tree(&mut TestRunner::new_with_rng(config, rng));
+    tree.unwrap().current()
 }
 
 /// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would

@@ -5,24 +5,22 @@ mod each_fault;
 mod role_faults;
 
 use crate::acts::CheckedWorld;
+use crate::commands::*;
 use crate::moves::{
     Move, arbitrary_move, arbitrary_move_with_roles, insert_pauses_before_posting_facts,
+    seeded_moves,
 };
+use crate::steps::*;
 use crate::world::*;
 use picket_core::action::Digest;
-use picket_core::coordination::{AttributedRequest, Command, Proposer, Request, Resolution};
+use picket_core::coordination::{AttributedRequest, Command, Proposer, Resolution};
 use picket_core::facts::ClusterFacts;
-use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::guard::Guard;
 use picket_core::ids::Principal;
-use picket_core::limits::LimitRules;
 use picket_core::phase::Phase;
-use picket_core::policy::Policy;
-use picket_core::scope::{FencingToken, Scope};
+use picket_core::scope::Scope;
 use picket_state_machine::*;
 use proptest::prelude::*;
-use proptest::strategy::ValueTree as _;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Number of seeds to try before a fault counts as not found. The seeds are fixed. The slowest
@@ -80,35 +78,15 @@ impl Drop for PlantedFaultGuard {
 /// Runs one random sequence of commands, and returns the message of the first failed check.
 /// `breaker_failures` is the number of failed actions that opens the circuit breaker.
 fn play_random_run(seed: u8, breaker_failures: u32, with_roles: bool) -> Result<(), String> {
-    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
-    let mut runner = TestRunner::new_with_rng(
-        Config {
-            failure_persistence: None,
-            ..Config::default()
-        },
-        rng,
-    );
     let moves = if with_roles {
         arbitrary_move_with_roles().boxed()
     } else {
         arbitrary_move().boxed()
     };
-    let acts = prop::collection::vec(moves, 120)
-        .new_tree(&mut runner)
-        .unwrap()
-        .current();
+    let acts = seeded_moves(seed, moves, 120);
     let run = AssertUnwindSafe(|| {
-        let limits = LimitRules {
-            breaker_failures,
-            ..LimitRules::default()
-        };
-        let mut watched = CheckedWorld::new(World::with_settings_and_phase(
-            Settings {
-                limits,
-                ..demo_settings()
-            },
-            Phase::Autonomous,
-        ));
+        let world = World::with(|settings| settings.limits.breaker_failures = breaker_failures);
+        let mut watched = CheckedWorld::new(world);
         for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);
         }

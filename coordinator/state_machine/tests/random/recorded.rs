@@ -9,7 +9,9 @@ mod scripted;
 
 use crate::acts::CheckedWorld;
 use crate::autonomy_samples::*;
-use crate::moves::{Move, arbitrary_move_with_roles, insert_pauses_before_posting_facts};
+use crate::moves::{
+    Move, arbitrary_move_with_roles, insert_pauses_before_posting_facts, seeded_moves,
+};
 use crate::world::*;
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -28,9 +30,6 @@ use picket_core::proposal::Proposal;
 use picket_core::rules::{RuleAnswer, Ruled};
 use picket_core::time::Timestamp;
 use picket_state_machine::*;
-use proptest::prelude::*;
-use proptest::strategy::ValueTree as _;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -326,18 +325,7 @@ fn send_commands_of_a_small_team(world: &mut World) {
 
 /// Runs one random sequence of commands, and returns the world with its command log.
 fn play_random_run(seed: u8) -> World {
-    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
-    let mut runner = TestRunner::new_with_rng(
-        Config {
-            failure_persistence: None,
-            ..Config::default()
-        },
-        rng,
-    );
-    let acts = prop::collection::vec(arbitrary_move_with_roles(), MOVES_PER_RUN)
-        .new_tree(&mut runner)
-        .unwrap()
-        .current();
+    let acts = seeded_moves(seed, arbitrary_move_with_roles(), MOVES_PER_RUN);
     let mut watched = CheckedWorld::new(World::with_settings_and_phase(
         demo_settings(),
         Phase::Autonomous,

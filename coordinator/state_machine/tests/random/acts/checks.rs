@@ -69,6 +69,20 @@ impl CheckedWorld {
         );
     }
 
+    /// Returns the actions, other than undos, that the last step has claimed.
+    pub(super) fn newly_claimed(
+        &self,
+        before: &BTreeMap<EntryId, LedgerEntry>,
+    ) -> Vec<LedgerEntry> {
+        before
+            .values()
+            .filter(|was| was.parent.is_none() && was.state == EntryState::Permitted)
+            .filter_map(|was| self.w.state.entry(&was.id))
+            .filter(|is| is.state == EntryState::Claimed)
+            .cloned()
+            .collect()
+    }
+
     /// Checks that no action except an undo is claimed during a change freeze or while the circuit
     /// breaker is open.
     pub(super) fn check_freeze_and_breaker(
@@ -77,21 +91,17 @@ impl CheckedWorld {
         (frozen_until, broken): (Option<Timestamp>, bool),
     ) {
         let now = self.w.state.now();
-        let claimed = before
-            .values()
-            .filter(|was| was.parent.is_none() && was.state == EntryState::Permitted);
-        for was in claimed.filter(|was| {
-            self.w
-                .state
-                .entry(&was.id)
-                .is_some_and(|is| is.state == EntryState::Claimed)
-        }) {
+        for entry in self.newly_claimed(before) {
             assert!(
                 frozen_until.is_none_or(|until| until <= now),
                 "{} was claimed while changes were frozen",
-                was.id
+                entry.id
             );
-            assert!(!broken, "{} was claimed while the breaker was open", was.id);
+            assert!(
+                !broken,
+                "{} was claimed while the breaker was open",
+                entry.id
+            );
         }
         self.broken |= !self.w.state.status().breakers.is_empty();
     }
@@ -102,18 +112,7 @@ impl CheckedWorld {
         &self,
         before: &BTreeMap<EntryId, LedgerEntry>,
     ) {
-        for was in before
-            .values()
-            .filter(|was| was.parent.is_none() && was.state == EntryState::Permitted)
-        {
-            let Some(is) = self
-                .w
-                .state
-                .entry(&was.id)
-                .filter(|is| is.state == EntryState::Claimed)
-            else {
-                continue;
-            };
+        for is in self.newly_claimed(before) {
             let action = is.work.action();
             let known = &self.w.facts.services[&action.service];
             let last = known.kept_ready == Some(0) && action.replaces_pods();

@@ -49,13 +49,11 @@ impl CheckedWorld {
                 .values()
                 .all(|hold| hold.until > now && !is_too_long(hold.until))
         );
-        for was in before.values().filter(|was| was.parent.is_none()) {
-            let is = self.w.state.entry(&was.id);
-            let is_claimed = is.is_some_and(|is| is.state == EntryState::Claimed);
-            if was.state != EntryState::Permitted || !is_claimed || was.approved_by.is_some() {
+        for entry in self.newly_claimed(before) {
+            if before[&entry.id].approved_by.is_some() {
                 continue;
             }
-            let action = was.work.action();
+            let action = entry.work.action();
             let by_user = self
                 .held
                 .get(&action.service)
@@ -64,7 +62,7 @@ impl CheckedWorld {
             assert!(
                 !by_user && !by_agent && action.kind() != RemediationKind::Harden,
                 "{} was claimed without approval",
-                was.id
+                entry.id
             );
         }
     }

@@ -24,15 +24,9 @@ impl CheckedWorld {
         let n = self.asked;
         match act {
             Move::Lease { who, scopes } => {
-                let command = Command::AcquireLease {
-                    scopes: scopes_from_bits(*scopes),
-                    ttl_ms: 10_000,
-                };
-                self.send_and_record(
-                    &human_principal(u8::from(*who)),
-                    format!("lease-{n}"),
-                    command,
-                );
+                let command = acquire_command(scopes_from_bits(*scopes), 10_000);
+                let who = human_principal(u8::from(*who));
+                self.send_and_record(&who, format!("lease-{n}"), command);
             }
             Move::Queue {
                 who,
@@ -46,19 +40,10 @@ impl CheckedWorld {
                     LeasePriority::Repair,
                     LeasePriority::Savings,
                 ][*priority as usize];
-                let command = Command::QueueLease {
-                    scopes: scopes_from_bits(*scopes),
-                    ttl_ms: 20_000,
-                    priority,
-                };
-                if !matches!(
-                    self.send_and_record(
-                        &human_principal(*who),
-                        format!("queue-{scopes}-{place}"),
-                        command
-                    ),
-                    Reply::Waiting { .. }
-                ) {
+                let command = queue_command(scopes_from_bits(*scopes), 20_000, priority);
+                let id = format!("queue-{scopes}-{place}");
+                let reply = self.send_and_record(&human_principal(*who), id, command);
+                if !matches!(reply, Reply::Waiting { .. }) {
                     self.waits.remove(&(*who, *scopes));
                 }
             }
@@ -72,21 +57,11 @@ impl CheckedWorld {
                 };
                 let (scope, who, token) = (scope.clone(), promise.principal.clone(), promise.token);
                 if matches!(act, Move::Renew { .. }) {
-                    self.send_and_record(
-                        &who,
-                        format!("renew-{n}"),
-                        Command::RenewLease {
-                            scope,
-                            token,
-                            ttl_ms: 10_000,
-                        },
-                    );
+                    let command = renew_command(scope, token, 10_000);
+                    self.send_and_record(&who, format!("renew-{n}"), command);
                 } else {
-                    self.send_and_record(
-                        &who,
-                        format!("release-{n}"),
-                        Command::ReleaseLease { scope, token },
-                    );
+                    let command = release_command(scope, token);
+                    self.send_and_record(&who, format!("release-{n}"), command);
                     // All scopes of the lease are released together.
                     let state = &self.w.state;
                     self.promised.retain(|s, p| {
@@ -96,12 +71,9 @@ impl CheckedWorld {
             }
             Move::ForgetAnswers => {
                 for answered in std::mem::take(&mut self.requests) {
-                    self.w.send(
-                        &answered.principal,
-                        Command::ForgetAnswers {
-                            requests: vec![answered.request.request_id],
-                        },
-                    );
+                    let requests = vec![answered.request.request_id];
+                    let forget = Command::ForgetAnswers { requests };
+                    self.w.send(&answered.principal, forget);
                 }
             }
             Move::Retry { back } => {

@@ -10,22 +10,22 @@ mod restore;
 mod reverts;
 mod roles;
 
+use super::commands::*;
 use super::moves::{Move, RoleMove};
+use super::steps::*;
 use super::world::*;
-use crate::{Reply, RestoreParams, State};
+use crate::{Reply, State};
 use picket_core::action::RemediationKind;
 use picket_core::coordination::{
     AttributedRequest, Command, LeasePriority, LedgerEntry, Proposer, Request, Resolution,
 };
-use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::guard::Guard;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
-use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, budget_pods};
-use picket_core::outcome::{Outcome, Report};
+use picket_core::outcome::Report;
 use picket_core::phase::Phase;
-use picket_core::policy::{PhaseCap, Policy};
+use picket_core::policy::Policy;
 use picket_core::restore::JournaledAct;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::severity::Severity;
@@ -136,10 +136,7 @@ impl CheckedWorld {
 
     fn send_and_record(&mut self, who: &Principal, id: String, command: Command) -> Reply {
         self.asked += 1;
-        let request = Request {
-            request_id: id.into(),
-            command,
-        };
+        let request = with_id(id, command);
         let answer = self.w.send_request(who, request.clone()).answer;
         if !matches!(answer, Reply::Waiting { .. }) {
             self.requests.push(AnsweredRequest {
@@ -157,14 +154,12 @@ impl CheckedWorld {
         {
             let until = preempt_at.map_or(*expires_at, |at| at.min(*expires_at));
             for (scope, token) in tokens {
-                self.promised.insert(
-                    scope.clone(),
-                    ExpectedLease {
-                        principal: who.clone(),
-                        token: *token,
-                        until,
-                    },
-                );
+                let promise = ExpectedLease {
+                    principal: who.clone(),
+                    token: *token,
+                    until,
+                };
+                self.promised.insert(scope.clone(), promise);
             }
         }
         answer
@@ -202,16 +197,16 @@ impl CheckedWorld {
         }
     }
 
+    fn entries_in(&self, state: EntryState) -> Vec<LedgerEntry> {
+        let mut entries = self.w.state.entries(0);
+        entries.retain(|entry| entry.state == state);
+        entries
+    }
+
     /// Picks an entry, usually one in `state`. With a uniform choice, few entries would get through
     /// several steps.
     fn pick_entry_in_state(&self, entry: u8, state: EntryState) -> EntryId {
-        let there: Vec<_> = self
-            .w
-            .state
-            .entries(0)
-            .into_iter()
-            .filter(|e| e.state == state)
-            .collect();
+        let there = self.entries_in(state);
         if entry.is_multiple_of(5) || there.is_empty() {
             self.pick_entry(entry)
         } else {
@@ -284,27 +279,11 @@ impl CheckedWorld {
             }
             Move::Report { entry, how } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Claimed);
-                let Report::Applied { receipt } = applied_report() else {
-                    return;
-                };
-                let why = String::new();
                 let report = match how {
-                    0 => Report::NoEffect { why },
-                    1 => Report::CannotTell {
-                        why,
-                        landed: None,
-                        fenced: false,
-                    },
-                    2 => Report::CannotTell {
-                        why,
-                        landed: Some(receipt),
-                        fenced: true,
-                    },
-                    3 => Report::CannotTell {
-                        why,
-                        landed: None,
-                        fenced: true,
-                    },
+                    0 => no_effect_report(""),
+                    1 => cannot_tell_report(false),
+                    2 => partial_write_report(true),
+                    3 => cannot_tell_report(true),
                     _ => applied_report(),
                 };
                 let taken = self.w.report(&id, report.clone()) == Reply::Done;
@@ -320,8 +299,8 @@ impl CheckedWorld {
             Move::Grade { entry, how } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Observing);
                 let outcome = match how {
-                    0 => Outcome::NoEffect { why: String::new() },
-                    1 => Outcome::Inconclusive { why: String::new() },
+                    0 => no_effect_outcome(),
+                    1 => inconclusive_outcome(),
                     2 => recovered_outcome(),
                     _ => regressed_outcome(),
                 };
@@ -354,16 +333,5 @@ impl CheckedWorld {
                 ..self.w.journal_record(id, None)
             });
         }
-    }
-
-    fn raise_fence(&mut self) {
-        let (actuator_epoch, stop_epoch) = (self.w.actuator, self.w.state.status().stop.epoch);
-        self.w.send(
-            &actuator(),
-            Command::FenceRaised {
-                actuator_epoch,
-                stop_epoch,
-            },
-        );
     }
 }

@@ -9,52 +9,20 @@ impl CheckedWorld {
         match act {
             Move::Approve { entry } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::AwaitingApproval);
-                if let Some(digest) = self.w.state.entry(&id).map(|e| e.digest.clone()) {
-                    let stop_epoch = self.w.state.status().stop.epoch;
-                    self.w.send(
-                        &human(),
-                        Command::Approve {
-                            entry: id,
-                            digest,
-                            stop_epoch,
-                        },
-                    );
+                if self.w.state.entry(&id).is_some() {
+                    self.w.approve(&id);
                 }
             }
             Move::Refresh { entry } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Approved);
-                if let Some((digest, agent)) = self
-                    .w
-                    .state
-                    .entry(&id)
-                    .map(|e| (e.digest.clone(), e.proposal.agent))
-                {
-                    let evidence_echo = self.w.state.now();
-                    self.w.send(
-                        &Principal::Agent(agent),
-                        Command::Refresh {
-                            entry: id,
-                            digest,
-                            evidence_echo,
-                        },
-                    );
+                if self.w.state.entry(&id).is_some() {
+                    self.w.refresh(&id);
                 }
             }
-            Move::Deny { entry } => {
-                let entry = self.pick_entry(*entry);
-                self.w.send(
-                    &human(),
-                    Command::Deny {
-                        entry,
-                        why: String::new(),
-                    },
-                );
-            }
+            Move::Deny { entry } => drop(self.w.deny(&self.pick_entry(*entry))),
             Move::Undo { entry, late } => {
-                let (entry, stop_epoch) = (
-                    self.pick_entry_in_state(*entry, EntryState::Inconclusive),
-                    self.shown_stop_epoch(*late),
-                );
+                let entry = self.pick_entry_in_state(*entry, EntryState::Inconclusive);
+                let stop_epoch = self.shown_stop_epoch(*late);
                 self.send_authorisation(stop_epoch, Command::Undo { entry, stop_epoch });
             }
             Move::Resolve { entry, how, late } => {
@@ -90,27 +58,19 @@ impl CheckedWorld {
             // facts.
             Move::UndoInconclusive { entry } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::Observing);
-                self.w
-                    .grade(&id, Outcome::Inconclusive { why: String::new() });
+                self.w.grade(&id, inconclusive_outcome());
                 self.w.undo(&id);
             }
-            Move::Fence => self.raise_fence(),
+            Move::Fence => drop(self.w.raise_fence()),
             Move::Resume { late } => {
                 let stop_epoch = self.shown_stop_epoch(*late);
                 self.send_authorisation(stop_epoch, Command::Resume { stop_epoch });
             }
             Move::Phase { agent, phase, late } => {
-                let (agent, phase, stop_epoch) = (
-                    *AgentKind::ALL.get(*agent as usize).unwrap_or(&CACHE_AGENT),
-                    PHASES[*phase as usize],
-                    self.shown_stop_epoch(*late),
-                );
-                let command = Command::SetPhase {
-                    agent,
-                    phase,
-                    stop_epoch,
-                    why: String::new(),
-                };
+                let agent = *AgentKind::ALL.get(*agent as usize).unwrap_or(&CACHE_AGENT);
+                let phase = PHASES[*phase as usize];
+                let stop_epoch = self.shown_stop_epoch(*late);
+                let command = phase_command(agent, phase, stop_epoch);
                 let phases = self.w.state.status().phases;
                 if phases
                     .get(&agent)
@@ -139,55 +99,23 @@ impl CheckedWorld {
             }
             Move::Freeze { ms } => {
                 let until = self.w.state.now().plus_ms(*ms);
-                let when = FreezeTime::Between {
-                    from: Timestamp(0),
-                    until,
-                };
-                let freeze = Freeze {
-                    agent: None,
-                    cluster: None,
-                    namespace: None,
-                    selector: Default::default(),
-                    when,
-                    except: vec![],
-                    why: "quiet, please".into(),
-                };
-                let policy = self.w.state.policy();
-                let policy = Policy {
-                    version: policy.version + 1,
-                    freezes: vec![freeze],
-                    ..policy
-                };
-                if self.w.send(
-                    &human(),
-                    Command::SetPolicy {
-                        policy: Box::new(policy),
-                    },
-                ) == Reply::Done
-                {
+                let freezes = vec![freeze_between(Timestamp(0), until)];
+                let change = self.w.policy_change(|policy| policy.freezes = freezes);
+                if self.w.send(&human(), change) == Reply::Done {
                     self.frozen_until = Some(until);
                 }
             }
             Move::ResetBreaker => {
-                let said = self.w.send(
-                    &human(),
-                    Command::ResetBreaker {
-                        cluster: CLUSTER.into(),
-                        why: String::new(),
-                    },
-                );
+                let reset = Command::ResetBreaker {
+                    cluster: CLUSTER.into(),
+                    why: String::new(),
+                };
+                let said = self.w.send(&human(), reset);
                 self.broken &= said != Reply::Done;
             }
             Move::Cap { phase } => {
                 self.frozen_until = None;
-                let cap = PhaseCap {
-                    agent: None,
-                    kind: None,
-                    cluster: None,
-                    namespace: Some("pay".into()),
-                    selector: Default::default(),
-                    at_most: PHASES[*phase as usize],
-                };
+                let cap = cap_namespace("pay", PHASES[*phase as usize]);
                 let version = self.w.state.status().policy_version + 1;
                 let policy = Policy {
                     version,
@@ -195,52 +123,25 @@ impl CheckedWorld {
                     caps: vec![cap],
                     ..Policy::default()
                 };
-                self.w.send(
-                    &human(),
-                    Command::SetPolicy {
-                        policy: Box::new(policy),
-                    },
-                );
+                self.w.send(&human(), policy_command(policy));
             }
-            Move::Violation => drop(self.w.send(
-                &Principal::Dashboard,
-                Command::ReportViolation {
-                    invariant: Invariant::I3,
-                    agent: Some(AgentKind::FinOps),
-                    detail: String::new(),
-                },
-            )),
+            Move::Violation => {
+                let report = violation_command(Some(AgentKind::FinOps));
+                self.w.send(&Principal::Dashboard, report);
+            }
             Move::Read { others, tier } => {
-                self.w
-                    .facts
-                    .services
-                    .get_mut(&service("pay", 19))
-                    .unwrap()
-                    .disrupted_by_others = u32::from(*others);
-                self.w
-                    .facts
-                    .services
-                    .get_mut(&service("shop", 0))
-                    .unwrap()
-                    .tier = *tier;
+                self.w.facts_of(&service("pay", 19)).disrupted_by_others = u32::from(*others);
+                self.w.facts_of(&service("shop", 0)).tier = *tier;
                 // The cluster starts to depend on one service, and the update strategy of another
                 // changes.
-                self.w
-                    .facts
-                    .services
-                    .get_mut(&service("pay", 4))
-                    .unwrap()
-                    .guard = if *tier == 3 {
+                let guard = if *tier == 3 {
                     Guard::Webhook
                 } else {
                     Guard::Free
                 };
-                self.w
-                    .facts
-                    .services
-                    .get_mut(&service("shop", 4))
-                    .unwrap()
-                    .kept_ready = Some(if others.is_multiple_of(4) { 0 } else { 3 });
+                self.w.facts_of(&service("pay", 4)).guard = guard;
+                let kept_ready = if others.is_multiple_of(4) { 0 } else { 3 };
+                self.w.facts_of(&service("shop", 4)).kept_ready = Some(kept_ready);
                 for known in self.w.facts.services.values_mut() {
                     known.callers_unknown = others % 4 == 3;
                 }
@@ -255,15 +156,10 @@ impl CheckedWorld {
             }
             // More actions are proposed at one moment than the budget allows.
             Move::ProposeOverBudget { others } => {
-                self.w
-                    .facts
-                    .services
-                    .get_mut(&service("pay", 19))
-                    .unwrap()
-                    .disrupted_by_others = u32::from(*others);
+                self.w.facts_of(&service("pay", 19)).disrupted_by_others = u32::from(*others);
                 self.w.post_facts();
                 for proposal in [
-                    memory_limit_proposal(service("shop", 5)),
+                    more_memory(5),
                     resize_proposal(service("pay", 5)),
                     restart_proposal(service("pay", 6)),
                 ] {

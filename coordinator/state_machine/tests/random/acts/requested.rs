@@ -15,10 +15,10 @@ impl CheckedWorld {
         else {
             return;
         };
-        let mut policy = Box::new(self.w.state.policy());
-        policy.version += 1;
-        policy.allow_requests = is_allowed;
-        self.w.send(&human(), Command::SetPolicy { policy });
+        let change = self
+            .w
+            .policy_change(|policy| policy.allow_requests = is_allowed);
+        self.w.send(&human(), change);
         let mut action = restart_proposal(service("shop", usize::from(n))).action;
         if replicas != 4 {
             action.remediation = Remediation::Scale { replicas, from: 4 };
@@ -32,7 +32,7 @@ impl CheckedWorld {
         let shown = self.shown_stop_epoch(late);
         let command = request.into_command(shown);
         for forged in [Command::Propose { proposal }, command.clone()] {
-            let reply = self.w.send(&Principal::Agent(AgentKind::Sre), forged);
+            let reply = self.w.send(&SRE, forged);
             assert_eq!(refusal_rules(reply), [LimitRule::NotAllowed]);
         }
         self.send_authorisation(shown, command);

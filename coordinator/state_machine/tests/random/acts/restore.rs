@@ -17,16 +17,11 @@ impl CheckedWorld {
                     node: 2,
                     term: self.w.term - 1,
                 };
-                let request = Request {
-                    request_id: "late".into(),
-                    command: Command::Tick,
-                };
+                let request = with_id("late", Command::Tick);
                 let said =
                     AttributedRequest::new(Principal::Node(2), request).proposed_by(proposer);
-                let (mut after, at) = (
-                    self.w.state.clone(),
-                    self.w.now.plus_ms(self.w.skew_ms + ms),
-                );
+                let mut after = self.w.state.clone();
+                let at = self.w.now.plus_ms(self.w.skew_ms + ms);
                 let reply = crate::apply(&mut after, &said, at).answer;
                 assert_eq!(refusal_rules(reply), [LimitRule::Deposed]);
                 assert_eq!(after, self.w.state, "a deposed leader changed something");
@@ -36,14 +31,7 @@ impl CheckedWorld {
             // After the backup the permitted actions are claimed, and then the coordinator is lost.
             Move::RestoreAfterLostClaims => {
                 self.backup = Some(self.w.state.clone());
-                let permitted: Vec<_> = self
-                    .w
-                    .state
-                    .entries(0)
-                    .into_iter()
-                    .filter(|e| e.state == EntryState::Permitted)
-                    .collect();
-                for entry in permitted {
+                for entry in self.entries_in(EntryState::Permitted) {
                     self.claim(&entry.id, false);
                 }
                 self.run_backup_or_restore_step(&Move::Restore);
@@ -54,15 +42,8 @@ impl CheckedWorld {
                     return;
                 };
                 let restore_epoch = self.w.state.status().restore_epoch + 1;
-                let json = serde_json::to_vec(&backup).unwrap();
-                let backup: State = serde_json::from_slice(&json).unwrap();
-                let state = backup
-                    .restore(&RestoreParams {
-                        by: human(),
-                        restore_epoch,
-                        at: self.w.now,
-                    })
-                    .unwrap();
+                let params = self.w.restore_params(restore_epoch);
+                let state = snapshot_round_trip(&backup).restore(&params).unwrap();
                 assert_eq!(crate::check_invariants(&state), vec![]);
                 self.w.replace_state(state);
                 self.w.term = 1;
@@ -82,15 +63,7 @@ impl CheckedWorld {
                 if self.w.state.status().restore.is_none() {
                     return;
                 }
-                let (actuator_epoch, acts) = (
-                    self.w.actuator,
-                    self.claims
-                        .iter()
-                        .rev()
-                        .take(64)
-                        .cloned()
-                        .collect::<Vec<_>>(),
-                );
+                let acts: Vec<_> = self.claims.iter().rev().take(64).cloned().collect();
                 if *waive {
                     self.w.send(
                         &human(),
@@ -101,12 +74,8 @@ impl CheckedWorld {
                     );
                     self.claims.clear();
                 } else {
-                    let said = Command::UploadJournal {
-                        actuator_epoch,
-                        acts: acts.clone(),
-                        last: true,
-                    };
-                    assert_eq!(self.w.send(&actuator(), said), Reply::Done);
+                    let upload = journal_command(self.w.actuator, acts.clone(), true);
+                    self.w.expect_done(&actuator(), upload);
                     for act in acts
                         .iter()
                         .filter(|a| !matches!(a.report, Some(Report::NoEffect { .. })))
@@ -123,10 +92,10 @@ impl CheckedWorld {
                         );
                     }
                 }
-                self.raise_fence();
+                self.w.raise_fence();
                 if self.w.state.roles().bindings.suspended_by.is_some() {
                     let confirm = picket_core::access::AccessChange::ConfirmRestoredAccess;
-                    assert_eq!(self.w.send(&human(), confirm.into()), Reply::Done);
+                    self.w.expect_done(&human(), confirm.into());
                 }
                 self.w.advance_ms(16 * 60_000);
                 assert_eq!(self.w.resume(), Reply::Done);

@@ -66,27 +66,16 @@ impl CheckedWorld {
             }
             RoleMove::GrantAssist { late } => {
                 let stop_epoch = self.shown_stop_epoch(late);
-                let grant = AccessChange::GrantAssist {
-                    cluster: CLUSTER.into(),
-                    agent: None,
-                    stop_epoch,
-                    why: String::new(),
-                };
+                let grant = grant_assist(CLUSTER, None, stop_epoch);
                 self.send_authorisation(stop_epoch, grant.into());
             }
-            RoleMove::RevokeAssist => self.change_access(AccessChange::RevokeAssist {
-                cluster: CLUSTER.into(),
-                agent: None,
-            }),
+            RoleMove::RevokeAssist => self.change_access(revoke_assist(CLUSTER)),
             RoleMove::RestoreAutonomy { late } => {
                 let stop_epoch = self.shown_stop_epoch(late);
                 self.send_authorisation(stop_epoch, restore_autonomy_command(stop_epoch));
             }
             RoleMove::Elect => {
-                let command = Command::AcquireLease {
-                    scopes: vec![Scope::election(&Principal::Notifier)],
-                    ttl_ms: 20_000,
-                };
+                let command = acquire_command(vec![Scope::election(&Principal::Notifier)], 20_000);
                 self.w.send(&Principal::Notifier, command);
             }
         }
@@ -140,13 +129,8 @@ impl CheckedWorld {
                 && binding.role != Role::Viewer
                 && (namespaces.is_empty() || namespaces.contains(namespace))
         });
-        let approve = Command::Approve {
-            entry: id.clone(),
-            digest: entry.digest.clone(),
-            stop_epoch: self.w.stop_epoch(),
-        };
         let who = Principal::from(caller);
-        let reply = self.w.send(&who, approve);
+        let reply = self.w.approve_as(&who, id);
         if matches!(reply, Reply::Refused { .. }) {
             return;
         }
