@@ -1,7 +1,8 @@
 //! Tests of authentication and authorisation.
 
 use crate::group::{
-    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, http_client, test_principals,
+    Commands as _, SRE, TEST_TIMEOUT, TestCluster, acquire_lease_command, east_actuator,
+    http_client, human, test_principals,
 };
 use futures::FutureExt as _;
 use picket_coordinator::pki;
@@ -11,51 +12,29 @@ use picket_coordinator::raft::wire::{ALPN, Greeting, call_kind};
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_transport::connection::Connection;
 use picket_core::coordination::{Answer, Command, Request};
-use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::ids::{EntryId, Principal};
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_test_kit::eventually;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-/// Creates a node-to-node connection that authenticates as `principal` and claims to be node
-/// `from`.
-fn link_as_principal(
+/// Creates a connection to node 1 that authenticates as `principal` and claims to be node `from`.
+fn link_to_first(
     group: &TestCluster,
     principal: &Principal,
     from: u64,
-    to: u64,
-    settings: &str,
-) -> PeerLink {
-    link_with_addresses(&group.addresses, group, principal, from, to, settings)
-}
-
-fn link_with_addresses(
-    addresses: &BTreeMap<u64, String>,
-    group: &TestCluster,
-    principal: &Principal,
-    from: u64,
-    to: u64,
     settings: &str,
 ) -> PeerLink {
     let identity = TlsIdentity::read(&group.pki_dir(), principal).unwrap();
     let settings = settings.to_owned();
     let greeting = move |to| {
-        (
-            call_kind::GREET,
-            postcard::to_vec(&Greeting {
-                from,
-                to,
-                settings: settings.clone(),
-            })
-            .unwrap(),
-        )
+        let settings = settings.clone();
+        let greeting = Greeting { from, to, settings };
+        (call_kind::GREET, postcard::to_vec(&greeting).unwrap())
     };
-    let addresses = AddressBook::new(addresses).unwrap();
-    PeerLink::new(
-        to,
-        Arc::new(Dialer::new(&identity, addresses, Arc::new(greeting)).unwrap()),
-    )
+    let addresses = AddressBook::new(&group.addresses).unwrap();
+    let dialer = Dialer::new(&identity, addresses, Arc::new(greeting)).unwrap();
+    PeerLink::new(1, Arc::new(dialer))
 }
 
 fn expect_refusal(connected: Result<Arc<Connection>, CallError>) -> String {
@@ -68,39 +47,26 @@ fn expect_refusal(connected: Result<Arc<Connection>, CallError>) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_connections_require_matching_identity_and_settings() {
-    let group = TestCluster::start().await;
-    let agent = Principal::Agent(AgentKind::Sre);
-    for outsider in [
-        &agent,
-        &Principal::Human("test".into()),
-        &Principal::Actuator("east".into()),
+    let mut group = TestCluster::start().await;
+    for (principal, from, settings, expected) in [
+        (SRE, 2, "", "for nodes of the coordinator"),
+        (human(), 2, "", "for nodes of the coordinator"),
+        (east_actuator(), 2, "", "for nodes of the coordinator"),
+        (
+            Principal::Node(2),
+            3,
+            "",
+            "the certificate belongs to node 2",
+        ),
+        (Principal::Node(2), 2, "other", "different settings"),
     ] {
-        let why = expect_refusal(
-            link_as_principal(&group, outsider, 2, 1, "")
-                .connection()
-                .await,
-        );
-        assert!(
-            why.contains("for nodes of the coordinator"),
-            "{outsider}: {why}"
-        );
+        let link = link_to_first(&group, &principal, from, settings);
+        let why = expect_refusal(link.connection().await);
+        assert!(why.contains(expected), "{principal}: {why}");
     }
-    let why = expect_refusal(
-        link_as_principal(&group, &Principal::Node(2), 3, 1, "")
-            .connection()
-            .await,
-    );
-    assert!(why.contains("the certificate belongs to node 2"), "{why}");
-    let why = expect_refusal(
-        link_as_principal(&group, &Principal::Node(2), 2, 1, "other")
-            .connection()
-            .await,
-    );
-    assert!(why.contains("different settings"), "{why}");
     // The server at the address of node 1 must present the certificate of node 1.
-    let mut elsewhere = group.addresses.clone();
-    elsewhere.insert(1, group.addresses[&3].clone());
-    let misled = link_with_addresses(&elsewhere, &group, &Principal::Node(2), 2, 1, "");
+    group.addresses.insert(1, group.addresses[&3].clone());
+    let misled = link_to_first(&group, &Principal::Node(2), 2, "");
     let why = expect_refusal(misled.connection().await);
     assert!(why.contains("certificate"), "{why}");
 }
@@ -108,7 +74,7 @@ async fn node_connections_require_matching_identity_and_settings() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handshake_outlives_callers_that_give_up() {
     let group = TestCluster::start().await;
-    let link = link_as_principal(&group, &Principal::Node(2), 2, 1, "other");
+    let link = link_to_first(&group, &Principal::Node(2), 2, "other");
     // Each caller gives up at once, like a vote whose deadline is shorter than the handshake.
     let answer = eventually("the answer to the greeting", async || {
         link.connection().now_or_never()
@@ -145,9 +111,7 @@ async fn invalid_greeting_closes_only_that_connection() {
             .unwrap();
         assert!(ended.is_err() || rest.len() < 1_000, "{bytes:?}: {rest:?}");
     }
-    acquire_lease(&group.human_client(&[1]), "r", "a")
-        .await
-        .unwrap();
+    group.human_client(&[1]).acquire("r", "a").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -155,7 +119,6 @@ async fn callers_cannot_impersonate_others() {
     let group = TestCluster::start().await;
     let leader = group.wait_for_leader().await;
     let base = format!("https://{}", group.addresses[&leader]);
-    let agent = Principal::Agent(AgentKind::Sre);
     let stop = Request {
         request_id: "evil".into(),
         command: Command::Stop { keep_undos: false },
@@ -163,7 +126,7 @@ async fn callers_cannot_impersonate_others() {
     // A principal named in the message has no effect.
     let mut body = serde_json::to_value(&stop).unwrap();
     body["principal"] = serde_json::json!({"human": "test"});
-    let answer = http_client(&group.pki_dir(), &agent)
+    let answer = http_client(&group.pki_dir(), &SRE)
         .post(format!("{base}/v1/submit"))
         .json(&body)
         .send()
@@ -175,22 +138,16 @@ async fn callers_cannot_impersonate_others() {
     }
     // Forwarding by a follower preserves the principal.
     for id in 1..=3 {
-        let refused = group
-            .client(&agent, &[id])
-            .submit(
-                format!("stop-{id}").into(),
-                Command::Stop { keep_undos: false },
-            )
-            .await
-            .unwrap();
-        assert!(matches!(refused, Answer::Refused { .. }), "{refused:?}");
+        let client = group.client(&SRE, &[id]);
+        client
+            .expect_refused(&format!("stop-{id}"), Command::Stop { keep_undos: false })
+            .await;
     }
     let client = group.human_client(&[1, 2, 3]);
     assert!(!client.status().await.unwrap().stop.set);
     client
-        .submit("stop".into(), Command::Stop { keep_undos: false })
-        .await
-        .unwrap();
+        .answer("stop", Command::Stop { keep_undos: false })
+        .await;
     assert!(client.status().await.unwrap().stop.set);
 }
 
@@ -200,14 +157,11 @@ async fn permits_are_shown_to_actuators_only() {
     let entry = EntryId::from("act-1");
     let human = group.human_client(&[1, 2, 3]).permit(&entry).await;
     assert!(matches!(human, Err(PortError::Refused { .. })), "{human:?}");
-    let actuator = group
-        .client(&Principal::Actuator("east".into()), &[1, 2, 3])
+    let own = group
+        .client(&east_actuator(), &[1, 2, 3])
         .permit(&entry)
         .await;
-    assert!(
-        matches!(actuator, Err(PortError::NotFound { .. })),
-        "{actuator:?}"
-    );
+    assert!(matches!(own, Err(PortError::NotFound { .. })), "{own:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -215,9 +169,8 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
     let group = TestCluster::start().await;
     let other = tempfile::tempdir().unwrap();
     pki::init_demo(other.path(), &test_principals(), &[]).unwrap();
-    let human = Principal::Human("test".into());
     // The client presents a certificate of another CA.
-    let outsider = group.client_with(other.path(), &human, &[1, 2, 3], 5_000);
+    let outsider = group.client_with(other.path(), &human(), &[1, 2, 3], 5_000);
     let refused = outsider
         .submit("r".into(), acquire_lease_command("a"))
         .await;
@@ -226,7 +179,7 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
         "{refused:?}"
     );
     // The client trusts only the other CA.
-    let http = http_client(other.path(), &human);
+    let http = http_client(other.path(), &human());
     let url = format!("https://{}/healthz", group.addresses[&1]);
     assert!(http.get(&url).send().await.is_err());
     // The client presents no certificate.
@@ -247,7 +200,7 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
         .unwrap();
     assert!(anonymous.get(&url).send().await.is_err());
     // The same request succeeds with a valid certificate.
-    let good = http_client(&group.pki_dir(), &human);
+    let good = http_client(&group.pki_dir(), &human());
     assert_eq!(
         good.get(&url).send().await.unwrap().text().await.unwrap(),
         "ok"
@@ -257,37 +210,20 @@ async fn a_certificate_of_another_ca_or_none_is_refused_in_the_handshake() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn malformed_and_oversized_requests_are_refused_and_harm_nothing() {
     let group = TestCluster::start().await;
-    let http = http_client(&group.pki_dir(), &Principal::Human("test".into()));
+    let http = http_client(&group.pki_dir(), &human());
     let url = format!("https://{}/v1/submit", group.addresses[&1]);
     let status = |answer: reqwest::Response| answer.status().as_u16();
-    assert_eq!(status(http.post(&url).body("{").send().await.unwrap()), 400);
-    assert_eq!(
-        status(
-            http.post(&url)
-                .body(r#"{"request_id":"a","command":{"command":"fly"}}"#)
-                .send()
-                .await
-                .unwrap()
-        ),
-        400
-    );
+    let unknown = r#"{"request_id":"a","command":{"command":"fly"}}"#;
+    for (what, request) in [
+        ("broken JSON", http.post(&url).body("{")),
+        ("unknown command", http.post(&url).body(unknown)),
+        ("bad query", http.get(group.url(1, "/v1/watch?revision=x"))),
+    ] {
+        assert_eq!(status(request.send().await.unwrap()), 400, "{what}");
+    }
     let long = http.post(&url).body(vec![b'x'; (1 << 20) + 1]).send().await;
     assert!(long.is_err() || status(long.unwrap()) == 413);
-    assert_eq!(
-        status(
-            http.get(format!(
-                "https://{}/v1/watch?revision=x",
-                group.addresses[&1]
-            ))
-            .send()
-            .await
-            .unwrap()
-        ),
-        400
-    );
-    acquire_lease(&group.human_client(&[1]), "r", "a")
-        .await
-        .unwrap();
+    group.human_client(&[1]).acquire("r", "a").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,8 +1,7 @@
 //! Tests how a node handles a damaged log on disk.
 
-use crate::group::{TEST_TIMEOUT, TestCluster, acquire_lease, scope};
+use crate::group::{Commands as _, TEST_TIMEOUT, TestCluster, token_of};
 use picket_coordinator::seat::Seat;
-use picket_core::ports::Coordinator as _;
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -22,7 +21,7 @@ fn newest_segment(group: &TestCluster, id: u64) -> PathBuf {
 async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
-    let token = acquire_lease(&client, "r1", "a").await.unwrap();
+    let token = client.acquire("r1", "a").await;
     group.stop(2).await;
     let path = newest_segment(&group, 2);
     // Append an incomplete record.
@@ -34,15 +33,8 @@ async fn a_torn_write_is_cut_off_and_the_node_joins_again() {
         .write_all(&head)
         .unwrap();
     group.restart(2).await.unwrap();
-    let status = group.human_client(&[2]).status().await.unwrap();
-    assert_eq!(
-        status
-            .leases
-            .iter()
-            .find(|l| l.scope == scope("a"))
-            .map(|l| l.token),
-        Some(token)
-    );
+    let status = group.status_on(2).await;
+    assert_eq!(token_of(&status, "a"), Some(token));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -50,9 +42,7 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
     for n in 0..5 {
-        acquire_lease(&client, &format!("r{n}"), &format!("scope-{n}"))
-            .await
-            .unwrap();
+        client.hold(&format!("scope-{n}")).await;
     }
     group.stop(3).await;
     let path = newest_segment(&group, 3);
@@ -66,7 +56,7 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     );
     // The other two nodes keep serving. With an empty data directory, the node takes their
     // settings and a new id, because it has forgotten its votes.
-    acquire_lease(&client, "r9", "scope-9").await.unwrap();
+    client.acquire("r9", "scope-9").await;
     fs::remove_dir_all(group.data_dir(3)).unwrap();
     let mut config = group.node_config(3);
     config.bootstrap = true;
@@ -82,14 +72,5 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
     let node = tokio::time::timeout(TEST_TIMEOUT, healing).await.unwrap();
     assert!(node.id() != 3 && node.is_voter());
     group.nodes.insert(3, node);
-    assert_eq!(
-        group
-            .human_client(&[3])
-            .status()
-            .await
-            .unwrap()
-            .leases
-            .len(),
-        6
-    );
+    assert_eq!(group.status_on(3).await.leases.len(), 6);
 }

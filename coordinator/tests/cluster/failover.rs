@@ -1,14 +1,11 @@
 //! Tests that each command is applied once while nodes fail and restart.
 
 use crate::group::{
-    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, release_lease, scope,
-    test_timers,
+    Commands as _, TEST_TIMEOUT, TestCluster, acquire_lease_command, scope, test_timers, token_of,
 };
 use futures::FutureExt as _;
-use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_coordinator::RaftTimers;
 use picket_core::coordination::Answer;
-use picket_core::ids::Principal;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_test_kit::eventually;
 use std::sync::atomic::Ordering;
@@ -21,11 +18,11 @@ async fn writes_through_any_node_are_visible_on_all() {
     for id in [1, 2, 3, 1, 2, 3] {
         let client = group.human_client(&[id]);
         let request = format!("via-{id}-{last:?}");
-        let token = acquire_lease(&client, &request, "a").await.unwrap();
+        let token = client.acquire(&request, "a").await;
         assert!(Some(token) > last, "token {token} after {last:?} (I2)");
         last = Some(token);
         for reader in 1..=3 {
-            let status = group.human_client(&[reader]).status().await.unwrap();
+            let status = group.status_on(reader).await;
             let seen = status
                 .leases
                 .iter()
@@ -38,7 +35,9 @@ async fn writes_through_any_node_are_visible_on_all() {
             );
             assert!(status.leader.is_some() && status.demonstration);
         }
-        release_lease(&client, &format!("release-{request}"), "a", token).await;
+        client
+            .release(&format!("release-{request}"), "a", token)
+            .await;
     }
 }
 
@@ -46,37 +45,22 @@ async fn writes_through_any_node_are_visible_on_all() {
 async fn a_dead_leader_is_replaced_and_a_retry_gets_the_first_answer() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
-    let first = client
-        .submit("r1".into(), acquire_lease_command("a"))
-        .await
-        .unwrap();
+    let first = client.answer("r1", acquire_lease_command("a")).await;
     let dead = group.wait_for_leader().await;
     group.stop(dead).await;
-    assert_eq!(
-        client
-            .submit("r1".into(), acquire_lease_command("a"))
-            .await
-            .unwrap(),
-        first
-    );
+    let again = client.answer("r1", acquire_lease_command("a")).await;
+    assert_eq!(again, first);
     assert_ne!(group.wait_for_leader().await, dead);
     let Answer::Leased { tokens, .. } = &first else {
         panic!("{first:?}")
     };
-    release_lease(&client, "r2", "a", tokens[&scope("a")]).await;
-    let next = acquire_lease(&client, "r3", "a").await.unwrap();
+    client.release("r2", "a", tokens[&scope("a")]).await;
+    let next = client.acquire("r3", "a").await;
     assert!(next > tokens[&scope("a")]);
     // The old leader returns as a follower and catches up.
     group.restart(dead).await.unwrap();
-    let status = group.human_client(&[dead]).status().await.unwrap();
-    assert_eq!(
-        status
-            .leases
-            .iter()
-            .find(|l| l.scope == scope("a"))
-            .map(|l| l.token),
-        Some(next)
-    );
+    let status = group.status_on(dead).await;
+    assert_eq!(token_of(&status, "a"), Some(next));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,17 +70,10 @@ async fn commands_are_applied_once_across_failovers() {
     let work = tokio::spawn(async move {
         let mut tokens = Vec::new();
         for n in 0..30 {
-            let token = acquire_lease(&client, &format!("take-{n}"), "a")
-                .await
-                .unwrap();
+            let token = client.acquire(&format!("take-{n}"), "a").await;
             // A retry gets the same answer, even from a new leader.
-            assert_eq!(
-                acquire_lease(&client, &format!("take-{n}"), "a")
-                    .await
-                    .unwrap(),
-                token
-            );
-            release_lease(&client, &format!("give-{n}"), "a", token).await;
+            assert_eq!(client.acquire(&format!("take-{n}"), "a").await, token);
+            client.release(&format!("give-{n}"), "a", token).await;
             tokens.push(token);
         }
         tokens
@@ -118,12 +95,7 @@ async fn without_a_quorum_reads_and_commands_fail_in_time() {
     for id in (1..=3).filter(|id| *id != survivor) {
         group.stop(id).await;
     }
-    let client = group.client_with(
-        &group.pki_dir(),
-        &Principal::Human("test".into()),
-        &[survivor],
-        3_000,
-    );
+    let client = group.impatient_client(survivor, 3_000);
     let begun = Instant::now();
     assert!(matches!(
         client.status().await,
@@ -154,57 +126,32 @@ async fn lagging_node_catches_up_from_a_snapshot() {
     .await;
     let away = (1..=3).find(|id| *id != 1).unwrap();
     let client = group.human_client(&[1, 2, 3]);
-    acquire_lease(&client, "before", "before").await.unwrap();
+    client.hold("before").await;
     group.stop(away).await;
     for n in 0..60 {
-        acquire_lease(&client, &format!("r{n}"), &format!("scope-{n}"))
-            .await
-            .unwrap();
+        client.hold(&format!("scope-{n}")).await;
     }
     let leader = group.wait_for_leader().await;
     eventually(
         "the leader has purged entries that the stopped node lacks",
-        || async {
-            group.nodes[&leader]
-                .raft()
-                .metrics()
-                .borrow_watched()
-                .purged
-                .filter(|p| p.index > 30)
-        },
+        || async { group.metrics_of(leader).purged.filter(|p| p.index > 30) },
     )
     .await;
     group.restart(away).await.unwrap();
-    let status = group.human_client(&[away]).status().await.unwrap();
+    let status = group.status_on(away).await;
     assert_eq!(status.leases.len(), 61);
-    assert!(
-        group.nodes[&away]
-            .raft()
-            .metrics()
-            .borrow_watched()
-            .snapshot
-            .is_some()
-    );
+    assert!(group.metrics_of(away).snapshot.is_some());
     // The node can restart from the snapshot that it received.
     group.stop(away).await;
     group.restart(away).await.unwrap();
-    assert_eq!(
-        group
-            .human_client(&[away])
-            .status()
-            .await
-            .unwrap()
-            .leases
-            .len(),
-        61
-    );
+    assert_eq!(group.status_on(away).await.leases.len(), 61);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ticks_advance_the_clock_and_expire_leases() {
     let group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
-    acquire_lease(&client, "r1", "a").await.unwrap();
+    client.acquire("r1", "a").await;
     // One long step would be a jump of the clock, which extends leases.
     for step_ms in [9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 7_000] {
         let now = group.clock.fetch_add(step_ms, Ordering::Relaxed) + step_ms;

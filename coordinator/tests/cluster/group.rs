@@ -1,11 +1,16 @@
 //! Three real nodes on real sockets and disks, in one process.
 
+use openraft::RaftMetrics;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use picket_coordinator::raft::TypeConfig;
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator::{NodeConfig, NodeError, NodeHandle, RaftTimers, pki, serve, serve_on};
 use picket_coordinator_client::{ClientConfig, CoordinatorClient};
-use picket_core::coordination::{Answer, Command};
+use picket_core::coordination::{Answer, Command, CoordinatorStatus};
 use picket_core::ids::{AgentKind, Principal};
-use picket_core::ports::{Coordinator as _, PortResult};
+use picket_core::limits::LimitRule;
+use picket_core::membership::MemberChange;
+use picket_core::ports::Coordinator as _;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 use picket_state_machine::Settings;
@@ -27,6 +32,16 @@ pub struct TestCluster {
     pub nodes: BTreeMap<u64, NodeHandle>,
     pub timers: RaftTimers,
     pub clock: Arc<AtomicI64>,
+}
+
+pub const SRE: Principal = Principal::Agent(AgentKind::Sre);
+
+pub fn human() -> Principal {
+    Principal::Human("test".into())
+}
+
+pub fn east_actuator() -> Principal {
+    Principal::Actuator("east".into())
 }
 
 pub fn test_principals() -> Vec<Principal> {
@@ -57,6 +72,18 @@ impl TestCluster {
     }
 
     pub async fn start_with(timers: RaftTimers) -> Self {
+        let group = Self::found(timers).await;
+        // Each node takes a snapshot once the group has raised its rule level.
+        eventually("the group has raised its rule level", async || {
+            let has_snapshot = |id| group.data_dir(id).join("snapshot").exists();
+            (1..=INITIAL_NODE_COUNT).any(has_snapshot).then_some(())
+        })
+        .await;
+        group
+    }
+
+    /// Starts the nodes, and waits only until they answer each other.
+    pub async fn found(timers: RaftTimers) -> Self {
         let dir = tempfile::tempdir().unwrap();
         pki::init_demo(&dir.path().join("pki"), &test_principals(), &[]).unwrap();
         let mut listeners = BTreeMap::new();
@@ -187,7 +214,30 @@ impl TestCluster {
     }
 
     pub fn human_client(&self, nodes: &[u64]) -> CoordinatorClient {
-        self.client(&Principal::Human("test".into()), nodes)
+        self.client(&human(), nodes)
+    }
+
+    /// Returns a client of one node that gives up early.
+    pub fn impatient_client(&self, node: u64, timeout_ms: u64) -> CoordinatorClient {
+        self.client_with(&self.pki_dir(), &human(), &[node], timeout_ms)
+    }
+
+    /// Reads the status from one node.
+    pub async fn status_on(&self, node: u64) -> CoordinatorStatus {
+        self.human_client(&[node]).status().await.unwrap()
+    }
+
+    pub fn metrics_of(&self, node: u64) -> RaftMetrics<TypeConfig> {
+        self.nodes[&node].raft().metrics().borrow_watched().clone()
+    }
+
+    pub fn url(&self, node: u64, path: &str) -> String {
+        format!("https://{}{path}", self.addresses[&node])
+    }
+
+    pub fn add_change(&self, id: u64) -> MemberChange {
+        let address = self.addresses[&id].clone();
+        MemberChange::Add { id, address }
     }
 }
 
@@ -215,33 +265,63 @@ pub fn acquire_lease_command(name: &str) -> Command {
     }
 }
 
-/// Acquires a lease and returns its token.
-pub async fn acquire_lease(
-    client: &CoordinatorClient,
-    request: &str,
-    name: &str,
-) -> PortResult<FencingToken> {
-    match client
-        .submit(request.into(), acquire_lease_command(name))
-        .await?
-    {
-        Answer::Leased { tokens, .. } => Ok(tokens[&scope(name)]),
-        other => panic!("{request}: {other:?}"),
+/// Returns the token of the lease with this name, if it is held.
+pub fn token_of(status: &CoordinatorStatus, name: &str) -> Option<FencingToken> {
+    let lease = status.leases.iter().find(|l| l.scope == scope(name))?;
+    Some(lease.token)
+}
+
+/// Commands that the group must answer.
+pub trait Commands {
+    async fn answer(&self, request: &str, command: Command) -> Answer;
+
+    async fn expect_done(&self, request: &str, command: Command) {
+        assert_eq!(
+            self.answer(request, command).await,
+            Answer::Done,
+            "{request}"
+        );
+    }
+
+    /// Returns the rules that refuse the command.
+    async fn expect_refused(&self, request: &str, command: Command) -> Vec<LimitRule> {
+        match self.answer(request, command).await {
+            Answer::Refused { violations } => violations.iter().map(|why| why.rule).collect(),
+            other => panic!("{request}: {other:?}"),
+        }
+    }
+
+    /// Registers an observer or an actuator, and returns its epoch.
+    async fn register(&self, request: &str) -> u64 {
+        match self.answer(request, Command::Register).await {
+            Answer::Epoch { epoch } => epoch,
+            other => panic!("{request}: {other:?}"),
+        }
+    }
+
+    /// Acquires a lease and returns its token.
+    async fn acquire(&self, request: &str, name: &str) -> FencingToken {
+        match self.answer(request, acquire_lease_command(name)).await {
+            Answer::Leased { tokens, .. } => tokens[&scope(name)],
+            other => panic!("{request}: {other:?}"),
+        }
+    }
+
+    /// Acquires a lease that is asked for only once, so that its name can be the request id.
+    async fn hold(&self, name: &str) -> FencingToken {
+        self.acquire(name, name).await
+    }
+
+    async fn release(&self, request: &str, name: &str, token: FencingToken) {
+        let scope = scope(name);
+        let release = Command::ReleaseLease { scope, token };
+        self.expect_done(request, release).await;
     }
 }
 
-pub async fn release_lease(
-    client: &CoordinatorClient,
-    request: &str,
-    name: &str,
-    token: FencingToken,
-) {
-    let command = Command::ReleaseLease {
-        scope: scope(name),
-        token,
-    };
-    assert_eq!(
-        client.submit(request.into(), command).await.unwrap(),
-        Answer::Done
-    );
+impl Commands for CoordinatorClient {
+    async fn answer(&self, request: &str, command: Command) -> Answer {
+        let answer = self.submit(request.into(), command).await;
+        answer.unwrap_or_else(|error| panic!("{request}: {error}"))
+    }
 }

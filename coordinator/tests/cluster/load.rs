@@ -1,8 +1,7 @@
 //! Clients that write continuously and record which leases were acknowledged.
 
-use crate::group::{TestCluster, acquire_lease, release_lease, scope};
+use crate::group::{Commands as _, TestCluster, human, token_of};
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;
 use picket_core::scope::FencingToken;
 use std::collections::BTreeMap;
@@ -37,7 +36,7 @@ impl WriteLoad {
             writers: JoinSet::new(),
         };
         for writer in 0..writers {
-            let client = group.client(&Principal::Human("test".into()), nodes);
+            let client = group.client(&human(), nodes);
             let (stop, cycles) = (load.stop.clone(), load.cycles.clone());
             let (last, gap) = (load.last.clone(), load.longest_gap.clone());
             load.writers.spawn(async move {
@@ -48,17 +47,17 @@ impl WriteLoad {
                         break;
                     }
                     let name = format!("w{writer}");
-                    let token = acquire_lease(&client, &format!("take-{writer}-{n}"), &name)
-                        .await
-                        .unwrap();
+                    let token = client.acquire(&format!("take-{writer}-{n}"), &name).await;
                     assert!(Some(token) > before, "{token} after {before:?} (I2)");
                     before = Some(token);
-                    release_lease(&client, &format!("give-{writer}-{n}"), &name, token).await;
+                    client
+                        .release(&format!("give-{writer}-{n}"), &name, token)
+                        .await;
                     if n % CYCLES_PER_UNRELEASED_LEASE == 0
                         && kept.len() < UNRELEASED_LEASES_PER_WRITER_MAX
                     {
                         let name = format!("kept-{writer}-{n}");
-                        let token = acquire_lease(&client, &name, &name).await.unwrap();
+                        let token = client.hold(&name).await;
                         assert!(Some(token) > before, "{token} after {before:?} (I2)");
                         before = Some(token);
                         kept.insert(name, token);
@@ -105,11 +104,7 @@ impl WriteLoad {
         assert!(!promised.is_empty());
         let status = client.status().await.unwrap();
         for (name, token) in &promised {
-            let held = status
-                .leases
-                .iter()
-                .find(|l| l.scope == scope(name))
-                .map(|l| l.token);
+            let held = token_of(&status, name);
             assert_eq!(
                 held,
                 Some(*token),

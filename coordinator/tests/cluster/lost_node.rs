@@ -1,7 +1,6 @@
 //! Tests that an unreachable node causes almost no load on the others.
 
-use crate::group::{TestCluster, acquire_lease, scope};
-use picket_core::ports::Coordinator as _;
+use crate::group::{Commands as _, TestCluster, scope};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tracing::span::{Attributes, Id, Record};
@@ -47,15 +46,13 @@ async fn leader_backs_off_from_lost_follower_until_it_returns() {
     let leader = group.wait_for_leader().await;
     let lost = (1..=3).find(|id| *id != leader).unwrap();
     let client = group.human_client(&[leader]);
-    acquire_lease(&client, "before", "before").await.unwrap();
+    client.hold("before").await;
     group.stop(lost).await;
 
     let (began, before) = (Instant::now(), REPLICATION_FAILURES.load(Ordering::Relaxed));
     let mut taken = 0;
     while began.elapsed() < OBSERVATION_PERIOD {
-        acquire_lease(&client, &format!("r{taken}"), &format!("scope-{taken}"))
-            .await
-            .unwrap();
+        client.hold(&format!("scope-{taken}")).await;
         taken += 1;
     }
     let attempts = REPLICATION_FAILURES.load(Ordering::Relaxed) - before;
@@ -71,7 +68,7 @@ async fn leader_backs_off_from_lost_follower_until_it_returns() {
     let returned = Instant::now();
     group.restart(lost).await.unwrap();
     // A node answers reads only once it has everything that was committed before.
-    let status = group.human_client(&[lost]).status().await.unwrap();
+    let status = group.status_on(lost).await;
     assert_eq!(status.leases_total, taken + 1);
     assert!(status.leases.iter().any(|l| l.scope == scope("scope-0")));
     assert!(

@@ -1,48 +1,39 @@
 //! Tests of membership changes under load.
 
-use crate::group::{TestCluster, acquire_lease, test_timers};
+use crate::group::{
+    Commands as _, SRE, TestCluster, acquire_lease_command, east_actuator, test_timers,
+};
 use crate::load::WriteLoad;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{EntryPayload, Membership};
+use picket_coordinator::RaftTimers;
 use picket_coordinator::membership::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
-use picket_coordinator::{RaftTimers, serve};
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::coordination::Command;
+use picket_core::ids::Principal;
 use picket_core::membership::{MemberChange, MemberRole, MembersView};
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_test_kit::eventually;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-async fn change_members_or_panic(client: &CoordinatorClient, change: MemberChange) -> MembersView {
+async fn change(client: &CoordinatorClient, change: MemberChange) -> MembersView {
     let request = format!("change-{change}");
-    let done = client
-        .change_members(request.as_str().into(), change.clone())
-        .await;
+    let done = client.change_members(request.into(), change.clone()).await;
     done.unwrap_or_else(|error| panic!("{change}: {error}"))
 }
 
-async fn expect_refusal(client: &CoordinatorClient, change: MemberChange) -> String {
+async fn expect_refusal(client: &CoordinatorClient, change: MemberChange, words: &str) {
     let request = format!("no-{change}");
-    match client
-        .change_members(request.as_str().into(), change.clone())
-        .await
-    {
-        Err(PortError::Refused { why, .. }) => why,
+    match client.change_members(request.into(), change.clone()).await {
+        Err(PortError::Refused { why, .. }) => assert!(why.contains(words), "{change}: {why}"),
         other => panic!("{change}: {other:?}"),
     }
 }
 
 /// Adds the node as a learner and waits until it can be promoted.
 async fn add_learner(group: &TestCluster, client: &CoordinatorClient, id: u64) {
-    change_members_or_panic(
-        client,
-        MemberChange::Add {
-            id,
-            address: group.addresses[&id].clone(),
-        },
-    )
-    .await;
+    change(client, group.add_change(id)).await;
     eventually("the newcomer catches up", || async {
         let view = client.members().await.unwrap();
         view.member(id)
@@ -82,13 +73,13 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
 
     add_learner(&group, &client, 4).await;
     load.wait_for_cycles(20).await;
-    let view = change_members_or_panic(&client, MemberChange::Promote { id: 4 }).await;
+    let view = change(&client, MemberChange::Promote { id: 4 }).await;
     assert_eq!(voter_ids(&view), [1, 2, 3, 4]);
     load.wait_for_cycles(20).await;
 
     // Removing the leader transfers leadership first, and writes continue.
     let leader = group.wait_for_leader_of(&[1, 2, 3, 4]).await;
-    let view = change_members_or_panic(&client, MemberChange::Remove { id: leader }).await;
+    let view = change(&client, MemberChange::Remove { id: leader }).await;
     assert!(
         !voter_ids(&view).contains(&leader) && view.removed == [leader],
         "{view:?}"
@@ -100,7 +91,7 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     group.stop(dead).await;
     load.wait_for_cycles(20).await;
     add_learner(&group, &client, 5).await;
-    let view = change_members_or_panic(&client, MemberChange::Replace { old: dead, new: 5 }).await;
+    let view = change(&client, MemberChange::Replace { old: dead, new: 5 }).await;
     let mut left: Vec<u64> = everywhere
         .into_iter()
         .filter(|id| ![leader, dead].contains(id))
@@ -126,9 +117,7 @@ async fn nodes_are_added_promoted_removed_and_replaced_while_clients_write() {
     // The remaining group survives the loss and restart of any one node.
     for id in left.clone() {
         group.stop(id).await;
-        acquire_lease(&client, &format!("without-{id}"), &format!("without-{id}"))
-            .await
-            .unwrap();
+        client.hold(&format!("without-{id}")).await;
         group.restart(id).await.unwrap();
         group.wait_for_leader_of(&left).await;
     }
@@ -144,13 +133,11 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
     for _ in 0..4 {
         let before = group.wait_for_leader().await;
         load.take_longest_gap();
-        let view = client.change_members(
-            format!("away-from-{before}-{}", load.completed_cycles())
-                .as_str()
-                .into(),
-            MemberChange::Transfer { to: None },
-        );
-        let view = view.await.unwrap();
+        let request = format!("away-from-{before}-{}", load.completed_cycles());
+        let view = client
+            .change_members(request.into(), MemberChange::Transfer { to: None })
+            .await
+            .unwrap();
         assert!(
             view.leader.is_some_and(|leader| leader != before),
             "{view:?}"
@@ -168,12 +155,8 @@ async fn leadership_transfer_interrupts_writes_only_briefly() {
     }
     let leader = group.wait_for_leader().await;
     let to = (1..=3).find(|id| *id != leader).unwrap();
-    assert_eq!(
-        change_members_or_panic(&client, MemberChange::Transfer { to: Some(to) })
-            .await
-            .leader,
-        Some(to)
-    );
+    let view = change(&client, MemberChange::Transfer { to: Some(to) }).await;
+    assert_eq!(view.leader, Some(to));
     load.stop_and_verify_leases(&client).await;
 }
 
@@ -208,33 +191,24 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
     let client = group.human_client(&[1, 2, 3]);
     let leader = group.wait_for_leader().await;
     let gone = (1..=3).find(|id| *id != leader).unwrap();
-    let view = change_members_or_panic(&client, MemberChange::Remove { id: gone }).await;
+    let view = change(&client, MemberChange::Remove { id: gone }).await;
     assert_eq!(view.removed, [gone]);
     // Repeating the removal succeeds.
-    change_members_or_panic(&client, MemberChange::Remove { id: gone }).await;
-    let again = MemberChange::Add {
-        id: gone,
-        address: group.addresses[&gone].clone(),
-    };
-    assert!(
-        expect_refusal(&client, again.clone())
-            .await
-            .contains("never used twice")
-    );
+    change(&client, MemberChange::Remove { id: gone }).await;
+    let again = group.add_change(gone);
+    expect_refusal(&client, again.clone(), "never used twice").await;
 
-    let alone = group.client_with(
-        &group.pki_dir(),
-        &Principal::Human("test".into()),
-        &[gone],
-        1_000,
-    );
+    let alone = group.impatient_client(gone, 1_000);
     let reports_removal =
         |error: &PortError| error.to_string().contains("was removed from its group");
     eventually("the node detects its removal", || async {
         alone.status().await.err().filter(reports_removal)
     })
     .await;
-    acquire_lease(&alone, "r", "a").await.unwrap_err();
+    alone
+        .submit("r".into(), acquire_lease_command("a"))
+        .await
+        .unwrap_err();
     // The node also detects its removal after a restart, and does not depose the leader.
     let led = group.wait_for_leader_of(&[leader]).await;
     group.stop(gone).await;
@@ -250,11 +224,7 @@ async fn removed_node_reports_it_and_its_id_is_not_reused() {
     group
         .wait_for_leader_of(&(1..=3).filter(|id| *id != gone).collect::<Vec<_>>())
         .await;
-    assert!(
-        expect_refusal(&client, again)
-            .await
-            .contains("never used twice")
-    );
+    expect_refusal(&client, again, "never used twice").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -262,53 +232,28 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
     let leader = group.wait_for_leader().await;
-    for outsider in [
-        Principal::Agent(AgentKind::Sre),
-        Principal::Actuator("east".into()),
-        Principal::Node(1),
-    ] {
+    for outsider in [SRE, east_actuator(), Principal::Node(1)] {
         let theirs = group.client(&outsider, &[1, 2, 3]);
-        assert!(
-            expect_refusal(&theirs, MemberChange::Remove { id: 2 })
-                .await
-                .contains("requires an admin"),
-            "{outsider}"
-        );
+        expect_refusal(&theirs, MemberChange::Remove { id: 2 }, "requires an admin").await;
         // Submitting the change as an ordinary command is refused too.
-        let command = picket_core::coordination::Command::ChangeMembers {
-            change: MemberChange::Remove { id: 2 },
-        };
-        let answer = theirs.submit("sly".into(), command).await.unwrap();
-        assert!(
-            matches!(answer, picket_core::coordination::Answer::Refused { .. }),
-            "{outsider}: {answer:?}"
-        );
+        let change = MemberChange::Remove { id: 2 };
+        let command = Command::ChangeMembers { change };
+        theirs.expect_refused("sly", command).await;
     }
-    assert!(
-        expect_refusal(&client, MemberChange::Promote { id: 9 })
-            .await
-            .contains("no member")
-    );
+    expect_refusal(&client, MemberChange::Promote { id: 9 }, "no member").await;
     let bad = MemberChange::Add {
         id: 9,
         address: "nowhere".into(),
     };
-    assert!(expect_refusal(&client, bad).await.contains("host:port"));
+    expect_refusal(&client, bad, "host:port").await;
     // An unresponsive learner cannot be promoted.
-    change_members_or_panic(
-        &client,
-        MemberChange::Add {
-            id: 9,
-            address: "127.0.0.1:1".into(),
-        },
-    )
-    .await;
-    assert!(
-        expect_refusal(&client, MemberChange::Promote { id: 9 })
-            .await
-            .contains("does not answer")
-    );
-    change_members_or_panic(&client, MemberChange::Remove { id: 9 }).await;
+    let silent = MemberChange::Add {
+        id: 9,
+        address: "127.0.0.1:1".into(),
+    };
+    change(&client, silent).await;
+    expect_refusal(&client, MemberChange::Promote { id: 9 }, "does not answer").await;
+    change(&client, MemberChange::Remove { id: 9 }).await;
     // With one voter down, the quorum needs both others.
     let (away, needed) = match leader {
         1 => (2, 3),
@@ -323,12 +268,13 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
             .filter(|ms| *ms > UNRESPONSIVE_AFTER_MS)
     })
     .await;
-    assert!(
-        expect_refusal(&client, MemberChange::Remove { id: needed })
-            .await
-            .contains("do not answer")
-    );
-    let removed = change_members_or_panic(&client, MemberChange::Remove { id: away })
+    expect_refusal(
+        &client,
+        MemberChange::Remove { id: needed },
+        "do not answer",
+    )
+    .await;
+    let removed = change(&client, MemberChange::Remove { id: away })
         .await
         .removed;
     assert_eq!(removed, [away, 9], "the stopped node can be removed");
@@ -338,22 +284,15 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
 async fn joining_node_does_not_create_a_group() {
     let mut group = TestCluster::start().await;
     group.start_unjoined_node(4).await;
-    let alone = group.client_with(
-        &group.pki_dir(),
-        &Principal::Human("test".into()),
-        &[4],
-        2_000,
-    );
+    let alone = group.impatient_client(4, 2_000);
     assert!(alone.status().await.is_err());
     assert_eq!(group.nodes[&4].leader().await, None);
     // Restart the node, as after a crash before it was added.
     group.stop(4).await;
-    group
-        .nodes
-        .insert(4, serve(group.node_config(4)).await.unwrap());
+    group.restart(4).await.unwrap();
     let client = group.human_client(&[1, 2, 3, 4]);
     add_learner(&group, &client, 4).await;
-    acquire_lease(&client, "r", "a").await.unwrap();
+    client.acquire("r", "a").await;
     let status = eventually("the newcomer answers reads", || async {
         alone.status().await.ok()
     })

@@ -1,7 +1,7 @@
 //! Tests of waiting for news.
 
-use crate::group::{TestCluster, acquire_lease, http_client};
-use crate::watch::{post_facts_and_enable_autonomy, register_for_epoch};
+use crate::group::{Commands as _, TestCluster, east_actuator, http_client};
+use crate::watch::post_facts_and_enable_autonomy;
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;
@@ -13,7 +13,7 @@ async fn a_stop_and_a_lost_quorum_end_the_wait_but_no_lease_or_other_cluster_doe
     let mut group = TestCluster::start().await;
     post_facts_and_enable_autonomy(&group).await;
     let follower = group.wait_for_leader().await % 3 + 1;
-    let actuator = Principal::Actuator("east".into());
+    let actuator = east_actuator();
     let http = http_client(&group.pki_dir(), &actuator);
     let url = format!("https://{}/v1/news", group.addresses[&follower]);
     let news = async |query: &str| {
@@ -24,9 +24,9 @@ async fn a_stop_and_a_lost_quorum_end_the_wait_but_no_lease_or_other_cluster_doe
     // A linearizable read lets the follower catch up.
     person.status().await.unwrap();
     let before = news("").await.unwrap();
-    acquire_lease(&person, "lease", "a").await.unwrap();
+    person.acquire("lease", "a").await;
     let other = group.client(&Principal::Actuator("west".into()), &[follower]);
-    register_for_epoch(&other, "elsewhere").await;
+    other.register("elsewhere").await;
     person.status().await.unwrap();
     // On a busy machine, a late tick can end a wait with an error.
     let short = format!("?seen={before}&wait_ms=600");

@@ -1,12 +1,10 @@
 //! Tests that the OpenAPI document matches the API.
 
-use crate::group::{TestCluster, http_client};
+use crate::group::{Commands as _, TestCluster, east_actuator, http_client, human};
 use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::api::client_routes::openapi_document;
 use picket_core::coordination::{Command, Decision, Request};
-use picket_core::ids::Principal;
 use picket_core::scope::Scope;
-use picket_test_kit::eventually;
 use serde_json::{Value, json};
 
 /// Validates a value against the schema at the JSON pointer `pointer` in the OpenAPI document.
@@ -39,7 +37,7 @@ fn response_schema_pointer(path: &str, method: &str, status: u16) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serves_openapi_document_and_all_its_paths() {
     let group = TestCluster::start().await;
-    let http = http_client(&group.pki_dir(), &Principal::Human("test".into()));
+    let http = http_client(&group.pki_dir(), &human());
     let base = format!("https://{}", group.addresses[&1]);
     let served: Value = http
         .get(format!("{base}/openapi.json"))
@@ -82,45 +80,29 @@ async fn responses_match_their_schemas() {
         panic!("{decision:?}")
     };
     let document = openapi_document();
-    let base = format!("https://{}", group.addresses[&1]);
-    let http = http_client(&group.pki_dir(), &Principal::Actuator("east".into()));
-    let human = http_client(&group.pki_dir(), &Principal::Human("test".into()));
+    let checked = async |request: reqwest::RequestBuilder, path: &str, method: &str, status| {
+        let answer = request.send().await.unwrap();
+        assert_eq!(answer.status().as_u16(), status, "{}", answer.url());
+        let value: Value = answer.json().await.unwrap();
+        let pointer = response_schema_pointer(path, method, status);
+        assert_matches_schema(&document, &pointer, &value);
+        value
+    };
+    let http = http_client(&group.pki_dir(), &east_actuator());
+    let human = http_client(&group.pki_dir(), &human());
     let get = async |path: &str, query: &str, status: u16| {
         // A cluster's roles may not read the policy.
         let is_policy = path.starts_with("/v1/policy") || path == "/v1/workloads";
-        let answer = if is_policy { &human } else { &http }
-            .get(format!(
-                "{base}{}{query}",
-                path.replace("{entry}", permit.body.entry.as_str())
-            ))
-            .send()
-            .await
-            .unwrap();
-        assert_eq!(answer.status().as_u16(), status, "{path}{query}");
-        let value: Value = answer.json().await.unwrap();
-        assert_matches_schema(
-            &document,
-            &response_schema_pointer(path, "get", status),
-            &value,
-        );
-        value
+        let client = if is_policy { &human } else { &http };
+        let target = path.replace("{entry}", permit.body.entry.as_str()) + query;
+        checked(client.get(group.url(1, &target)), path, "get", status).await
     };
     let status = get("/v1/status", "", 200).await;
     assert_eq!(status["leases"].as_array().unwrap().len(), 1);
-    assert_eq!(
-        get("/v1/entries", "?settled_max=10", 200)
-            .await
-            .as_array()
-            .unwrap()
-            .len(),
-        1
-    );
-    assert!(
-        !get("/v1/watch", "?revision=0", 200).await["changes"]
-            .as_array()
-            .unwrap()
-            .is_empty()
-    );
+    let entries = get("/v1/entries", "?settled_max=10", 200).await;
+    assert_eq!(entries.as_array().unwrap().len(), 1);
+    let page = get("/v1/watch", "?revision=0", 200).await;
+    assert!(!page["changes"].as_array().unwrap().is_empty());
     get("/v1/permits/{entry}", "", 200).await;
     let versions = get("/v1/policy/versions", "", 200).await;
     assert_eq!(versions[0]["policy"]["version"], 0);
@@ -130,10 +112,7 @@ async fn responses_match_their_schemas() {
     policy.version += 1;
     policy.caps = serde_json::from_str(r#"[{"workloads": "db", "at_most": "assist"}]"#).unwrap();
     let save = policy.into_command(&in_force);
-    eventually("the group knows selectors", || async {
-        admin.submit_once(save.clone()).await.ok()
-    })
-    .await;
+    admin.expect_done("save", save).await;
     let policy = get("/v1/policy", "", 200).await;
     assert_eq!(policy["caps"][0]["workloads"][0], "db");
     assert_eq!(get("/v1/policy", "?selectors=true", 200).await, policy);
@@ -147,20 +126,8 @@ async fn responses_match_their_schemas() {
     assert_eq!(agent.policy().await.unwrap().caps.len(), 1);
     assert_eq!(get("/v1/agents", "", 200).await[0]["name"], "sre");
     let submit = async |body: Value, status: u16| {
-        let answer = http
-            .post(format!("{base}/v1/submit"))
-            .json(&body)
-            .send()
-            .await
-            .unwrap();
-        assert_eq!(answer.status().as_u16(), status, "{body}");
-        let value: Value = answer.json().await.unwrap();
-        assert_matches_schema(
-            &document,
-            &response_schema_pointer("/v1/submit", "post", status),
-            &value,
-        );
-        value
+        let request = http.post(group.url(1, "/v1/submit")).json(&body);
+        checked(request, "/v1/submit", "post", status).await
     };
     let acquire = Command::AcquireLease {
         scopes: vec![Scope::Namespace("east".into(), "other".into())],

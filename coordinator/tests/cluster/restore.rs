@@ -1,17 +1,14 @@
 //! Tests of restoring a lost group from a backup.
 
-use crate::group::{TestCluster, acquire_lease};
+use crate::group::{Commands as _, SRE, TestCluster, acquire_lease_command, east_actuator, human};
 use crate::load::WriteLoad;
-use crate::watch::{post_facts_and_enable_autonomy, propose, register_for_epoch};
+use crate::watch::{claim_command, post_facts_and_enable_autonomy, propose};
 use picket_coordinator::backup::{self, Backup, BackupError, NewGroupOptions, RestoreGroupError};
-use picket_coordinator::{pki, serve};
-use picket_core::action::Digest;
-use picket_core::claim::ClaimRequest;
-use picket_core::coordination::{Answer, Command, Decision};
-use picket_core::ids::{AgentKind, Principal};
+use picket_coordinator::pki;
+use picket_core::coordination::{Command, Decision};
+use picket_core::ids::Principal;
 use picket_core::limits::LimitRule;
 use picket_core::membership::{MemberChange, MemberRole};
-use picket_core::permit::Permit;
 use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::scope::FencingToken;
@@ -21,26 +18,15 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use tokio::net::TcpListener;
 
-fn human_principal() -> Principal {
-    Principal::Human("test".into())
-}
-
 /// Takes a backup as the CLI does: saves it, verifies it and reports it to the coordinator.
 async fn take_backup(group: &TestCluster, file: &Path) -> Backup {
     let client = group.human_client(&[1, 2, 3]);
     let bytes = client.backup().await.unwrap();
     backup::save(file, &bytes).unwrap();
     let backup = backup::read(file).unwrap();
-    let reported = client
-        .submit(
-            "backup".into(),
-            Command::BackupTaken {
-                revision: backup.head.revision,
-            },
-        )
-        .await
-        .unwrap();
-    assert_eq!(reported, Answer::Done);
+    let revision = backup.head.revision;
+    let taken = Command::BackupTaken { revision };
+    client.expect_done("backup", taken).await;
     backup
 }
 
@@ -51,7 +37,7 @@ fn restore_options(group: &TestCluster, id: u64) -> NewGroupOptions {
         data_dir: group.data_dir(id),
         pki_dir: group.pki_dir(),
         settings: group.node_config(id).settings,
-        by: human_principal(),
+        by: human(),
         restore_epoch: None,
         from_cluster: None,
         keeps_permit_key: false,
@@ -70,32 +56,14 @@ async fn provision_node(group: &mut TestCluster, id: u64) {
     group.addresses.insert(id, free.to_string());
 }
 
-fn violated_rules(answer: Answer) -> Vec<LimitRule> {
-    match answer {
-        Answer::Refused { violations } => violations.into_iter().map(|v| v.rule).collect(),
-        other => panic!("{other:?}"),
-    }
-}
-
-fn claim_command(permit: &Permit, actuator_epoch: u64) -> Command {
-    let claim = ClaimRequest {
-        entry: permit.body.entry.clone(),
-        digest: permit.body.digest.clone(),
-        actuator_epoch,
-        before_digest: Digest::of(b"before"),
-        audit_hash: Digest::of(b"audit"),
-    };
-    Command::Claim { claim }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restores_from_a_backup_taken_under_load() {
     let mut group = TestCluster::start().await;
     let client = group.human_client(&[1, 2, 3]);
     let file = group.data_dir(0).with_extension("backup");
-    acquire_lease(&client, "kept", "kept").await.unwrap();
-    let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    let old_actuator = register_for_epoch(&actuator, "old actuator").await;
+    client.hold("kept").await;
+    let actuator = group.client(&east_actuator(), &[1, 2, 3]);
+    let old_actuator = actuator.register("old actuator").await;
     let now = post_facts_and_enable_autonomy(&group).await;
     let Decision::Permitted { permit: old_permit } = propose(&group, now).await else {
         panic!()
@@ -108,7 +76,7 @@ async fn restores_from_a_backup_taken_under_load() {
     load.wait_for_cycles(30).await;
     load.stop_and_verify_leases(&client).await;
     // This token is issued after the backup, so the restored state does not contain it.
-    let last = acquire_lease(&client, "last", "last").await.unwrap();
+    let last = client.hold("last").await;
     let old_key = pki::read_verifying_key(&group.pki_dir()).unwrap();
     for id in 1..=3 {
         group.stop(id).await;
@@ -129,14 +97,8 @@ async fn restores_from_a_backup_taken_under_load() {
         client.status().await.ok()
     })
     .await;
-    assert_eq!(
-        (
-            status.restore_epoch,
-            status.stop.set,
-            status.stop.by.as_str()
-        ),
-        (1, true, "human:test")
-    );
+    assert_eq!((status.restore_epoch, status.stop.set), (1, true));
+    assert_eq!(status.stop.by, "human:test");
     assert!(
         status
             .phases
@@ -152,20 +114,11 @@ async fn restores_from_a_backup_taken_under_load() {
     // The other nodes join the restored group as ordinary new members.
     for id in [5, 6] {
         group.restart(id).await.unwrap();
-        let add = MemberChange::Add {
-            id,
-            address: group.addresses[&id].clone(),
-        };
-        client
-            .change_members(format!("add-{id}").as_str().into(), add)
-            .await
-            .unwrap();
-        let promote = || {
-            client.change_members(
-                format!("vote-{id}").as_str().into(),
-                MemberChange::Promote { id },
-            )
-        };
+        let add = group.add_change(id);
+        let request = format!("add-{id}").into();
+        client.change_members(request, add).await.unwrap();
+        let promote =
+            || client.change_members(format!("vote-{id}").into(), MemberChange::Promote { id });
         eventually("it is promoted", || async { promote().await.ok() }).await;
     }
     let view = client.members().await.unwrap();
@@ -185,85 +138,58 @@ async fn restores_from_a_backup_taken_under_load() {
             .is_err()
             && old_permit.verify(&old_key).is_ok()
     );
-    let actuator = group.client(&Principal::Actuator("east".into()), &[4, 5, 6]);
-    let new_actuator = register_for_epoch(&actuator, "new actuator").await;
+    let actuator = group.client(&east_actuator(), &[4, 5, 6]);
+    let new_actuator = actuator.register("new actuator").await;
     assert!(
         new_actuator > last.0 && new_actuator > old_actuator,
         "the new actuator epoch should exceed all earlier epochs and fencing tokens"
     );
     for actuator_epoch in [old_actuator, new_actuator] {
-        let answer = actuator
-            .submit(
-                format!("old-{actuator_epoch}").as_str().into(),
-                claim_command(&old_permit, actuator_epoch),
-            )
-            .await
-            .unwrap();
-        assert!(!violated_rules(answer).is_empty());
+        let claim = claim_command(&old_permit, actuator_epoch);
+        let request = format!("old-{actuator_epoch}");
+        assert!(!actuator.expect_refused(&request, claim).await.is_empty());
     }
 
     // STOP stays set until the fence is raised, the journal is uploaded, the waiting time has
     // passed and an operator resumes.
     let stop_epoch = client.status().await.unwrap().stop.epoch;
-    let resume =
-        |request: &'static str| client.submit(request.into(), Command::Resume { stop_epoch });
-    assert_eq!(
-        violated_rules(resume("too soon").await.unwrap()),
-        [LimitRule::Restoring]
-    );
+    let resume = Command::Resume { stop_epoch };
+    let expect_restoring = async |request: &str, command: &Command| {
+        let rules = client.expect_refused(request, command.clone()).await;
+        assert_eq!(rules, [LimitRule::Restoring], "{request}");
+    };
+    expect_restoring("too soon", &resume).await;
     let waits = client.status().await.unwrap().restore.unwrap();
     assert_eq!(
         (waits.fences_missing, waits.journals_missing),
         (vec!["east".into()], vec!["east".into()])
     );
-    assert_eq!(
-        violated_rules(
-            client
-                .submit("lease".into(), crate::group::acquire_lease_command("new"))
-                .await
-                .unwrap()
-        ),
-        [LimitRule::Restoring]
-    );
+    expect_restoring("lease", &acquire_lease_command("new")).await;
     let fence = Command::FenceRaised {
         actuator_epoch: new_actuator,
         stop_epoch,
     };
-    assert_eq!(
-        actuator.submit("fence".into(), fence).await.unwrap(),
-        Answer::Done
-    );
-    assert_eq!(
-        violated_rules(resume("no journal").await.unwrap()),
-        [LimitRule::Restoring]
-    );
+    actuator.expect_done("fence", fence).await;
+    expect_restoring("no journal", &resume).await;
     let journal = Command::UploadJournal {
         actuator_epoch: new_actuator,
         acts: vec![],
         last: true,
     };
-    assert_eq!(
-        actuator.submit("journal".into(), journal).await.unwrap(),
-        Answer::Done
-    );
-    assert_eq!(
-        violated_rules(resume("no time").await.unwrap()),
-        [LimitRule::Restoring]
-    );
+    actuator.expect_done("journal", journal).await;
+    expect_restoring("no time", &resume).await;
     group.clock.fetch_add(10 * 60_000, Ordering::Relaxed);
     eventually("the waiting time after the restore has passed", || async {
         let status = client.status().await.unwrap();
         status.restore.filter(|r| status.now >= r.ready_at)
     })
     .await;
-    assert_eq!(resume("released").await.unwrap(), Answer::Done);
+    client.expect_done("released", resume).await;
     assert!(!client.status().await.unwrap().stop.set);
 
     // New tokens are higher than all tokens from before the restore.
     for n in 0..3 {
-        let token = acquire_lease(&client, &format!("new-{n}"), &format!("new-{n}"))
-            .await
-            .unwrap();
+        let token = client.hold(&format!("new-{n}")).await;
         assert!(
             token > last && token >= FencingToken::new(1, 0),
             "{token} after {last} (I2)"
@@ -271,26 +197,16 @@ async fn restores_from_a_backup_taken_under_load() {
     }
     // The restored group survives the loss and restart of a node.
     group.stop(4).await;
-    acquire_lease(&client, "without 4", "without 4")
-        .await
-        .unwrap();
+    client.hold("without 4").await;
     group.restart(4).await.unwrap();
-    assert_eq!(
-        group
-            .human_client(&[4])
-            .status()
-            .await
-            .unwrap()
-            .restore_epoch,
-        1
-    );
+    assert_eq!(group.status_on(4).await.restore_epoch, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_humans_can_waive_a_lost_journal() {
     let mut group = TestCluster::start().await;
-    let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    register_for_epoch(&actuator, "actuator").await;
+    let actuator = group.client(&east_actuator(), &[1, 2, 3]);
+    actuator.register("actuator").await;
     let file = group.data_dir(0).with_extension("backup");
     let backup = take_backup(&group, &file).await;
     for id in 1..=3 {
@@ -316,29 +232,18 @@ async fn only_humans_can_waive_a_lost_journal() {
         cluster: "east".into(),
         why: "its disk burnt".into(),
     };
-    let theirs = group.client(&Principal::Agent(AgentKind::Sre), &[4]);
-    assert_eq!(
-        violated_rules(theirs.submit("sly".into(), waive.clone()).await.unwrap()),
-        [LimitRule::NotAllowed]
-    );
-    assert_eq!(
-        client.submit("waive".into(), waive).await.unwrap(),
-        Answer::Done
-    );
+    let theirs = group.client(&SRE, &[4]);
+    let rules = theirs.expect_refused("sly", waive.clone()).await;
+    assert_eq!(rules, [LimitRule::NotAllowed]);
+    client.expect_done("waive", waive).await;
     assert_eq!(missing().await, Some(vec![]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_invalid_restore_without_leaving_files() {
     let mut group = TestCluster::start().await;
-    acquire_lease(&group.human_client(&[1, 2, 3]), "r", "a")
-        .await
-        .unwrap();
-    for outsider in [
-        Principal::Agent(AgentKind::Sre),
-        Principal::Observer("east".into()),
-        Principal::Node(1),
-    ] {
+    group.human_client(&[1, 2, 3]).acquire("r", "a").await;
+    for outsider in [SRE, Principal::Observer("east".into()), Principal::Node(1)] {
         let answer = group.client(&outsider, &[1, 2, 3]).backup().await;
         assert!(
             matches!(answer, Err(PortError::Refused { .. })),
@@ -362,39 +267,36 @@ async fn rejects_invalid_restore_without_leaving_files() {
     );
 
     provision_node(&mut group, 4).await;
-    let refused = |order: &NewGroupOptions| match backup::restore(backup.clone(), order) {
-        Err(RestoreGroupError::InvalidOptions(why)) => why,
-        other => panic!("{other:?}"),
-    };
+    let assert_refused =
+        |options: &NewGroupOptions, words: &str| match backup::restore(backup.clone(), options) {
+            Err(RestoreGroupError::InvalidOptions(why)) => assert!(why.contains(words), "{why}"),
+            other => panic!("{words}: {other:?}"),
+        };
     // The id of a former node is refused, because that node may come back with its old log.
     let before = restore_options(&group, 4);
-    assert!(
-        refused(&NewGroupOptions {
-            id: 2,
-            ..before.clone()
-        })
-        .contains("never used")
-    );
+    let options = NewGroupOptions {
+        id: 2,
+        ..before.clone()
+    };
+    assert_refused(&options, "never used");
     // Restoring under another CA needs explicit confirmation.
     let other = group.data_dir(0).with_extension("pki");
-    pki::init_demo(&other, &[Principal::Node(1), human_principal()], &[]).unwrap();
+    pki::init_demo(&other, &[Principal::Node(1), human()], &[]).unwrap();
     let elsewhere = NewGroupOptions {
         id: 1,
         pki_dir: other.clone(),
         ..before.clone()
     };
-    assert!(refused(&elsewhere).contains("name the backup's cluster"));
+    assert_refused(&elsewhere, "name the backup's cluster");
     let real = group.data_dir(0).with_extension("real");
     pki::init(&real, &[Principal::Node(1)], &[]).unwrap();
     let from = Some(backup.head.cluster_id.clone());
-    assert!(
-        refused(&NewGroupOptions {
-            pki_dir: real,
-            from_cluster: from.clone(),
-            ..elsewhere.clone()
-        })
-        .contains("for demonstrations")
-    );
+    let options = NewGroupOptions {
+        pki_dir: real,
+        from_cluster: from.clone(),
+        ..elsewhere.clone()
+    };
+    assert_refused(&options, "for demonstrations");
     // The restore epoch must increase, and a human principal must order the restore.
     for wrong in [
         NewGroupOptions {
@@ -416,13 +318,11 @@ async fn rejects_invalid_restore_without_leaving_files() {
     }
     assert!(!group.data_dir(4).exists());
     // A node's data is never overwritten.
-    assert!(
-        refused(&NewGroupOptions {
-            data_dir: group.data_dir(3),
-            ..before.clone()
-        })
-        .contains("not empty")
-    );
+    let options = NewGroupOptions {
+        data_dir: group.data_dir(3),
+        ..before.clone()
+    };
+    assert_refused(&options, "not empty");
     // Under another CA, an old node id can be reused once the backup's cluster is named.
     let restored = backup::restore(
         backup.clone(),
@@ -440,9 +340,8 @@ async fn rejects_invalid_restore_without_leaving_files() {
     // An existing empty directory is accepted.
     std::fs::create_dir(group.data_dir(4)).unwrap();
     backup::restore(backup.clone(), &before).unwrap();
-    assert!(refused(&before).contains("not empty"));
-    let node = serve(group.node_config(4)).await.unwrap();
-    group.nodes.insert(4, node);
+    assert_refused(&before, "not empty");
+    group.restart(4).await.unwrap();
     let status = eventually("the restored node answers", || async {
         group.human_client(&[4]).status().await.ok()
     })

@@ -1,8 +1,8 @@
 //! Tests that the coordinator itself refuses what a role does not allow, whatever the dashboard
 //! forwards.
 
-use crate::group::{TEST_TIMEOUT, TestCluster};
-use crate::watch::{post_facts_and_enable_autonomy, propose};
+use crate::group::{Commands as _, SRE, TEST_TIMEOUT, TestCluster};
+use crate::watch::{post_facts_and_enable_autonomy, propose, set_sre_phase};
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator::{acceptance, pki};
 use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
@@ -19,7 +19,6 @@ use picket_core::policy::{PhaseCap, Policy};
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
-use picket_test_kit::eventually;
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -68,20 +67,12 @@ impl Mesh {
         ] {
             let binding: Binding = serde_json::from_value(binding).unwrap();
             let grant = Command::from(AccessChange::GrantRole { binding });
-            let answer = eventually("the group has raised its rule level", || async {
-                admin.submit_once(grant.clone()).await.ok()
-            })
-            .await;
-            assert_eq!(answer, Answer::Done);
+            assert_eq!(admin.submit_once(grant).await.unwrap(), Answer::Done);
         }
         let now = post_facts_and_enable_autonomy(&group).await;
-        let assist = Command::SetPhase {
-            agent: AgentKind::Sre,
-            phase: Phase::Assist,
-            stop_epoch: 0,
-            why: "test".into(),
-        };
-        assert_eq!(admin.submit_once(assist).await.unwrap(), Answer::Done);
+        admin
+            .expect_done("assist", set_sre_phase(Phase::Assist))
+            .await;
         assert_eq!(propose(&group, now).await, Decision::AwaitingApproval);
         let entry = admin.entries(0).await.unwrap().remove(0);
         let dashboard = group.client(&Principal::Dashboard, &NODES);
@@ -409,7 +400,7 @@ async fn reads_show_only_the_scope_of_a_role() {
         assert_eq!(seen.join(" "), expected, "{name}");
     }
     assert!(mesh.dashboard.backup().await.is_err());
-    let agent = mesh.group.client(&Principal::Agent(AgentKind::Sre), &NODES);
+    let agent = mesh.group.client(&SRE, &NODES);
     assert!(agent.roles().await.is_err() && agent.activity(0).await.is_err());
 
     // A watch passes over the hidden changes, and goes on with the next visible one.
@@ -482,7 +473,7 @@ async fn only_valid_credentials_from_the_right_process_name_a_user() {
     for (process, user) in [
         (Principal::Dashboard, OnBehalfOf::Chat("admin".into())),
         (Principal::Notifier, mesh.credentials("admin")),
-        (Principal::Agent(AgentKind::Sre), mesh.credentials("admin")),
+        (SRE, mesh.credentials("admin")),
     ] {
         let client = mesh.group.client(&process, &NODES).on_behalf_of(user);
         let answer = client.submit_once(mesh.approval(0)).await;

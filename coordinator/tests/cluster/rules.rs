@@ -1,10 +1,10 @@
 //! Tests that the leader evaluates the user's rules, regardless of which node received the
 //! proposal.
 
-use crate::group::TestCluster;
+use crate::group::{SRE, TestCluster};
 use crate::watch::{post_facts_and_enable_autonomy, propose_for_service};
 use picket_core::coordination::{Answer, Command, Decision};
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::ids::AgentKind;
 use picket_core::limits::LimitRule;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
@@ -20,13 +20,10 @@ async fn set_rules(group: &TestCluster, rules: &str) -> Result<Answer, PortError
         rules: [(AgentKind::Sre, rules.to_owned())].into(),
         ..policy
     };
+    let policy = Box::new(policy);
+    let request = format!("rules-{version}-{}", rules.len());
     person
-        .submit(
-            format!("rules-{version}-{}", rules.len()).into(),
-            Command::SetPolicy {
-                policy: Box::new(policy),
-            },
-        )
+        .submit(request.into(), Command::SetPolicy { policy })
         .await
 }
 
@@ -110,7 +107,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
         ruled: Box::new(ruled),
     };
     let answer = group
-        .client(&Principal::Agent(AgentKind::Sre), &[1, 2, 3])
+        .client(&SRE, &[1, 2, 3])
         .submit("forged".into(), forged)
         .await;
     assert!(

@@ -1,6 +1,6 @@
 //! Tests of watching the ledger for changes.
 
-use crate::group::TestCluster;
+use crate::group::{Commands as _, SRE, TestCluster, east_actuator, human};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::{Action, Digest, Remediation};
@@ -12,6 +12,7 @@ use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::ledger::EntryState;
+use picket_core::permit::Permit;
 use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::proposal::Proposal;
@@ -23,38 +24,36 @@ fn service(n: usize) -> ServiceId {
     ServiceId::new("east", "shop", &format!("s{n}"))
 }
 
-pub async fn register_for_epoch(client: &CoordinatorClient, request: &str) -> u64 {
-    match client
-        .submit(request.into(), Command::Register)
-        .await
-        .unwrap()
-    {
-        Answer::Epoch { epoch } => epoch,
-        other => panic!("{other:?}"),
+pub fn set_sre_phase(phase: Phase) -> Command {
+    Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase,
+        stop_epoch: 0,
+        why: "test".into(),
     }
+}
+
+pub fn claim_command(permit: &Permit, actuator_epoch: u64) -> Command {
+    let claim = ClaimRequest {
+        entry: permit.body.entry.clone(),
+        digest: permit.body.digest.clone(),
+        actuator_epoch,
+        before_digest: Digest::of(b"before"),
+        audit_hash: Digest::of(b"audit"),
+    };
+    Command::Claim { claim }
 }
 
 /// Posts fresh facts about forty services with four pods each, and makes the SRE agent autonomous.
 pub async fn post_facts_and_enable_autonomy(group: &TestCluster) -> Timestamp {
     let observer = group.client(&Principal::Observer("east".into()), &[1, 2, 3]);
-    let observer_epoch = register_for_epoch(&observer, "observer").await;
+    let observer_epoch = observer.register("observer").await;
     // A cluster without an actuator is read-only.
-    let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
-    register_for_epoch(&actuator, "first actuator").await;
-    let promote = Command::SetPhase {
-        agent: AgentKind::Sre,
-        phase: Phase::Autonomous,
-        stop_epoch: 0,
-        why: "test".into(),
-    };
-    assert_eq!(
-        group
-            .human_client(&[1, 2, 3])
-            .submit("promote".into(), promote)
-            .await
-            .unwrap(),
-        Answer::Done
-    );
+    let actuator = group.client(&east_actuator(), &[1, 2, 3]);
+    actuator.register("first actuator").await;
+    let admin = group.human_client(&[1, 2, 3]);
+    let promote = set_sre_phase(Phase::Autonomous);
+    admin.expect_done("promote", promote).await;
     let now = observer.status().await.unwrap().now;
     let one = || ServiceFacts {
         ready: 4,
@@ -75,16 +74,9 @@ pub async fn post_facts_and_enable_autonomy(group: &TestCluster) -> Timestamp {
         services,
         ..ClusterFacts::default()
     };
-    let posted = observer
-        .submit(
-            "facts".into(),
-            Command::PostFacts {
-                facts: Box::new(facts),
-            },
-        )
-        .await
-        .unwrap();
-    assert_eq!(posted, Answer::Done);
+    let facts = Box::new(facts);
+    let post = Command::PostFacts { facts };
+    observer.expect_done("facts", post).await;
     now
 }
 
@@ -119,17 +111,10 @@ pub async fn propose_for_service(group: &TestCluster, now: Timestamp, n: usize) 
         approval_reasons: Vec::new(),
         awaits_model: false,
     };
-    let agent = group.client(&Principal::Agent(AgentKind::Sre), &[1, 2, 3]);
-    match agent
-        .submit(
-            format!("propose-{n}").into(),
-            Command::Propose {
-                proposal: Box::new(proposal),
-            },
-        )
-        .await
-        .unwrap()
-    {
+    let agent = group.client(&SRE, &[1, 2, 3]);
+    let proposal = Box::new(proposal);
+    let command = Command::Propose { proposal };
+    match agent.answer(&format!("propose-{n}"), command).await {
         Answer::Decided { decision, .. } => decision,
         other => panic!("{other:?}"),
     }
@@ -154,7 +139,7 @@ async fn all_changes(client: &CoordinatorClient) -> Vec<LedgerChange> {
 async fn watch_wakes_on_change_and_has_no_gaps() {
     let group = TestCluster::start().await;
     let now = post_facts_and_enable_autonomy(&group).await;
-    let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
+    let actuator = group.client(&east_actuator(), &[1, 2, 3]);
     let begun = Instant::now();
     let waiting = tokio::spawn({
         let actuator = actuator.clone();
@@ -167,7 +152,7 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
     let page = waiting.await.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(20) && !page.changes.is_empty());
     for id in 1..=3 {
-        let changes = all_changes(&group.client(&Principal::Actuator("east".into()), &[id])).await;
+        let changes = all_changes(&group.client(&east_actuator(), &[id])).await;
         let revisions: Vec<u64> = changes.iter().map(|c| c.revision).collect();
         assert_eq!(
             revisions,
@@ -187,7 +172,7 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
 async fn watch_survives_failover_and_reports_compaction() {
     let mut group = TestCluster::start().await;
     let now = post_facts_and_enable_autonomy(&group).await;
-    let watcher = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
+    let watcher = group.client(&east_actuator(), &[1, 2, 3]);
     let mut seen: Vec<LedgerChange> = Vec::new();
     for n in 1..=2 {
         propose_for_service(&group, now, n).await;
@@ -222,7 +207,7 @@ async fn only_its_actuator_receives_a_signed_permit() {
         panic!("{decision:?}")
     };
     let entry: &EntryId = &permit.body.entry;
-    let actuator = group.client(&Principal::Actuator("east".into()), &[1, 2, 3]);
+    let actuator = group.client(&east_actuator(), &[1, 2, 3]);
     let shown = all_changes(&actuator)
         .await
         .into_iter()
@@ -234,60 +219,22 @@ async fn only_its_actuator_receives_a_signed_permit() {
     shown
         .verify(&pki::read_verifying_key(&group.pki_dir()).unwrap())
         .unwrap();
-    for other in [
-        Principal::Actuator("west".into()),
-        Principal::Agent(AgentKind::Sre),
-        Principal::Human("test".into()),
-    ] {
+    for other in [Principal::Actuator("west".into()), SRE, human()] {
         let client = group.client(&other, &[1, 2, 3]);
-        assert!(
-            all_changes(&client)
-                .await
-                .iter()
-                .all(|c| c.permit.is_none()),
-            "{other}"
-        );
+        let changes = all_changes(&client).await;
+        assert!(changes.iter().all(|c| c.permit.is_none()), "{other}");
         assert!(
             matches!(client.permit(entry).await, Err(PortError::Refused { .. })),
             "{other}"
         );
     }
     // The permit can be claimed once. A retry of that claim gets the same answer.
-    let actuator_epoch = register_for_epoch(&actuator, "actuator").await;
-    let claim = ClaimRequest {
-        entry: entry.clone(),
-        digest: permit.body.digest.clone(),
-        actuator_epoch,
-        before_digest: Digest::of(b"before"),
-        audit_hash: Digest::of(b"audit"),
-    };
-    let first = actuator
-        .submit(
-            "claim".into(),
-            Command::Claim {
-                claim: claim.clone(),
-            },
-        )
-        .await
-        .unwrap();
+    let actuator_epoch = actuator.register("actuator").await;
+    let claim = claim_command(&permit, actuator_epoch);
+    let first = actuator.answer("claim", claim.clone()).await;
     assert!(matches!(first, Answer::Claimed { .. }), "{first:?}");
-    assert_eq!(
-        actuator
-            .submit(
-                "claim".into(),
-                Command::Claim {
-                    claim: claim.clone()
-                }
-            )
-            .await
-            .unwrap(),
-        first
-    );
-    let second = actuator
-        .submit("claim again".into(), Command::Claim { claim })
-        .await
-        .unwrap();
-    assert!(matches!(second, Answer::Refused { .. }), "{second:?} (I9)");
+    assert_eq!(actuator.answer("claim", claim.clone()).await, first);
+    actuator.expect_refused("claim again (I9)", claim).await;
     let entries = actuator.entries(10).await.unwrap();
     assert_eq!(
         entries.iter().find(|e| e.id == *entry).map(|e| e.state),
