@@ -58,15 +58,37 @@ pub trait ExecutorSteps: RemediationExecutor {
     /// Prepares `work` and executes it under a claim. Both must succeed.
     async fn apply(&self, entry: &str, work: &Work, token: u64) -> Receipt {
         let before = self.prepare(work).await.expect("prepare succeeds");
-        let claim = signed_claim(entry, work, token);
-        let done = self.execute(&claim, &before, NOW).await;
+        let done = self.execute_as(entry, work, token, &before).await;
         done.expect("execute succeeds")
+    }
+
+    /// Executes `work` under a claim with this entry and token.
+    async fn execute_as(
+        &self,
+        entry: &str,
+        work: &Work,
+        token: u64,
+        before: &TargetSnapshot,
+    ) -> PortResult<Receipt> {
+        let claim = signed_claim(entry, work, token);
+        self.execute(&claim, before, NOW).await
+    }
+
+    /// Finds out whether the write of a claim with this entry and token has landed.
+    async fn prove_as(
+        &self,
+        entry: &str,
+        work: &Work,
+        token: u64,
+        before: &TargetSnapshot,
+    ) -> PortResult<ActionEffectStatus> {
+        let token = FencingToken(token);
+        self.prove(&entry.into(), token, work, before, NOW).await
     }
 
     /// Executes `work` under the first claim.
     async fn execute_first(&self, work: &Work, before: &TargetSnapshot) -> PortResult<Receipt> {
-        let claim = signed_claim("act-1", work, 7);
-        self.execute(&claim, before, NOW).await
+        self.execute_as("act-1", work, 7, before).await
     }
 
     /// Finds out whether the write of the first claim has landed.
@@ -75,8 +97,7 @@ pub trait ExecutorSteps: RemediationExecutor {
         work: &Work,
         before: &TargetSnapshot,
     ) -> PortResult<ActionEffectStatus> {
-        let entry = "act-1".into();
-        self.prove(&entry, FencingToken(7), work, before, NOW).await
+        self.prove_as("act-1", work, 7, before).await
     }
 }
 

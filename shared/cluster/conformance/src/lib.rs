@@ -5,16 +5,25 @@
 //! action, drops responses and simulates other writers. After every step it uses a new executor, as
 //! after a crash. It checks the result in the sink itself and never relies on the executor.
 
+mod actions;
+mod answers;
 mod claimed;
 mod effects;
 mod fences;
 mod proofs;
 mod undo;
 
+pub use actions::{
+    action_on, cart_action, cpu_request, expand_volume, memory_limit, renew_certificate, scale,
+    shop_action, undo_of,
+};
+pub use answers::{assert_landed, assert_refused, assert_unknown};
 pub use claimed::{ExecutorSteps, NOW, signed_claim};
 
-use picket_core::ports::{RemediationExecutor, TargetSnapshot};
+use picket_core::outcome::Receipt;
+use picket_core::ports::{ActionEffectStatus, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
+use picket_core::scope::FencingToken;
 use serde_json::Value;
 
 /// An isolated test target, with one action that the executor under test can apply to it.
@@ -45,6 +54,39 @@ pub trait ExecutorFixture: Send + Sync {
     fn change_externally(&self) -> impl Future<Output = ()> + Send;
 }
 
+/// The steps of a fixture's action under the first claim, each with a new executor.
+#[expect(async_fn_in_trait, reason = "the only implementation is the one below")]
+pub trait FixtureSteps: ExecutorFixture {
+    async fn prepare_action(&self) -> PortResult<TargetSnapshot> {
+        self.executor().prepare(&self.act()).await
+    }
+
+    /// Prepares the action, which must succeed.
+    async fn snapshot(&self) -> TargetSnapshot {
+        self.prepare_action().await.expect("prepare succeeds")
+    }
+
+    async fn execute_action(&self, before: &TargetSnapshot) -> PortResult<Receipt> {
+        self.executor().execute_first(&self.act(), before).await
+    }
+
+    async fn prove_action(&self, before: &TargetSnapshot) -> PortResult<ActionEffectStatus> {
+        self.executor().prove_first(&self.act(), before).await
+    }
+
+    async fn fence_action(&self, token: u64) -> PortResult<()> {
+        let token = FencingToken(token);
+        self.executor().fence(&self.act(), token).await
+    }
+
+    /// Returns the action's fields, and how often they have changed.
+    async fn observe(&self) -> (Value, u64) {
+        (self.state().await, self.changes().await)
+    }
+}
+
+impl<F: ExecutorFixture> FixtureSteps for F {}
+
 /// Runs the whole suite. `make` creates a new fixture for each test.
 ///
 /// # Panics
@@ -61,10 +103,4 @@ pub async fn run_suite<S: ExecutorFixture, F: Future<Output = S> + Send>(make: i
     undo::refuses_after_external_change(&make().await).await;
     fences::fence_rejects_lower_tokens(&make().await).await;
     fences::fence_all_rejects_lower_tokens(&make().await).await;
-}
-
-/// Prepares the fixture's action with a new executor.
-async fn prepare<S: ExecutorFixture>(sink: &S) -> TargetSnapshot {
-    let prepared = sink.executor().prepare(&sink.act()).await;
-    prepared.expect("prepare succeeds")
 }
