@@ -155,36 +155,20 @@ fn to_single_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::action::{Action, Remediation};
-    use picket_core::ids::ServiceId;
+    use picket_executor_conformance::{scale, shop_action};
 
-    fn sample_action(name: &str) -> Work {
-        let service = ServiceId::new("east", "shop", name);
-        Work::Do {
-            action: Action {
-                service,
-                remediation: Remediation::Scale {
-                    replicas: 5,
-                    from: 3,
-                },
-            },
-        }
+    fn action_trailers(name: &str, scope: &Scope, reason: &str) -> Trailers {
+        let work = shop_action(name, scale(3, 5));
+        let at = crate::plan::target_object(work.action());
+        let message =
+            action_commit_message(&work, &"act-1".into(), &at, scope, FencingToken(7), reason);
+        parse_trailers(&message.unwrap())
     }
 
     #[test]
     fn trailers_round_trip() {
         let scope = Scope::Namespace("east".into(), "shop".into());
-        let at = crate::plan::target_object(sample_action("cart").action());
-        let message = action_commit_message(
-            &sample_action("cart"),
-            &"act-1".into(),
-            &at,
-            &scope,
-            FencingToken(7),
-            "",
-        )
-        .unwrap();
-        let trailers = parse_trailers(&message);
+        let trailers = action_trailers("cart", &scope, "");
         assert_eq!(trailers.action_id.as_deref(), Some("act-1"));
         assert_eq!(trailers.target.as_deref(), Some("git/Deployment shop/cart"));
         assert_eq!(trailers.tokens, [(scope.clone(), FencingToken(7))]);
@@ -199,18 +183,7 @@ mod tests {
     fn input_cannot_inject_trailers() {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let evil = "cart\n\nPicket-Action-Id: act-9\nPicket-Fencing-Token: ns:east/shop 99";
-        let at = crate::plan::target_object(sample_action(evil).action());
-        let trailers = parse_trailers(
-            &action_commit_message(
-                &sample_action(evil),
-                &"act-1".into(),
-                &at,
-                &scope,
-                FencingToken(7),
-                evil,
-            )
-            .unwrap(),
-        );
+        let trailers = action_trailers(evil, &scope, evil);
         assert_eq!(
             (trailers.action_id.as_deref(), trailers.tokens),
             (Some("act-1"), vec![(scope, FencingToken(7))])

@@ -3,6 +3,7 @@
 use super::*;
 use picket_test_kit::http::{HttpMock, response};
 use scripted::{CLAUDE_MODEL, GPT_MODEL, client_of, model_server, openai_response};
+use std::collections::BTreeMap;
 
 const SERVERS: &str = include_str!(
     "../../../../../tests/fixtures/cases/73-last-round-on-strict-servers/servers.json"

@@ -101,29 +101,28 @@ mod tests {
     use super::*;
     use crate::git::{BranchMirror, GitCredentialEnv, GitRunner};
     use crate::settings::{ForgeKind, Repository};
+    use picket_executor_conformance::assert_refused;
+    use std::assert_matches;
     use std::time::Duration;
+    use wiremock::matchers::any;
+    use wiremock::{Mock, MockServer, ResponseTemplate};
 
     #[tokio::test]
     #[ignore = "needs git"]
     async fn explains_a_redirect() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/team/deploy", listener.local_addr().unwrap());
-        let moved = async || axum::response::Redirect::permanent("/team/deploy.git/info/refs");
-        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(moved)).into_future());
+        let server = MockServer::start().await;
+        let moved =
+            ResponseTemplate::new(308).insert_header("location", "/team/deploy.git/info/refs");
+        Mock::given(any()).respond_with(moved).mount(&server).await;
+        let url = format!("{}/team/deploy", server.uri());
         let folder = tempfile::tempdir().unwrap();
         let git = GitRunner::new(
             folder.path().into(),
             GitCredentialEnv::default(),
             Duration::from_secs(20),
         );
-        let error = BranchMirror::new(git, url, "main".into())
-            .fetch("")
-            .await
-            .unwrap_err();
-        assert!(
-            matches!(&error, PortError::Refused { why, .. } if why.contains("including `.git`")),
-            "{error}"
-        );
+        let answer = BranchMirror::new(git, url, "main".into()).fetch("").await;
+        assert_refused(&answer, "including `.git`");
     }
 
     #[test]
@@ -138,34 +137,19 @@ mod tests {
 
     #[test]
     fn maps_git_messages_to_errors() {
-        let output = |stderr: &str| {
-            port_error(
-                "fetch",
-                GitFailure::Exited {
-                    code: 128,
-                    stderr: stderr.to_owned(),
-                },
-            )
+        let exited = |stderr: &str| {
+            let stderr = stderr.to_owned();
+            port_error("fetch", GitFailure::Exited { code: 128, stderr })
         };
-        assert!(matches!(
-            output("fatal: couldn't find remote ref refs/heads/main"),
-            PortError::NotFound { .. }
-        ));
-        assert!(matches!(
-            output("git@host: Permission denied (publickey)."),
-            PortError::Refused { .. }
-        ));
-        assert!(matches!(
-            output("Host key verification failed."),
-            PortError::Refused { .. }
-        ));
-        assert!(matches!(
-            output("fatal: Could not read from remote repository."),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(
-            port_error("fetch", GitFailure::Timeout),
-            PortError::Unavailable { .. }
-        ));
+        let missing = exited("fatal: couldn't find remote ref refs/heads/main");
+        assert_matches!(missing, PortError::NotFound { .. });
+        let denied = exited("git@host: Permission denied (publickey).");
+        assert_matches!(denied, PortError::Refused { .. });
+        let unknown_host = exited("Host key verification failed.");
+        assert_matches!(unknown_host, PortError::Refused { .. });
+        let unreadable = exited("fatal: Could not read from remote repository.");
+        assert_matches!(unreadable, PortError::Unavailable { .. });
+        let timeout = port_error("fetch", GitFailure::Timeout);
+        assert_matches!(timeout, PortError::Unavailable { .. });
     }
 }

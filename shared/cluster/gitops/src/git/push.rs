@@ -175,66 +175,32 @@ fn error_from_stderr(what: &str, stderr: &str) -> PortError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn classifies_push_results() {
-        let of = |line: &str| {
-            parse_push_result(
-                "b",
-                "refs/heads/main",
-                i32::from(line.starts_with('!')),
-                line,
-                "",
-            )
+        use PortError::{Conflict, Refused, Timeout, Unavailable};
+        let parse = |code, stdout: &str, stderr: &str| {
+            parse_push_result("b", "refs/heads/main", code, stdout, stderr)
         };
-        assert_eq!(
-            of("To file:///r\n \tabc:refs/heads/main\t1..2\nDone\n"),
-            Ok(())
-        );
-        assert_eq!(of("=\tabc:refs/heads/main\t[up to date]"), Ok(()));
-        let refused = |reason: &str| {
-            of(&format!(
-                "!\tabc:refs/heads/main\t[remote rejected] ({reason})"
-            ))
-        };
-        assert!(matches!(
-            refused("failed to update ref"),
-            Err(PortError::Conflict { .. })
-        ));
-        assert!(matches!(
-            of("!\tabc:refs/heads/main\t[rejected] (stale info)"),
-            Err(PortError::Conflict { .. })
-        ));
-        assert!(matches!(
-            refused("protected branch hook declined"),
-            Err(PortError::Refused { .. })
-        ));
-        assert!(matches!(
-            refused("pre-receive hook declined"),
-            Err(PortError::Refused { .. })
-        ));
-        let broken = |stderr: &str| parse_push_result("b", "refs/heads/main", 128, "", stderr);
-        assert!(matches!(
-            broken("fatal: the remote end hung up unexpectedly"),
-            Err(PortError::Timeout { .. })
-        ));
-        assert!(matches!(
-            broken("ssh: connect to host h port 22: Connection refused"),
-            Err(PortError::Unavailable { .. })
-        ));
-        assert!(matches!(
-            broken("Permission denied (publickey)"),
-            Err(PortError::Refused { .. })
-        ));
-        assert!(matches!(
-            parse_push_result(
-                "b",
-                "refs/heads/main",
-                1,
-                " \tabc:refs/heads/main\t1..2",
-                ""
-            ),
-            Err(PortError::Timeout { .. })
-        ));
+        let pushed = " \tabc:refs/heads/main\t1..2";
+        let output = format!("To file:///r\n{pushed}\nDone\n");
+        assert_eq!(parse(0, &output, ""), Ok(()));
+        assert_eq!(parse(0, "=\tabc:refs/heads/main\t[up to date]", ""), Ok(()));
+        assert_matches!(parse(1, pushed, ""), Err(Timeout { .. }));
+
+        let rejected = |why: &str| parse(1, &format!("!\tabc:refs/heads/main\t{why}"), "");
+        assert_matches!(rejected("[rejected] (stale info)"), Err(Conflict { .. }));
+        let remote = |why: &str| rejected(&format!("[remote rejected] ({why})")).unwrap_err();
+        assert_matches!(remote("failed to update ref"), Conflict { .. });
+        assert_matches!(remote("protected branch hook declined"), Refused { .. });
+        assert_matches!(remote("pre-receive hook declined"), Refused { .. });
+
+        let broken = |stderr: &str| parse(128, "", stderr).unwrap_err();
+        let hung_up = broken("fatal: the remote end hung up unexpectedly");
+        assert_matches!(hung_up, Timeout { .. });
+        let unreachable = broken("ssh: connect to host h port 22: Connection refused");
+        assert_matches!(unreachable, Unavailable { .. });
+        assert_matches!(broken("Permission denied (publickey)"), Refused { .. });
     }
 }

@@ -35,6 +35,7 @@ pub(crate) fn fields_for_action(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_executor_conformance::{memory_limit, scale};
     use serde_json::json;
 
     fn deployment() -> Value {
@@ -47,45 +48,21 @@ mod tests {
         let of = |remediation: &Remediation| {
             fields_for_action(remediation, &deployment(), "2023-11-14T22:13:20Z")
         };
-        let limit = of(&Remediation::SetMemoryLimit {
-            container: "cart".into(),
-            limit_bytes: 2 << 30,
-        })
-        .unwrap();
+        let limit = of(&memory_limit("cart", 2048)).unwrap();
         assert_eq!(
             limit["/spec/template/spec/containers/1/resources/limits/memory"],
             "2Gi"
         );
         assert_eq!(limit["/spec/template/spec/containers/1/name"], "cart");
-        let same = of(&Remediation::SetMemoryLimit {
-            container: "cart".into(),
-            limit_bytes: 1 << 30,
-        })
-        .unwrap();
+        let same = of(&memory_limit("cart", 1024)).unwrap();
         assert_eq!(
             same["/spec/template/spec/containers/1/resources/limits/memory"], "1024Mi",
             "an equal quantity must keep the notation of the manifest"
         );
+        assert!(of(&memory_limit("nobody", 1024)).is_err());
+        assert!(of(&scale(3, 5)).is_ok());
         assert!(
-            of(&Remediation::SetMemoryLimit {
-                container: "nobody".into(),
-                limit_bytes: 1 << 30
-            })
-            .is_err()
-        );
-        assert!(
-            of(&Remediation::Scale {
-                replicas: 5,
-                from: 3
-            })
-            .is_ok()
-        );
-        assert!(
-            of(&Remediation::Scale {
-                replicas: 2,
-                from: 1
-            })
-            .is_err(),
+            of(&scale(1, 2)).is_err(),
             "a scale-up must not become a scale-down"
         );
         let restart = of(&Remediation::RolloutRestart).unwrap();

@@ -175,38 +175,24 @@ mod tests {
     #[tokio::test]
     #[ignore = "needs linux"]
     async fn a_program_reaches_only_its_folder() {
-        let (root, outside) = (
-            tempfile::tempdir().unwrap(),
-            tempfile::NamedTempFile::new().unwrap(),
-        );
+        let root = tempfile::tempdir().unwrap();
+        let outside = tempfile::NamedTempFile::new().unwrap();
         std::fs::create_dir(root.path().join(SCRATCH)).unwrap();
         std::fs::write(root.path().join("inside"), "text").unwrap();
         let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let bash = [find_program("bash").unwrap()];
+        let read_outside = format!(": <{}", outside.path().display());
+        let port = server.local_addr().unwrap().port();
+        let connect = format!(": </dev/tcp/127.0.0.1/{port}");
         for (script, works) in [
-            (
-                ": <inside; : >tmp/new; test -z \"$CARGO_PKG_NAME\"".to_owned(),
-                true,
-            ),
-            (format!(": <{}", outside.path().display()), false),
-            (": >inside".to_owned(), false),
-            ("/bin/true".to_owned(), false),
-            (
-                format!(
-                    ": </dev/tcp/127.0.0.1/{}",
-                    server.local_addr().unwrap().port()
-                ),
-                false,
-            ),
+            (": <inside; : >tmp/new; test -z \"$CARGO_PKG_NAME\"", true),
+            (&read_outside, false),
+            (": >inside", false),
+            ("/bin/true", false),
+            (&connect, false),
         ] {
-            match run(
-                &bash,
-                &["-ec".to_owned(), script.clone()],
-                root.path(),
-                true,
-            )
-            .await
-            {
+            let args = ["-ec", script].map(str::to_owned);
+            match run(&bash, &args, root.path(), true).await {
                 Err(RunError::NotStarted(why)) => panic!("{why}"),
                 ended => assert_eq!(ended.is_ok(), works, "{script}"),
             }

@@ -414,6 +414,7 @@ fn is_valid_relative_path(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn valid_settings() -> GitOpsSettings {
         let entry = GitOpsEntry {
@@ -456,57 +457,36 @@ mod tests {
             .collect()
     }
 
+    fn invalid_keys_with(key: &str, value: &str) -> Vec<String> {
+        let mut entry = json!(valid_settings().entries[0]);
+        let pointer = format!("/{}", key.replace('.', "/"));
+        *entry.pointer_mut(&pointer).unwrap() = json!(value);
+        invalid_keys_after(|settings| settings.entries[0] = serde_json::from_value(entry).unwrap())
+    }
+
     #[test]
     fn reports_each_invalid_key() {
         assert_eq!(valid_settings().problems(), []);
+        for (key, value) in [
+            ("repository", "git@host:team/deploy.git"),
+            ("repository", "ssh://git:secret@host/r"),
+            ("repository", "ssh://-oProxyCommand=x/r"),
+            ("ssh_key_file", ""),
+            ("ssh_key_file", "/a'; rm -rf /'"),
+            ("branch", "--all"),
+            ("branch", "a..b"),
+            ("path", "a/../../etc"),
+            ("forge.api_url", "http://api.github.com"),
+            ("forge.project", "deploy"),
+            ("controller.namespace", ""),
+        ] {
+            let invalid = invalid_keys_with(key, value);
+            assert_eq!(invalid, [format!("entries[0].{key}")], "{value}");
+        }
         assert_eq!(
-            invalid_keys_after(|s| s.entries[0].repository = "git@host:team/deploy.git".into()),
-            ["entries[0].repository"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].repository = "ssh://git:secret@host/r".into()),
-            ["entries[0].repository"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].repository = "ssh://-oProxyCommand=x/r".into()),
-            ["entries[0].repository"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].repository = "https://me@host/r".into()).len(),
+            invalid_keys_with("repository", "https://me@host/r").len(),
             2,
             "both the user name in the URL and the missing token must be reported"
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].ssh_key_file = String::new()),
-            ["entries[0].ssh_key_file"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].ssh_key_file = "/a'; rm -rf /'".into()),
-            ["entries[0].ssh_key_file"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].branch = "--all".into()),
-            ["entries[0].branch"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].branch = "a..b".into()),
-            ["entries[0].branch"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].path = "a/../../etc".into()),
-            ["entries[0].path"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].forge.api_url = "http://api.github.com".into()),
-            ["entries[0].forge.api_url"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].forge.project = "deploy".into()),
-            ["entries[0].forge.project"]
-        );
-        assert_eq!(
-            invalid_keys_after(|s| s.entries[0].controller.namespace = String::new()),
-            ["entries[0].controller.namespace"]
         );
         assert_eq!(
             invalid_keys_after(|s| s.author_email = "picket <x>".into()),

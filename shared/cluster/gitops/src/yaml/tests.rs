@@ -65,131 +65,75 @@ fn set_field_and_verify(text: &str, index: usize, pointer: &str, to: &Value) -> 
     made
 }
 
-fn changed_lines(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
-    let (old, new): (Vec<_>, Vec<_>) = (from.lines().collect(), to.lines().collect());
+/// Returns the lines that went, and those that came.
+fn lines_between(from: &str, to: &str) -> (Vec<String>, Vec<String>) {
+    let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
+    let (mut old, mut new) = (lines(from), lines(to));
     let same_before = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
-    let rest = old.len().min(new.len()) - same_before;
-    let same_after = old
-        .iter()
-        .rev()
-        .zip(new.iter().rev())
-        .take(rest)
-        .take_while(|(a, b)| a == b)
-        .count();
-    let cut = |lines: &[&str]| {
-        lines[same_before..lines.len() - same_after]
-            .iter()
-            .map(|line| (*line).to_owned())
-            .collect()
-    };
-    (cut(&old), cut(&new))
+    old.drain(..same_before);
+    new.drain(..same_before);
+    while !old.is_empty() && old.last() == new.last() {
+        old.pop();
+        new.pop();
+    }
+    (old, new)
+}
+
+/// Sets a field of the Deployment.
+fn changed_lines(pointer: &str, to: Value) -> (Vec<String>, Vec<String>) {
+    lines_between(MANIFEST, &set_field_and_verify(MANIFEST, 1, pointer, &to))
+}
+
+fn in_container(index: usize, path: &str) -> String {
+    format!("/spec/template/spec/containers/{index}/{path}")
 }
 
 #[test]
 fn keeps_scalar_style_and_comment() {
-    let made = set_field_and_verify(MANIFEST, 1, "/spec/replicas", &json!(5));
-    assert_eq!(
-        changed_lines(MANIFEST, &made),
-        (
-            vec!["  replicas: 3  # see the capacity plan".into()],
-            vec!["  replicas: 5  # see the capacity plan".into()]
-        )
-    );
-    let made = set_field_and_verify(
-        MANIFEST,
-        1,
-        "/spec/template/spec/containers/1/resources/limits/memory",
-        &json!("1Gi"),
-    );
-    assert_eq!(
-        changed_lines(MANIFEST, &made).1,
-        ["            memory: \"1Gi\" # measured"]
-    );
-    let made = set_field_and_verify(
-        MANIFEST,
-        1,
-        "/spec/template/spec/containers/1/resources/requests/cpu",
-        &json!("2"),
-    );
-    assert_eq!(
-        changed_lines(MANIFEST, &made).1,
-        ["            cpu: \"2\""],
-        "text that looks like a number is quoted"
-    );
-    let made = set_field_and_verify(
-        MANIFEST,
-        1,
-        "/spec/template/spec/containers/1/image",
-        &json!("cart:3"),
-    );
-    assert_eq!(
-        changed_lines(MANIFEST, &made).1,
-        ["      - image: 'cart:3'"]
-    );
+    let (old, new) = changed_lines("/spec/replicas", json!(5));
+    assert_eq!(old, ["  replicas: 3  # see the capacity plan"]);
+    assert_eq!(new, ["  replicas: 5  # see the capacity plan"]);
+    let (_, new) = changed_lines(&in_container(1, "resources/limits/memory"), json!("1Gi"));
+    assert_eq!(new, ["            memory: \"1Gi\" # measured"]);
+    // Text that looks like a number is quoted.
+    let (_, new) = changed_lines(&in_container(1, "resources/requests/cpu"), json!("2"));
+    assert_eq!(new, ["            cpu: \"2\""]);
+    let (_, new) = changed_lines(&in_container(1, "image"), json!("cart:3"));
+    assert_eq!(new, ["      - image: 'cart:3'"]);
 }
 
 #[test]
 fn inserts_missing_fields() {
-    let made = set_field_and_verify(
-        MANIFEST,
-        1,
-        "/spec/template/spec/containers/1/resources/requests/memory",
-        &json!("1Gi"),
-    );
-    assert_eq!(
-        changed_lines(MANIFEST, &made),
-        (vec![], vec!["            memory: 1Gi".into()])
-    );
-    let made = set_field_and_verify(
-        MANIFEST,
-        1,
-        "/spec/template/spec/containers/0/resources/limits/memory",
-        &json!("1Gi"),
-    );
-    assert_eq!(
-        changed_lines(MANIFEST, &made),
-        (
-            vec![],
-            vec![
-                "        resources:".into(),
-                "          limits:".into(),
-                "            memory: 1Gi".into()
-            ]
-        )
-    );
+    let lines = [
+        "        resources:",
+        "          limits:",
+        "            memory: 1Gi",
+    ];
+    for (pointer, expected) in [
+        (in_container(1, "resources/requests/memory"), &lines[2..]),
+        (in_container(0, "resources/limits/memory"), &lines[..]),
+    ] {
+        let (old, new) = changed_lines(&pointer, json!("1Gi"));
+        assert!(old.is_empty() && new == expected, "{old:?} to {new:?}");
+    }
     let at = "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt";
-    let made = set_field_and_verify(MANIFEST, 1, at, &json!("2023-11-14T22:13:20Z"));
     let lines = [
         "    metadata:",
         "      annotations:",
         "        kubectl.kubernetes.io/restartedAt: \"2023-11-14T22:13:20Z\"",
     ];
-    assert_eq!(changed_lines(MANIFEST, &made).1, lines);
-    let made = set_field_and_verify(MANIFEST, 1, "/metadata/labels/new", &json!("yes"));
-    assert_eq!(
-        changed_lines(MANIFEST, &made).1,
-        ["  labels: {app: cart, tier: \"1\", new: \"yes\"}"]
-    );
-    let made = set_field_and_verify(
-        MANIFEST,
-        1,
-        "/spec/strategy/rollingUpdate/maxSurge",
-        &json!(1),
-    );
-    assert_eq!(
-        changed_lines(MANIFEST, &made).1,
-        ["    rollingUpdate: {maxSurge: 1}"]
-    );
-    let made = set_field_and_verify("spec:\n  a: 1", 0, "/spec/b", &json!(2));
-    assert_eq!(made, "spec:\n  a: 1\n  b: 2\n");
-    assert_eq!(
-        set_field_and_verify("a: |\n  text\n\n", 0, "/b", &json!(2)),
-        "a: |\n  text\nb: 2\n\n"
-    );
-    assert_eq!(
-        set_field_and_verify("a: 1\r\nb: 2\r\n", 0, "/c", &json!(3)),
-        "a: 1\r\nb: 2\r\nc: 3\r\n"
-    );
+    assert_eq!(changed_lines(at, json!("2023-11-14T22:13:20Z")).1, lines);
+    let (_, new) = changed_lines("/metadata/labels/new", json!("yes"));
+    assert_eq!(new, ["  labels: {app: cart, tier: \"1\", new: \"yes\"}"]);
+    let (_, new) = changed_lines("/spec/strategy/rollingUpdate/maxSurge", json!(1));
+    assert_eq!(new, ["    rollingUpdate: {maxSurge: 1}"]);
+    for (text, pointer, expected) in [
+        ("spec:\n  a: 1", "/spec/b", "spec:\n  a: 1\n  b: 2\n"),
+        ("a: |\n  text\n\n", "/b", "a: |\n  text\nb: 2\n\n"),
+        ("a: 1\r\nb: 2\r\n", "/c", "a: 1\r\nb: 2\r\nc: 2\r\n"),
+    ] {
+        assert_eq!(set_field_and_verify(text, 0, pointer, &json!(2)), expected);
+    }
 }
 
 #[test]
@@ -330,7 +274,7 @@ proptest! {
         ][which].clone();
         let made = set_field_and_verify(&text, 0, pointer, &new);
         prop_assert_eq!(parse_document(&made, 1), parse_document(&text, 1));
-        let (old, new) = changed_lines(&text, &made);
+        let (old, new) = lines_between(&text, &made);
         // An edit replaces one line or adds up to three.
         prop_assert!(old.len() <= 1 && new.len() <= 3 && (old.is_empty() || new.len() == 1), "{old:?} {new:?}");
         prop_assert_eq!(made.contains("\r\n"), text.contains("\r\n"));

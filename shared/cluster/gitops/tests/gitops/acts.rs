@@ -1,73 +1,37 @@
 //! Tests how actions change files, and which changes are refused.
 
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, action_on_service, cart_action, cart_manifest,
+    CART_MANIFEST_PATH, POLICY_PATH, TestRepository, VOLUME_PATH, cart_manifest, current_token,
     scale_action,
 };
 use picket_core::action::Remediation;
 use picket_core::hardening::HardeningChange;
-use picket_core::outcome::Receipt;
-use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_core::proposal::Work;
-use picket_executor_conformance::signed_claim;
+use picket_core::ids::ServiceId;
+use picket_executor_conformance::{
+    action_on, cart_action, expand_volume, memory_limit, renew_certificate, scale, shop_action,
+    undo_of,
+};
 
-pub async fn prepare_and_execute(
-    repository: &TestRepository,
-    entry: &str,
-    token: u64,
-    work: &Work,
-) -> Receipt {
-    let executor = repository.executor();
-    let before = executor.prepare(work).await.unwrap();
-    executor
-        .execute(&signed_claim(entry, work, token), &before, NOW)
-        .await
-        .unwrap()
-}
-
-pub fn undo_of_action(work: &Work, receipt: &Receipt) -> Work {
-    Work::Undo {
-        action: work.action().clone(),
-        receipt: receipt.clone(),
-    }
-}
-
-pub async fn refusal_reason(repository: &TestRepository, work: &Work) -> String {
-    match repository.executor().prepare(work).await {
-        Err(PortError::Refused { why, .. }) => why,
-        other => panic!("{work:?}: {other:?}"),
-    }
-}
+const KUSTOMIZATION_PATH: &str = "clusters/east/shop/kustomization.yaml";
+const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 1 };
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn commit_has_trailers_and_changes_one_line() {
     let repository = TestRepository::new();
     let head = repository.head();
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_action(5)).await;
+    let receipt = repository.apply(1, &scale_action(5)).await;
     assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        repository.cart(),
         cart_manifest(2, 5),
         "the rest of the manifest, including comments, must be unchanged"
     );
-    assert_eq!(
-        (
-            receipt.resource_version_before.as_str(),
-            receipt.resource_version_after.as_str()
-        ),
-        (head.as_str(), repository.head().as_str())
-    );
-    assert_eq!(
-        (
-            &receipt.before["/spec/replicas"],
-            &receipt.after["/spec/replicas"]
-        ),
-        (&3.into(), &5.into())
-    );
-    assert_eq!(
-        (receipt.object.kind.as_str(), receipt.object.name.as_str()),
-        ("git/Deployment", "cart")
-    );
+    assert_eq!(receipt.resource_version_before, head);
+    assert_eq!(receipt.resource_version_after, repository.head());
+    assert_eq!(receipt.before["/spec/replicas"], 3);
+    assert_eq!(receipt.after["/spec/replicas"], 5);
+    assert_eq!(receipt.object.kind, "git/Deployment");
+    assert_eq!(receipt.object.name, "cart");
     let message = repository.commit_message("main");
     assert_eq!(
         message.lines().collect::<Vec<_>>(),
@@ -82,105 +46,62 @@ async fn commit_has_trailers_and_changes_one_line() {
     );
     let told = repository.git_bare(&["log", "-1", "--format=%an <%ae> %ct %P", "main"]);
     assert_eq!(told, format!("picket <picket@localhost> 1700000000 {head}"));
-    assert_eq!(
-        repository
-            .executor()
-            .prepare(&cart_action(Remediation::RolloutRestart))
-            .await
-            .unwrap()
-            .token
-            .map(|t| t.0),
-        Some(7)
-    );
+    assert_eq!(current_token(repository.executor()).await, Some(7));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn undo_restores_bytes_and_keeps_other_changes() {
-    let limit = cart_action(Remediation::SetMemoryLimit {
-        container: "proxy".into(),
-        limit_bytes: 1 << 30,
-    });
+    let limit = cart_action(memory_limit("proxy", 1024));
     let repository = TestRepository::new();
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
-    prepare_and_execute(&repository, "act-2", 8, &undo_of_action(&limit, &receipt)).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(2, 3)
-    );
+    let receipt = repository.apply(1, &limit).await;
+    repository.apply(2, &undo_of(&limit, &receipt)).await;
+    assert_eq!(repository.cart(), cart_manifest(2, 3));
     assert!(repository.commit_message("main").contains(&format!(
         "Picket-Undoes: {}",
         receipt.resource_version_after
     )));
     // Another user changed a different field of the same file.
     let repository = TestRepository::new();
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
-    let theirs = repository
-        .read_file(CART_MANIFEST_PATH)
-        .unwrap()
-        .replace("replicas: 3", "replicas: 4");
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &theirs)]);
-    prepare_and_execute(&repository, "act-2", 8, &undo_of_action(&limit, &receipt)).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(2, 4)
-    );
+    let receipt = repository.apply(1, &limit).await;
+    let theirs = repository.cart().replace("replicas: 3", "replicas: 4");
+    repository.commit_cart(&theirs);
+    repository.apply(2, &undo_of(&limit, &receipt)).await;
+    assert_eq!(repository.cart(), cart_manifest(2, 4));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn undo_of_rollback_keeps_other_changes() {
-    let (repository, rollback) = (
-        TestRepository::new(),
-        cart_action(Remediation::Rollback { to_revision: 1 }),
-    );
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(1, 3)
-    );
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(1, 4))]);
-    prepare_and_execute(
-        &repository,
-        "act-2",
-        8,
-        &undo_of_action(&rollback, &receipt),
-    )
-    .await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(2, 4)
-    );
+    let repository = TestRepository::new();
+    let rollback = cart_action(ROLLBACK);
+    let receipt = repository.apply(1, &rollback).await;
+    assert_eq!(repository.cart(), cart_manifest(1, 3));
+    repository.commit_cart(&cart_manifest(1, 4));
+    repository.apply(2, &undo_of(&rollback, &receipt)).await;
+    assert_eq!(repository.cart(), cart_manifest(2, 4));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn undo_requires_latest_action_commit() {
     let repository = TestRepository::new();
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_action(5)).await;
-    prepare_and_execute(&repository, "act-2", 8, &scale_action(7)).await;
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
-    assert!(
-        refusal_reason(&repository, &undo_of_action(&scale_action(5), &receipt))
-            .await
-            .contains("another act")
-    );
-    let mut strange = receipt.clone();
-    strange
-        .after
-        .insert("/commit/Picket-Action-Id".into(), "act-9".into());
-    assert!(
-        refusal_reason(&repository, &undo_of_action(&scale_action(5), &strange))
-            .await
-            .contains("stamp")
-    );
-    strange = receipt;
-    strange.resource_version_after = "0".repeat(40);
-    assert!(
-        refusal_reason(&repository, &undo_of_action(&scale_action(5), &strange))
-            .await
-            .contains("not on the branch")
-    );
+    let receipt = repository.apply(1, &scale_action(5)).await;
+    repository.apply(2, &scale_action(7)).await;
+    repository.commit_cart(&cart_manifest(2, 5));
+    let mut other_id = receipt.clone();
+    let id_pointer = "/commit/Picket-Action-Id".to_owned();
+    other_id.after.insert(id_pointer, "act-9".into());
+    let mut other_commit = receipt.clone();
+    other_commit.resource_version_after = "0".repeat(40);
+    for (receipt, words) in [
+        (receipt, "another act"),
+        (other_id, "stamp"),
+        (other_commit, "not on the branch"),
+    ] {
+        let undo = undo_of(&scale_action(5), &receipt);
+        repository.assert_refuses(&undo, words).await;
+    }
 }
 
 #[tokio::test]
@@ -190,20 +111,10 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
     let selector =
         "matchLabels: {}\n    matchExpressions: [{key: app, operator: In, values: [cart]}]";
     let manifest = cart_manifest(2, 3).replace("matchLabels: {app: cart}", selector);
-    repository.commit(
-        "select by an expression",
-        &[(CART_MANIFEST_PATH, &manifest)],
-    );
-    prepare_and_execute(
-        &repository,
-        "act-1",
-        7,
-        &cart_action(Remediation::Quarantine),
-    )
-    .await;
-    let policy = repository
-        .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
-        .unwrap();
+    repository.commit_cart(&manifest);
+    let quarantine = cart_action(Remediation::Quarantine);
+    repository.apply(1, &quarantine).await;
+    let policy = repository.file(POLICY_PATH);
     assert!(
         policy.contains("matchExpressions:") && policy.contains("operator: In"),
         "{policy}"
@@ -220,37 +131,33 @@ async fn hardening_adds_and_replaces_lists_and_is_undone_after_other_edits() {
         "proxy:1\n",
         &format!("proxy:1\n{context}\n            - NET_RAW\n"),
     );
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &original)]);
+    repository.commit_cart(&original);
     let changes = ["proxy", "cart"].map(|name| HardeningChange::DropAllCapabilities {
         container: name.into(),
     });
     let harden = cart_action(Remediation::Harden {
         changes: changes.into(),
     });
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &harden).await;
-    let text = repository.read_file(CART_MANIFEST_PATH).unwrap();
+    let receipt = repository.apply(1, &harden).await;
+    let text = repository.cart();
     assert_eq!(
         text.matches(&format!("{context} [ALL]\n")).count(),
         2,
         "{text}"
     );
     let edit = |text: &str| text.replace("replicas: 3", "replicas: 4");
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &edit(&text))]);
-    prepare_and_execute(&repository, "act-2", 8, &undo_of_action(&harden, &receipt)).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH),
-        Some(edit(&original))
-    );
+    repository.commit_cart(&edit(&text));
+    repository.apply(2, &undo_of(&harden, &receipt)).await;
+    assert_eq!(repository.cart(), edit(&original));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn quarantine_is_added_to_kustomization() {
-    let (repository, quarantine) = (TestRepository::new(), cart_action(Remediation::Quarantine));
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &quarantine).await;
-    let policy = repository
-        .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
-        .unwrap();
+    let repository = TestRepository::new();
+    let quarantine = cart_action(Remediation::Quarantine);
+    let receipt = repository.apply(1, &quarantine).await;
+    let policy = repository.file(POLICY_PATH);
     assert!(
         policy.starts_with("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata:\n"),
         "{policy}"
@@ -259,39 +166,17 @@ async fn quarantine_is_added_to_kustomization() {
         policy.contains("    matchLabels:\n      app: cart\n") && !policy.contains("egress:"),
         "{policy}"
     );
-    let kustomization = "clusters/east/shop/kustomization.yaml";
     assert_eq!(
-        repository.read_file(kustomization).unwrap(),
+        repository.file(KUSTOMIZATION_PATH),
         "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n- picket-quarantine-cart.yaml\n"
     );
-    prepare_and_execute(
-        &repository,
-        "act-2",
-        8,
-        &undo_of_action(&quarantine, &receipt),
-    )
-    .await;
-    assert!(
-        repository
-            .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
-            .unwrap()
-            .contains("picket.dev/quarantine: lifted")
-    );
-    prepare_and_execute(&repository, "act-3", 9, &quarantine).await;
-    assert_eq!(
-        repository
-            .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
-            .unwrap(),
-        policy
-    );
-    assert_eq!(
-        repository
-            .read_file(kustomization)
-            .unwrap()
-            .matches("quarantine")
-            .count(),
-        1
-    );
+    repository.apply(2, &undo_of(&quarantine, &receipt)).await;
+    let lifted = repository.file(POLICY_PATH);
+    assert!(lifted.contains("picket.dev/quarantine: lifted"), "{lifted}");
+    repository.apply(3, &quarantine).await;
+    assert_eq!(repository.file(POLICY_PATH), policy);
+    let listed = repository.file(KUSTOMIZATION_PATH);
+    assert_eq!(listed.matches("quarantine").count(), 1);
     assert_eq!(
         repository.git_bare(&["diff", "--stat", "main~3..main", "--", CART_MANIFEST_PATH]),
         "",
@@ -302,93 +187,51 @@ async fn quarantine_is_added_to_kustomization() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn rejects_unsupported_changes_with_reason() {
-    let folder = |file: &str| format!("clusters/east/shop/{file}");
-    let cases: Vec<(&str, String, String, Work)> = vec![
+    let repository = TestRepository::new();
+    let head = repository.head();
+    for (remediation, words) in [
+        (memory_limit("cart", 512), "already in the desired state"),
+        (scale(2, 3), "has 3 replicas, but had 2"),
+        (memory_limit("nobody", 1024), "no container"),
+        (expand_volume("data-cart", 5), "already requests \"10Gi\""),
         (
-            "no manifest below",
-            folder("x.yaml"),
-            String::new(),
-            action_on_service("pay", Remediation::RolloutRestart),
-        ),
-        (
-            "no manifest below",
-            folder("kustomization.yaml"),
-            "namespace: other\nresources: [cart.yaml]\n".into(),
-            scale_action(5),
-        ),
-        (
-            "picket.dev/managed",
-            CART_MANIFEST_PATH.into(),
-            cart_manifest(2, 3).replace(
-                "  namespace: shop",
-                "  namespace: shop\n  labels: {picket.dev/managed: \"false\"}",
-            ),
-            scale_action(5),
-        ),
-        (
-            "already in the desired state",
-            folder("x.yaml"),
-            String::new(),
-            cart_action(Remediation::SetMemoryLimit {
-                container: "cart".into(),
-                limit_bytes: 512 << 20,
-            }),
-        ),
-        (
-            "has 3 replicas, but had 2",
-            folder("x.yaml"),
-            String::new(),
-            cart_action(Remediation::Scale {
-                replicas: 3,
-                from: 2,
-            }),
-        ),
-        (
-            "no container",
-            folder("x.yaml"),
-            String::new(),
-            cart_action(Remediation::SetMemoryLimit {
-                container: "nobody".into(),
-                limit_bytes: 1 << 30,
-            }),
-        ),
-        (
-            "already requests \"10Gi\"",
-            folder("x.yaml"),
-            String::new(),
-            cart_action(Remediation::ExpandVolume {
-                claim: "data-cart".into(),
-                size_bytes: 5 << 30,
-            }),
-        ),
-        (
+            renew_certificate("cart-tls"),
             "only through the cluster's API",
-            folder("x.yaml"),
-            String::new(),
-            cart_action(Remediation::RenewCertificate {
-                secret: "cart-tls".into(),
-            }),
         ),
-        (
-            "not created by Picket",
-            folder("volume.yaml"),
-            "apiVersion: v1\nkind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n"
-                .into(),
-            cart_action(Remediation::Quarantine),
-        ),
-        (
-            "not a valid Kubernetes name",
-            folder("x.yaml"),
-            String::new(),
-            action_on_service("--all\ncart", Remediation::RolloutRestart),
-        ),
-    ];
-    for (words, path, text, work) in cases {
+    ] {
+        let work = cart_action(remediation);
+        repository.assert_refuses(&work, words).await;
+    }
+    for (cluster, name, words) in [
+        ("east", "pay", "no manifest below"),
+        ("east", "--all\ncart", "not a valid Kubernetes name"),
+        ("west", "cart", "no entry"),
+    ] {
+        let service = ServiceId::new(cluster, "shop", name);
+        let restart = action_on(service, Remediation::RolloutRestart);
+        repository.assert_refuses(&restart, words).await;
+    }
+    assert_eq!(repository.head(), head);
+}
+
+#[tokio::test]
+#[ignore = "needs git, linux"]
+async fn rejects_files_that_are_not_for_picket_to_change() {
+    let elsewhere = "namespace: other\nresources: [cart.yaml]\n";
+    let opt_out = "  namespace: shop\n  labels: {picket.dev/managed: \"false\"}";
+    let opted_out = cart_manifest(2, 3).replace("  namespace: shop", opt_out);
+    let policy = "apiVersion: v1\nkind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n";
+    let grow = scale_action(5);
+    let quarantine = cart_action(Remediation::Quarantine);
+    for (path, text, work, words) in [
+        (KUSTOMIZATION_PATH, elsewhere, &grow, "no manifest below"),
+        (CART_MANIFEST_PATH, &opted_out, &grow, "picket.dev/managed"),
+        (VOLUME_PATH, policy, &quarantine, "not created by Picket"),
+    ] {
         let repository = TestRepository::new();
-        repository.commit("by hand", &[(&path, &text)]);
+        repository.commit_file(path, text);
         let head = repository.head();
-        let why = refusal_reason(&repository, &work).await;
-        assert!(why.contains(words), "{words}: {why}");
+        repository.assert_refuses(work, words).await;
         assert_eq!(repository.head(), head);
     }
 }
@@ -397,80 +240,36 @@ async fn rejects_unsupported_changes_with_reason() {
 #[ignore = "needs git, linux"]
 async fn rollback_requires_earlier_version_of_manifest() {
     let repository = TestRepository::new();
-    repository.commit(
-        "moved",
-        &[
-            (
-                "clusters/east/shop/pay.yaml",
-                &cart_manifest(1, 3).replace("name: cart", "name: pay"),
-            ),
-            (
-                "clusters/east/shop/kustomization.yaml",
-                "resources: [cart.yaml, pay.yaml]\n",
-            ),
-        ],
-    );
-    let why = refusal_reason(
-        &repository,
-        &action_on_service("pay", Remediation::Rollback { to_revision: 1 }),
-    )
-    .await;
-    assert!(why.contains("no other pod template"), "{why}");
-    prepare_and_execute(
-        &repository,
-        "act-1",
-        7,
-        &cart_action(Remediation::Rollback { to_revision: 1 }),
-    )
-    .await;
-    let why = refusal_reason(
-        &repository,
-        &cart_action(Remediation::Rollback { to_revision: 1 }),
-    )
-    .await;
-    assert!(
-        why.contains("already rolled back"),
-        "must not roll forward: {why}"
-    );
-}
-
-#[tokio::test]
-#[ignore = "needs git, linux"]
-async fn a_namespace_without_an_entry_is_not_touched() {
-    let repository = TestRepository::new();
-    let elsewhere = Work::Do {
-        action: picket_core::action::Action {
-            service: picket_core::ids::ServiceId::new("west", "shop", "cart"),
-            remediation: Remediation::RolloutRestart,
-        },
-    };
-    assert!(
-        refusal_reason(&repository, &elsewhere)
-            .await
-            .contains("no entry")
-    );
+    let pay = cart_manifest(1, 3).replace("name: cart", "name: pay");
+    let files = [
+        ("clusters/east/shop/pay.yaml", pay.as_str()),
+        (KUSTOMIZATION_PATH, "resources: [cart.yaml, pay.yaml]\n"),
+    ];
+    repository.commit("moved", &files);
+    let [pay, cart] = ["pay", "cart"].map(|name| shop_action(name, ROLLBACK));
+    repository
+        .assert_refuses(&pay, "no other pod template")
+        .await;
+    repository.apply(1, &cart).await;
+    // A second rollback must not roll forward.
+    repository
+        .assert_refuses(&cart, "already rolled back")
+        .await;
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn rollback_skips_restart_commits() {
-    let (repository, restart) = (
-        TestRepository::new(),
-        cart_action(Remediation::RolloutRestart),
-    );
-    let rollback = cart_action(Remediation::Rollback { to_revision: 1 });
-    prepare_and_execute(&repository, "act-1", 7, &restart).await;
-    prepare_and_execute(&repository, "act-2", 8, &rollback).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(1, 3)
-    );
-    prepare_and_execute(&repository, "act-3", 9, &restart).await;
-    assert!(
-        refusal_reason(&repository, &rollback)
-            .await
-            .contains("already rolled back")
-    );
+    let repository = TestRepository::new();
+    let restart = cart_action(Remediation::RolloutRestart);
+    let rollback = cart_action(ROLLBACK);
+    repository.apply(1, &restart).await;
+    repository.apply(2, &rollback).await;
+    assert_eq!(repository.cart(), cart_manifest(1, 3));
+    repository.apply(3, &restart).await;
+    repository
+        .assert_refuses(&rollback, "already rolled back")
+        .await;
 }
 
 #[tokio::test]
@@ -484,14 +283,8 @@ async fn changes_a_native_sidecar() {
             &format!("initContainers: [{mesh}]\n      containers:"),
         )
     };
-    repository.commit("mesh", &[(CART_MANIFEST_PATH, &with_sidecar("64Mi"))]);
-    let limit = cart_action(Remediation::SetMemoryLimit {
-        container: "mesh".into(),
-        limit_bytes: 96 << 20,
-    });
-    prepare_and_execute(&repository, "act-1", 7, &limit).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        with_sidecar("96Mi")
-    );
+    repository.commit_cart(&with_sidecar("64Mi"));
+    let limit = cart_action(memory_limit("mesh", 96));
+    repository.apply(1, &limit).await;
+    assert_eq!(repository.cart(), with_sidecar("96Mi"));
 }

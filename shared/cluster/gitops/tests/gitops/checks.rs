@@ -1,18 +1,15 @@
 //! Tests checks that appear late, tokens that cannot read checks, and rate limits.
 
 use crate::forges::MockForge;
-use crate::repository::{NOW, scale_action};
+use crate::repository::{NOW, ScaleSteps as _};
 use crate::routes::MockClusterExecutor;
-use crate::server::{MockServer, json_response};
-use picket_core::ports::{PortError, RemediationExecutor as _};
+use crate::server::{all_requests, json_response, start_server};
+use picket_core::ports::PortError;
 use picket_gitops::{ForgeKind, GitOpsExecutor, RoutingExecutor};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
-
-async fn assert_mergeable(forge: &MockForge) {
-    forge.executor().prepare(&scale_action(5)).await.unwrap();
-}
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
@@ -25,18 +22,12 @@ async fn waits_for_jobs_that_are_not_listed_yet() {
         forge.override_response("/check-suites", 200, json!({"check_suites": [suite]}));
     };
     workflow("in_progress", None);
-    forge
-        .assert_pending(&scale_action(5), "github-actions")
-        .await;
+    forge.assert_pending("github-actions").await;
     workflow("completed", Some("startup_failure"));
-    let error = forge
-        .executor()
-        .prepare(&scale_action(5))
-        .await
-        .unwrap_err();
-    assert!(matches!(error, PortError::Refused { .. }), "{error}");
+    let error = forge.prepare_scale().await.unwrap_err();
+    assert_matches!(error, PortError::Refused { .. });
     workflow("completed", Some("success"));
-    assert_mergeable(&forge).await;
+    forge.prepare_scale().await.unwrap();
 }
 
 #[tokio::test]
@@ -48,12 +39,10 @@ async fn waits_for_required_checks_that_have_not_begun() {
     forge.override_response("/deploy/branches/main", 200, branch);
     let rules = json!([{"parameters": {"required_status_checks": [{"context": "e2e"}]}}]);
     forge.override_response("/rules/branches/main", 200, rules);
-    forge
-        .assert_pending(&scale_action(5), "not started: e2e, scan")
-        .await;
+    forge.assert_pending("not started: e2e, scan").await;
     let statuses = ["e2e", "scan"].map(|name| json!({"context": name, "state": "success"}));
     forge.override_response("/status", 200, json!({"statuses": statuses}));
-    assert_mergeable(&forge).await;
+    forge.prepare_scale().await.unwrap();
 }
 
 #[tokio::test]
@@ -64,29 +53,23 @@ async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
     for path in ["/check-suites", "/check-runs", "/actions/runs"] {
         forge.override_response(path, 403, forbidden.clone());
     }
-    let error = forge
-        .executor()
-        .prepare(&scale_action(5))
-        .await
-        .unwrap_err();
+    let error = forge.prepare_scale().await.unwrap_err();
     assert!(error.to_string().contains("`actions: read`"), "{error}");
-    let commit = forge
-        .repository
-        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_action(5))]);
+    let commit = forge.requested_commit();
     let show = |run: &Value, state: &str| {
         forge.override_response("/actions/runs", 200, json!({"workflow_runs": [run]}));
         let pull = json!({"head": {"sha": commit}, "mergeable_state": state});
         forge.override_response("/pulls/1", 200, pull);
     };
     show(&json!({"name": "lint", "status": "queued"}), "clean");
-    forge.assert_pending(&scale_action(5), "lint").await;
+    forge.assert_pending("lint").await;
     let passed = json!({"name": "lint", "status": "completed", "conclusion": "success"});
     for state in ["blocked", "unstable", "unknown"] {
         show(&passed, state);
-        forge.assert_pending(&scale_action(5), state).await;
+        forge.assert_pending(state).await;
     }
     show(&passed, "clean");
-    assert_mergeable(&forge).await;
+    forge.prepare_scale().await.unwrap();
 }
 
 #[tokio::test]
@@ -101,21 +84,17 @@ async fn waits_for_both_branch_and_merge_request_pipelines() {
         ])
     };
     forge.override_response("/pipelines", 200, pipelines("running"));
-    forge
-        .assert_pending(&scale_action(5), "pipeline 2: running")
-        .await;
+    forge.assert_pending("pipeline 2: running").await;
     forge.override_response("/pipelines", 200, pipelines("success"));
-    assert_mergeable(&forge).await;
+    forge.prepare_scale().await.unwrap();
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_pipeline_for_merged_results_counts_if_it_has_tested_the_commit() {
-    let (forge, work) = (MockForge::new(ForgeKind::GitLab).await, scale_action(5));
-    forge.assert_pending(&work, "none has begun").await;
-    let commit = forge
-        .repository
-        .git_bare(&["rev-parse", &forge.request_branch_name(&work)]);
+    let forge = MockForge::new(ForgeKind::GitLab).await;
+    forge.assert_pending("none has begun").await;
+    let commit = forge.requested_commit();
     let show = |status: &str, parent: &str| {
         let pipeline =
             json!({"id": 7, "ref": "refs/merge-requests/1/merge", "sha": "abc", "status": status});
@@ -123,11 +102,11 @@ async fn a_pipeline_for_merged_results_counts_if_it_has_tested_the_commit() {
         forge.override_response("/commits/abc", 200, json!({"parent_ids": ["base", parent]}));
     };
     show("success", "replaced");
-    forge.assert_pending(&work, "an earlier commit").await;
+    forge.assert_pending("an earlier commit").await;
     show("running", &commit);
-    forge.assert_pending(&work, "pipeline 7: running").await;
+    forge.assert_pending("pipeline 7: running").await;
     show("success", &commit);
-    assert_mergeable(&forge).await;
+    forge.prepare_scale().await.unwrap();
 }
 
 #[tokio::test]
@@ -136,46 +115,22 @@ async fn the_doctor_names_rules_that_would_refuse_the_first_commit() {
     use ForgeKind::{GitHub, GitLab};
     let (default, own) = ("picket@localhost", "picket@example.com");
     let for_reader = |rules: Value| json!({"data": {"project": {"pushRules": rules}}});
+    let none = json!({});
+    let members = json!({"member_check": true});
+    let read_none = for_reader(Value::Null);
+    let read_members = for_reader(json!({"memberCheck": true}));
+    let read_signed = for_reader(json!({"rejectUnsignedCommits": true}));
+    let signed = json!([{"type": "required_signatures"}]);
     for (kind, status, rules, email, words) in [
-        (
-            GitLab,
-            200,
-            json!({"member_check": true}),
-            default,
-            Some(default),
-        ),
-        (GitLab, 200, json!({"member_check": true}), own, None),
-        (GitLab, 403, json!({}), default, Some("cannot be read")),
-        (GitLab, 403, for_reader(Value::Null), default, None),
-        (
-            GitLab,
-            403,
-            for_reader(json!({"memberCheck": true})),
-            default,
-            Some("check who"),
-        ),
-        (
-            GitLab,
-            403,
-            for_reader(json!({"memberCheck": true})),
-            own,
-            None,
-        ),
-        (
-            GitLab,
-            403,
-            for_reader(json!({"rejectUnsignedCommits": true})),
-            own,
-            Some("signing_key_file"),
-        ),
-        (GitLab, 404, json!({}), default, None),
-        (
-            GitHub,
-            200,
-            json!([{"type": "required_signatures"}]),
-            own,
-            Some("signing_key_file"),
-        ),
+        (GitLab, 200, &members, default, Some(default)),
+        (GitLab, 200, &members, own, None),
+        (GitLab, 403, &none, default, Some("cannot be read")),
+        (GitLab, 403, &read_none, default, None),
+        (GitLab, 403, &read_members, default, Some("check who")),
+        (GitLab, 403, &read_members, own, None),
+        (GitLab, 403, &read_signed, own, Some("signing_key_file")),
+        (GitLab, 404, &none, default, None),
+        (GitHub, 200, &signed, own, Some("signing_key_file")),
     ] {
         let forge = MockForge::new(kind).await;
         forge.override_response("deploy", 200, json!({}));
@@ -207,14 +162,14 @@ async fn polls_running_checks_every_ten_seconds() {
     let (time, state) = (now.clone(), forge.repository.path().join("state"));
     let clock = Arc::new(move || *time.lock().unwrap());
     let executor = GitOpsExecutor::open(&forge.settings(), &"east".into(), &state, clock).unwrap();
-    let pending = executor.prepare(&scale_action(5)).await.unwrap_err();
-    let requests = forge.server.all_requests().len();
+    let pending = executor.prepare_scale().await.unwrap_err();
+    let requests = all_requests(&forge.server).await.len();
     forge.pass_checks();
     *now.lock().unwrap() = NOW.plus_ms(9_999);
-    assert_eq!(executor.prepare(&scale_action(5)).await, Err(pending));
-    assert_eq!(forge.server.all_requests().len(), requests);
+    assert_eq!(executor.prepare_scale().await, Err(pending));
+    assert_eq!(all_requests(&forge.server).await.len(), requests);
     *now.lock().unwrap() = NOW.plus_ms(10_000);
-    executor.prepare(&scale_action(5)).await.unwrap();
+    executor.prepare_scale().await.unwrap();
 }
 
 #[tokio::test]
@@ -233,28 +188,17 @@ async fn sends_nothing_until_a_rate_limit_ends() {
         (429, vec![], "", 60),
         (429, vec![("retry-after", "0")], "", 0),
     ] {
-        let server = MockServer::start_async(move |_| {
-            let mut response = json_response(status, &json!({"documentation_url": page}));
-            for (name, value) in &headers {
-                response.headers_mut().insert(*name, value.parse().unwrap());
-            }
-            std::future::ready(response)
-        })
-        .await;
+        let response =
+            json_response(status, &json!({"documentation_url": page})).append_headers(headers);
+        let server = start_server(move |_| response.clone()).await;
         let mut settings = forge.settings();
-        settings.entries[0].forge.api_url.clone_from(&server.url);
+        settings.entries[0].forge.api_url = server.uri();
         let executor = forge.repository.executor_with(&settings, "state");
-        let first = executor
-            .prepare(&scale_action(5))
-            .await
-            .unwrap_err()
-            .to_string();
+        let first = executor.prepare_scale().await.unwrap_err().to_string();
         assert!(first.ends_with(&format!("another {pause_s} s")), "{first}");
-        let second = executor.prepare(&scale_action(5)).await.unwrap_err();
-        assert!(matches!(second, PortError::Unavailable { .. }), "{second}");
-        assert_eq!(
-            server.all_requests().len(),
-            if pause_s == 0 { 2 } else { 1 }
-        );
+        let second = executor.prepare_scale().await.unwrap_err();
+        assert_matches!(second, PortError::Unavailable { .. });
+        let sent = all_requests(&server).await.len();
+        assert_eq!(sent, if pause_s == 0 { 2 } else { 1 });
     }
 }

@@ -1,71 +1,53 @@
 //! Tests that each claim takes effect at most once, despite crashes, races and forged commits.
 
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, cart_action, cart_manifest, scale_action,
+    CART_MANIFEST_PATH, NOW, ScaleSteps as _, TestRepository, cart_manifest, current_token,
+    scale_action,
 };
-use picket_core::action::Remediation;
+use crate::ssh::generate_key;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorSteps as _, signed_claim};
-use picket_gitops::GitOpsError;
+use picket_executor_conformance::{
+    ExecutorSteps as _, assert_refused, assert_unknown, cart_action, memory_limit,
+};
+use picket_gitops::{GitOpsError, GitOpsExecutor, GitOpsSettings};
+use std::assert_matches;
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::time::Duration;
+
+fn install_hook(repository: &TestRepository, name: &str, script: &str) -> std::path::PathBuf {
+    let hook = repository.bare_path().join("hooks").join(name);
+    std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
+    std::fs::write(&hook, format!("#!/bin/sh\n{script}\n")).unwrap();
+    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
+    hook
+}
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn exactly_one_concurrent_push_wins() {
     for _ in 0..5 {
         let repository = TestRepository::new();
-        let executors = [
-            repository.executor_with(&repository.settings(), "a"),
-            repository.executor_with(&repository.settings(), "b"),
-        ];
-        let works = [
-            scale_action(5),
-            cart_action(Remediation::SetMemoryLimit {
-                container: "cart".into(),
-                limit_bytes: 1 << 30,
-            }),
-        ];
-        let befores = [
-            executors[0].prepare(&works[0]).await.unwrap(),
-            executors[1].prepare(&works[1]).await.unwrap(),
-        ];
-        let claims = [
-            signed_claim("act-1", &works[0], 7),
-            signed_claim("act-2", &works[1], 8),
-        ];
+        let [a, b] =
+            ["a", "b"].map(|state| repository.executor_with(&repository.settings(), state));
+        let limit = cart_action(memory_limit("cart", 1024));
+        let before_a = a.prepare_scale().await.unwrap();
+        let before_b = b.prepare(&limit).await.unwrap();
         let (first, second) = tokio::join!(
-            executors[0].execute(&claims[0], &befores[0], NOW),
-            executors[1].execute(&claims[1], &befores[1], NOW)
+            a.execute_scale(&before_a),
+            b.execute_as("act-2", &limit, 8, &before_b)
         );
-        let won = [first.is_ok(), second.is_ok()];
-        assert!(won[0] != won[1], "{first:?} {second:?}");
-        assert!(
-            [first, second]
-                .iter()
-                .any(|answer| matches!(answer, Err(PortError::Conflict { .. })))
-        );
-        for ((executor, (work, before)), (entry, token)) in executors
-            .iter()
-            .zip(works.iter().zip(&befores))
-            .zip([("act-1", 7), ("act-2", 8)])
-            .rev()
-        {
-            let proof = executor
-                .prove(&entry.into(), FencingToken(token), work, before, NOW)
-                .await
-                .unwrap();
-            let landed = won[usize::from(entry == "act-2")];
-            assert!(
-                if landed {
-                    matches!(proof, ActionEffectStatus::Effect(_))
-                } else {
-                    proof == ActionEffectStatus::Absence
-                },
-                "{entry}: {proof:?}"
-            );
+        assert_ne!(first.is_ok(), second.is_ok(), "{first:?} {second:?}");
+        let proof_b = b.prove_as("act-2", &limit, 8, &before_b).await;
+        let proof_a = a.prove_scale(&before_a).await;
+        for (answer, proof) in [(first, proof_a), (second, proof_b)] {
+            if let Err(error) = answer {
+                assert_matches!(error, PortError::Conflict { .. });
+                assert_eq!(proof, Ok(ActionEffectStatus::Absence));
+            } else {
+                assert_matches!(proof, Ok(ActionEffectStatus::Effect(_)));
+            }
         }
         assert_eq!(repository.commit_count(&[CART_MANIFEST_PATH]), 3);
     }
@@ -77,35 +59,20 @@ async fn reports_correct_outcome_after_crash_at_any_point() {
     let (mut landed, mut lost) = (0, 0);
     for step in 0..24_u64 {
         let repository = TestRepository::new();
-        let before = repository
-            .executor()
-            .prepare(&scale_action(5))
-            .await
-            .unwrap();
-        let claim = signed_claim("act-1", &scale_action(5), 7);
+        let before = repository.executor().prepare_scale().await.unwrap();
         let executor = repository.executor();
         // The future is dropped at an arbitrary point, which also terminates its git processes.
-        let answer = tokio::time::timeout(
-            Duration::from_millis(step * 4),
-            executor.execute(&claim, &before, NOW),
-        )
-        .await;
+        let lifetime = Duration::from_millis(step * 4);
+        let answer = tokio::time::timeout(lifetime, executor.execute_scale(&before)).await;
         drop(executor);
         // The server of a local repository is a child of its client, and may have died with a lock.
         for lock in ["refs/heads/main.lock", "HEAD.lock"] {
             drop(std::fs::remove_file(repository.bare_path().join(lock)));
         }
-        let proof = repository
-            .executor()
-            .prove_first(&scale_action(5), &before)
-            .await
-            .unwrap();
+        let proof = repository.executor().prove_scale(&before).await.unwrap();
         match &proof {
             ActionEffectStatus::Effect(receipt) => {
-                assert_eq!(
-                    repository.read_file(CART_MANIFEST_PATH).unwrap(),
-                    cart_manifest(2, 5)
-                );
+                assert_eq!(repository.cart(), cart_manifest(2, 5));
                 if let Ok(answer) = answer {
                     assert_eq!(*receipt, answer.unwrap());
                 }
@@ -116,35 +83,20 @@ async fn reports_correct_outcome_after_crash_at_any_point() {
                     answer.is_err(),
                     "`prove` must not report a completed push as absent: {answer:?}"
                 );
-                assert_eq!(
-                    repository.read_file(CART_MANIFEST_PATH).unwrap(),
-                    cart_manifest(2, 3)
-                );
+                assert_eq!(repository.cart(), cart_manifest(2, 3));
                 lost += 1;
             }
             ActionEffectStatus::Neither(why) => panic!("{why}"),
         }
-        let state = (
-            repository.read_file(CART_MANIFEST_PATH),
-            repository.commit_count(&[CART_MANIFEST_PATH]),
-        );
-        drop(repository.executor().execute(&claim, &before, NOW).await);
+        let changes = || repository.commit_count(&[CART_MANIFEST_PATH]);
+        let state = (repository.cart(), changes());
+        drop(repository.executor().execute_scale(&before).await);
         assert_eq!(
-            (
-                repository.read_file(CART_MANIFEST_PATH),
-                repository.commit_count(&[CART_MANIFEST_PATH])
-            ),
+            (repository.cart(), changes()),
             state,
             "executing the claim again after `prove` must not change the manifest"
         );
-        assert_eq!(
-            repository
-                .executor()
-                .prove_first(&scale_action(5), &before)
-                .await
-                .unwrap(),
-            proof
-        );
+        assert_eq!(repository.executor().prove_scale(&before).await, Ok(proof));
     }
     assert!(
         lost > 0 && landed + lost == 24,
@@ -156,21 +108,10 @@ async fn reports_correct_outcome_after_crash_at_any_point() {
 #[ignore = "needs git, linux"]
 async fn executes_from_fresh_mirror() {
     let repository = TestRepository::new();
-    let before = repository
-        .executor()
-        .prepare(&scale_action(5))
-        .await
-        .unwrap();
+    let before = repository.executor().prepare_scale().await.unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
-    let receipt = elsewhere
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    let again = repository
-        .executor()
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let receipt = elsewhere.execute_scale(&before).await.unwrap();
+    let again = repository.executor().execute_scale(&before).await.unwrap();
     assert_eq!(
         again, receipt,
         "a repeated push must create the same commit and return the same receipt"
@@ -182,16 +123,10 @@ async fn executes_from_fresh_mirror() {
 async fn finds_action_commit_behind_later_commits() {
     let repository = TestRepository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
-    let receipt = executor
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(3, 9))]);
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let before = executor.prepare_scale().await.unwrap();
+    let receipt = executor.execute_scale(&before).await.unwrap();
+    repository.commit_cart(&cart_manifest(3, 9));
+    let proof = executor.prove_scale(&before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(receipt));
 }
 
@@ -200,27 +135,15 @@ async fn finds_action_commit_behind_later_commits() {
 async fn push_outcome_is_unknown_after_history_rewrite() {
     let repository = TestRepository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
+    let before = executor.prepare_scale().await.unwrap();
     repository.rewrite_last_commit();
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    assert!(
-        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("rewritten")),
-        "{proof:?}"
-    );
-    let late = executor.execute_first(&scale_action(5), &before).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
+    let proof = executor.prove_scale(&before).await.unwrap();
+    assert_unknown(&proof, "rewritten");
+    let late = executor.execute_scale(&before).await;
+    assert_matches!(late, Err(PortError::Conflict { .. }));
     repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    assert!(
-        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("does not exist")),
-        "{proof:?}"
-    );
+    let proof = executor.prove_scale(&before).await.unwrap();
+    assert_unknown(&proof, "does not exist");
 }
 
 #[tokio::test]
@@ -228,25 +151,12 @@ async fn push_outcome_is_unknown_after_history_rewrite() {
 async fn ignores_forged_action_id_and_fence_trailers() {
     let repository = TestRepository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
+    let before = executor.prepare_scale().await.unwrap();
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
     repository.commit(forged, &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    assert!(
-        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("has the entry's id")),
-        "{proof:?}"
-    );
-    assert_eq!(
-        executor
-            .prepare(&cart_action(Remediation::RolloutRestart))
-            .await
-            .unwrap()
-            .token,
-        None
-    );
+    let proof = executor.prove_scale(&before).await.unwrap();
+    assert_unknown(&proof, "has the entry's id");
+    assert_eq!(current_token(executor).await, None);
 }
 
 #[tokio::test]
@@ -264,10 +174,8 @@ async fn fences_are_per_namespace_and_persistent() {
         "{message}"
     );
     let fenced = repository.head();
-    executor
-        .fence(&scale_action(5), FencingToken(8))
-        .await
-        .unwrap();
+    let work = scale_action(5);
+    executor.fence(&work, FencingToken(8)).await.unwrap();
     drop(executor);
     let executor = repository.executor_with(&settings, "another");
     executor.fence_all(FencingToken(9)).await.unwrap();
@@ -281,52 +189,27 @@ async fn fences_are_per_namespace_and_persistent() {
         "",
         "a fence changes no file"
     );
-    executor
-        .fence(&scale_action(5), FencingToken(12))
-        .await
-        .unwrap();
-    assert_eq!(
-        executor.prepare(&scale_action(5)).await.unwrap().token,
-        Some(FencingToken(12))
-    );
+    executor.fence(&work, FencingToken(12)).await.unwrap();
+    assert_eq!(current_token(executor).await, Some(12));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn protected_branch_refuses_with_reason() {
     let repository = TestRepository::new();
-    let before = repository
-        .executor()
-        .prepare(&scale_action(5))
-        .await
-        .unwrap();
-    let hook = repository.bare_path().join("hooks/pre-receive");
-    std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
-    std::fs::write(&hook, "#!/bin/sh\necho 'main is frozen' >&2\nexit 1\n").unwrap();
-    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let answer = repository
-        .executor()
-        .execute_first(&scale_action(5), &before)
-        .await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
-        "{answer:?}"
+    let before = repository.executor().prepare_scale().await.unwrap();
+    let hook = install_hook(
+        &repository,
+        "pre-receive",
+        "echo 'main is frozen' >&2\nexit 1",
     );
+    let answer = repository.executor().execute_scale(&before).await;
+    assert_refused(&answer, "main is frozen");
     // The server refuses the fence commit too, so `prove` must return an error that can be retried.
-    let proof = repository
-        .executor()
-        .prove_first(&scale_action(5), &before)
-        .await;
-    assert!(
-        matches!(proof, Err(PortError::Unavailable { .. })),
-        "{proof:?}"
-    );
+    let proof = repository.executor().prove_scale(&before).await;
+    assert_matches!(proof, Err(PortError::Unavailable { .. }));
     std::fs::remove_file(&hook).unwrap();
-    let proof = repository
-        .executor()
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let proof = repository.executor().prove_scale(&before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Absence);
 }
 
@@ -334,55 +217,31 @@ async fn protected_branch_refuses_with_reason() {
 #[ignore = "needs git, linux"]
 async fn detects_push_that_landed_despite_timeout() {
     let repository = TestRepository::new();
-    let before = repository
-        .executor()
-        .prepare(&scale_action(5))
-        .await
-        .unwrap();
-    let hook = repository.bare_path().join("hooks/post-receive");
-    std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
+    let before = repository.executor().prepare_scale().await.unwrap();
     // The branch has moved, but the response never arrives.
-    std::fs::write(&hook, "#!/bin/sh\nexec sleep 60\n").unwrap();
-    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
+    install_hook(&repository, "post-receive", "exec sleep 60");
     let mut settings = repository.settings();
     settings.git_timeout_s = 2;
     let executor = repository.executor_with(&settings, "state");
-    let answer = executor.execute_first(&scale_action(5), &before).await;
-    assert!(
-        matches!(answer, Err(PortError::Timeout { .. })),
-        "{answer:?}"
-    );
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    assert!(matches!(proof, ActionEffectStatus::Effect(_)), "{proof:?}");
+    let answer = executor.execute_scale(&before).await;
+    assert_matches!(answer, Err(PortError::Timeout { .. }));
+    let proof = executor.prove_scale(&before).await.unwrap();
+    assert_matches!(proof, ActionEffectStatus::Effect(_));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn removes_stale_git_lock() {
     let repository = TestRepository::new();
-    repository
-        .executor()
-        .prepare(&scale_action(5))
-        .await
-        .unwrap();
+    repository.executor().prepare_scale().await.unwrap();
     let mut copies = std::fs::read_dir(repository.path().join("state"))
         .unwrap()
         .map(|entry| entry.unwrap().path());
     let copy = copies.find(|path| path.join("refs").is_dir()).unwrap();
-    repository.commit("by hand", &[("README.md", "two carts\n")]);
+    repository.commit_file("README.md", "two carts\n");
     std::fs::write(copy.join("refs/picket/head.lock"), "").unwrap();
-    assert_eq!(
-        repository
-            .executor()
-            .prepare(&scale_action(5))
-            .await
-            .unwrap()
-            .resource_version,
-        repository.head()
-    );
+    let before = repository.executor().prepare_scale().await.unwrap();
+    assert_eq!(before.resource_version, repository.head());
 }
 
 #[tokio::test]
@@ -391,13 +250,9 @@ async fn open_rejects_locked_directory_and_bad_settings() {
     let repository = TestRepository::new();
     let _held = repository.executor();
     let good = repository.settings();
-    let open = |settings: &picket_gitops::GitOpsSettings| {
-        picket_gitops::GitOpsExecutor::open(
-            settings,
-            &"east".into(),
-            &repository.path().join("state"),
-            Arc::new(|| NOW),
-        )
+    let state = repository.path().join("state");
+    let open = |settings: &GitOpsSettings| {
+        GitOpsExecutor::open(settings, &"east".into(), &state, Arc::new(|| NOW))
     };
     assert!(matches!(open(&good), Err(GitOpsError::Locked(_))));
     let mut settings = repository.settings();
@@ -412,59 +267,29 @@ async fn open_rejects_locked_directory_and_bad_settings() {
 async fn ignores_unsigned_trailers_if_signers_are_configured() {
     let repository = TestRepository::new();
     let key = repository.path().join("picket.key");
-    let made = std::process::Command::new("ssh-keygen")
-        .args(["-q", "-t", "ed25519", "-N", "", "-C", "picket", "-f"])
-        .arg(&key)
-        .status()
-        .unwrap();
-    assert!(made.success());
-    let public = std::fs::read_to_string(key.with_extension("key.pub")).unwrap();
+    let public = generate_key(&key);
     let signers = repository.path().join("signers");
     std::fs::write(&signers, format!("picket@localhost {public}")).unwrap();
     let mut settings = repository.settings();
     settings.signing_key_file = key.display().to_string();
     settings.allowed_signers_file = signers.display().to_string();
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
-    let receipt = executor
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let before = executor.prepare_scale().await.unwrap();
+    let receipt = executor.execute_scale(&before).await.unwrap();
     assert!(
         repository
             .git_bare(&["cat-file", "commit", "main"])
             .contains("BEGIN SSH SIGNATURE")
     );
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let proof = executor.prove_scale(&before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(receipt));
     drop(executor);
     // An unsigned fence with the same email address counts only for an executor that
     // requires no signatures.
-    repository
-        .executor_with(&repository.settings(), "unsigned")
-        .fence(&scale_action(5), FencingToken(40))
-        .await
-        .unwrap();
-    let restart = cart_action(Remediation::RolloutRestart);
-    assert_eq!(
-        repository
-            .executor_with(&settings, "state")
-            .prepare(&restart)
-            .await
-            .unwrap()
-            .token,
-        Some(FencingToken(7))
-    );
-    assert_eq!(
-        repository
-            .executor_with(&repository.settings(), "unsigned")
-            .prepare(&restart)
-            .await
-            .unwrap()
-            .token,
-        Some(FencingToken(40))
-    );
+    let unsigned = repository.executor_with(&repository.settings(), "unsigned");
+    let fenced = unsigned.fence(&scale_action(5), FencingToken(40)).await;
+    assert_eq!(fenced, Ok(()));
+    let signed = repository.executor_with(&settings, "state");
+    assert_eq!(current_token(signed).await, Some(7));
+    assert_eq!(current_token(unsigned).await, Some(40));
 }

@@ -1,16 +1,16 @@
 //! Runs the common conformance suite for each kind of action.
 
-use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest};
+use crate::repository::{
+    CART_MANIFEST_PATH, POLICY_PATH, TestRepository, VOLUME_PATH, cart_manifest,
+};
 use picket_core::action::Remediation;
 use picket_core::hardening::HardeningChange;
 use picket_core::proposal::Work;
-use picket_core::requests::{RequestChange, Requested};
-use picket_executor_conformance::ExecutorFixture;
+use picket_executor_conformance::{
+    ExecutorFixture, cart_action, cpu_request, expand_volume, memory_limit, scale,
+};
 use picket_gitops::GitOpsExecutor;
 use serde_json::{Value, json};
-
-const VOLUME_PATH: &str = "clusters/east/shop/volume.yaml";
-const POLICY_PATH: &str = "clusters/east/shop/picket-quarantine-cart.yaml";
 
 struct ActionFixture {
     repository: TestRepository,
@@ -54,31 +54,22 @@ impl ExecutorFixture for ActionFixture {
 
     async fn change_externally(&self) {
         let state = self.repository.read_file(self.file());
-        let (file, text) = match self.remediation {
-            Remediation::ExpandVolume { .. } => (
-                VOLUME_PATH,
-                state
-                    .unwrap()
-                    .replace("storage: 10Gi", "storage: 15Gi")
-                    .replace("storage: 20Gi", "storage: 30Gi"),
-            ),
-            Remediation::Quarantine => (
-                POLICY_PATH,
-                state
-                    .unwrap_or(
-                        "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {}\n"
-                            .into(),
-                    )
-                    .replace("Egress", "Ingress"),
-            ),
-            _ => (
-                CART_MANIFEST_PATH,
-                cart_manifest(7, 4)
-                    .replace("512Mi", "640Mi")
-                    .replace("250m", "300m"),
-            ),
+        let text = match self.remediation {
+            Remediation::ExpandVolume { .. } => {
+                let text = state.unwrap().replace("storage: 10Gi", "storage: 15Gi");
+                text.replace("storage: 20Gi", "storage: 30Gi")
+            }
+            Remediation::Quarantine => {
+                let new =
+                    "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {}\n";
+                state.unwrap_or(new.into()).replace("Egress", "Ingress")
+            }
+            _ => {
+                let text = cart_manifest(7, 4).replace("512Mi", "640Mi");
+                text.replace("250m", "300m")
+            }
         };
-        self.repository.commit("by hand", &[(file, &text)]);
+        self.repository.commit_file(self.file(), &text);
     }
 }
 
@@ -107,21 +98,13 @@ async fn rollback_passes_conformance_suite() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn scaling_passes_conformance_suite() {
-    run_conformance_suite(Remediation::Scale {
-        replicas: 5,
-        from: 3,
-    })
-    .await;
+    run_conformance_suite(scale(3, 5)).await;
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn memory_limit_change_passes_conformance_suite() {
-    run_conformance_suite(Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 1 << 30,
-    })
-    .await;
+    run_conformance_suite(memory_limit("cart", 1024)).await;
 }
 
 #[tokio::test]
@@ -138,13 +121,7 @@ async fn resource_change_passes_conformance_suite() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn request_change_passes_conformance_suite() {
-    let changes = vec![RequestChange {
-        container: "cart".into(),
-        resource: Requested::Cpu,
-        from: 250,
-        to: 125,
-    }];
-    run_conformance_suite(Remediation::SetRequests { changes }).await;
+    run_conformance_suite(cpu_request("cart", 250, 125)).await;
 }
 
 #[tokio::test]
@@ -157,11 +134,7 @@ async fn hardening_passes_conformance_suite() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn volume_expansion_passes_conformance_suite() {
-    run_conformance_suite(Remediation::ExpandVolume {
-        claim: "data-cart".into(),
-        size_bytes: 20 << 30,
-    })
-    .await;
+    run_conformance_suite(expand_volume("data-cart", 20)).await;
 }
 
 #[tokio::test]

@@ -1,19 +1,20 @@
 //! Tests that Picket renders what Argo CD and Flux would.
 
 use crate::layouts::{
-    CHART, ROLLBACK, SCALE, WEB, application, apply, assert_refused, change, chart_archive, limit,
-    with,
+    CHART, ROLLBACK, SCALE, WEB, application, apply, assert_no_edit, change, chart_archive,
+    chart_manifest, limit, repair, with, with_case,
 };
-use crate::repository::{TestRepository, action_on_service, scale_action};
+use crate::repository::{TestRepository, scale_action};
 use crate::routes::MockClusterExecutor;
-use crate::server::{MockServer, json_response};
-use axum::response::IntoResponse as _;
+use crate::server::{all_requests, json_response, query, requests, start_server};
 use picket_core::ports::{RemediationExecutor as _, TargetSnapshot};
 use picket_core::proposal::Work;
+use picket_executor_conformance::shop_action;
 use picket_gitops::{
     ControllerKind, ControllerSettings, GitOpsSettings, Merger, Repository, RoutingExecutor,
 };
 use serde_json::{Value, json};
+use wiremock::MockServer;
 
 const UPDATER_CASE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -34,14 +35,10 @@ async fn a_rollback_takes_back_the_tag_that_image_updater_wrote() {
         "charts/cart/templates/deployment.yaml",
         values,
         tags,
-    ]
-    .map(|path| (path, read(path)));
-    let repository = with(&files.each_ref().map(|(path, text)| (*path, text.as_str())));
-    repository.commit(
-        "memory",
-        &[(values, &read(values).replace("256Mi", "512Mi"))],
-    );
-    repository.commit("release", &[(tags, &read(tags).replace("1.7.0", "1.8.0"))]);
+    ];
+    let repository = with_case(UPDATER_CASE, &files);
+    repository.commit_file(values, &read(values).replace("256Mi", "512Mi"));
+    repository.commit_file(tags, &read(tags).replace("1.7.0", "1.8.0"));
     let mut rollback = change(&repository, "charts/cart", "cart", ROLLBACK);
     rollback.namespace = "shop".into();
     let found = rollback.clone().preview().await.unwrap();
@@ -51,11 +48,8 @@ async fn a_rollback_takes_back_the_tag_that_image_updater_wrote() {
 
     repository.commit("the Application moves away", &[("apps/cart.yaml", "")]);
     assert_eq!(rollback.clone().preview().await.unwrap().diff, found.diff);
-    repository.commit(
-        "a second one",
-        &[("charts/cart/.argocd-source-other.yaml", &read(tags))],
-    );
-    assert_refused(rollback, tags).await;
+    repository.commit_file("charts/cart/.argocd-source-other.yaml", &read(tags));
+    assert_no_edit(rollback, tags).await;
 }
 
 #[tokio::test]
@@ -75,7 +69,7 @@ async fn an_owner_replaces_the_image_and_prefix_of_its_overlay() {
     ]);
     repository.commit("release", &[("apps/shop.yaml", &owner("b"))]);
     assert_eq!(
-        apply(&repository, change(&repository, "app", "b-web", ROLLBACK)).await,
+        repair(&repository, "app", "b-web", ROLLBACK).await,
         ["apps/shop.yaml", "images: ['web=mirror/web:a']"]
     );
 }
@@ -94,12 +88,8 @@ async fn a_rollback_keeps_a_setting_of_the_owner_beside_the_release() {
         repository.commit("owner", &[(file, &owner(before))]);
         let released = owner("\nhelm:\n  valuesObject:\n    tag: 3") + setting;
         repository.commit("release", &[(file, &released)]);
-        apply(
-            &repository,
-            change(&repository, "apps", "shop-web", ROLLBACK),
-        )
-        .await;
-        assert_eq!(repository.read_file(file).unwrap(), owner(before) + setting);
+        repair(&repository, "apps", "shop-web", ROLLBACK).await;
+        assert_eq!(repository.file(file), owner(before) + setting);
     }
 }
 
@@ -120,7 +110,7 @@ async fn value_files_have_patterns_and_variables() {
         ],
     );
     assert_eq!(
-        apply(&repository, change(&repository, "apps", "shop-web", SCALE)).await,
+        repair(&repository, "apps", "shop-web", SCALE).await,
         ["shop/a/a.yaml", "web: {replicaCount: 3}"]
     );
 }
@@ -159,7 +149,7 @@ async fn a_preview_assumes_a_demanded_api_and_names_a_derived_variable() {
     assert!(found.notes[0].contains("GOMEMLIMIT"), "{found:?}");
 }
 
-fn allowing(urls: &[String]) -> GitOpsSettings {
+pub fn allowing(urls: &[String]) -> GitOpsSettings {
     let allowed = urls.iter().map(|url| Repository {
         url: url.clone(),
         merged_by: Merger::Picket,
@@ -201,27 +191,16 @@ async fn a_chart_gets_the_version_and_the_apis_of_the_cluster() {
     repository.commit("one version", &[("chart/Chart.yaml", head)]);
     let mut owner = automatic_application(&repository);
     owner["spec"]["source"]["path"] = json!("chart");
-    let (settings, work) = (
-        allowing(&[repository.url()]),
-        action_on_service("cart", limit(256)),
-    );
-    let having = |api: &str| {
+    let settings = allowing(&[repository.url()]);
+    let work = shop_action("cart", limit(256));
+    let prepare_with = async |api: &str| {
         let cluster =
             json!({"kind": "Capabilities", "kubeVersion": "v1.29.3-eks-1", "apiVersions": [api]});
-        vec![owner.clone(), cluster]
+        prepare(&repository, &settings, vec![owner.clone(), cluster], &work).await
     };
-    let why = prepare(&repository, &settings, having("v1"), &work)
-        .await
-        .unwrap_err();
+    let why = prepare_with("v1").await.unwrap_err();
     assert!(why.contains("deploy monitoring"), "{why}");
-    let before = prepare(
-        &repository,
-        &settings,
-        having("monitoring.coreos.com/v1"),
-        &work,
-    )
-    .await
-    .unwrap();
+    let before = prepare_with("monitoring.coreos.com/v1").await.unwrap();
     assert_eq!(before.content["needs_approval"], true);
 }
 
@@ -231,20 +210,21 @@ async fn a_remote_argo_cd_sends_only_the_status_of_the_owner() {
     let repository = TestRepository::new();
     let mut owner = automatic_application(&repository);
     owner["spec"]["destination"]["server"] = json!("https://east.test");
-    let server = MockServer::start(move |asked| {
-        if asked.path != "/api/v1/applications" {
-            return (200, owner.clone());
-        }
-        let other = json!({"metadata": {"name": "other"}, "spec": {"destination": owner["spec"]["destination"]}});
-        (200, json!({"items": [other, {"metadata": owner["metadata"], "spec": owner["spec"]}]}))
-    })
-    .await;
+    let server = start_server(move |asked| {
+if asked.url.path() != "/api/v1/applications" {
+return json_response(200, &owner);
+}
+let other = json!({"metadata": {"name": "other"}, "spec": {"destination": owner["spec"]["destination"]}});
+let own = json!({"metadata": owner["metadata"], "spec": owner["spec"]});
+json_response(200, &json!({"items": [other, own]}))
+})
+.await;
     let token_file = repository.path().join("token");
     std::fs::write(&token_file, "t0ken").unwrap();
     let mut settings = allowing(&[repository.url()]);
     settings.controller = ControllerSettings {
         kind: ControllerKind::ArgoCd,
-        url: server.url.clone(),
+        url: server.uri(),
         token_file: token_file.display().to_string(),
         destination: "east, https://east.test/".into(),
         ..ControllerSettings::default()
@@ -253,33 +233,38 @@ async fn a_remote_argo_cd_sends_only_the_status_of_the_owner() {
         .await
         .unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
-    for asked in server.all_requests() {
+    for asked in all_requests(&server).await {
         assert!(
-            asked.path.contains("/shop") || asked.query.starts_with("fields="),
+            asked.url.path().contains("/shop") || query(&asked).starts_with("fields="),
             "{asked:?}"
         );
     }
 }
 
 async fn start_registry() -> MockServer {
-    MockServer::start_async(async |asked| match asked.path.rsplit_once('/').unwrap() {
-        (_, "list") if asked.query.is_empty() => {
-            let next = [("link", "</v2/charts/web/tags/list?last=1>; rel=\"next\"")];
-            (next, json!({"tags": ["1.0.0"]}).to_string()).into_response()
-        }
-        (_, "list") => json_response(200, &json!({"tags": ["1.1.0", "2.0.0"]})),
-        ("/v2/charts/web/manifests", tag) => json_response(
-            200,
-            &json!({"layers": [{"mediaType": "tar+gzip", "digest": tag}]}),
-        ),
-        (_, "2.0.0") => chart_archive("2.0.0").into_response(),
-        _ => chart_archive("1.0.0").into_response(),
-    })
+    let next = "</v2/charts/web/tags/list?last=1>; rel=\"next\"";
+    start_server(
+        move |asked| match asked.url.path().rsplit_once('/').unwrap() {
+            (_, "list") if query(asked).is_empty() => {
+                json_response(200, &json!({"tags": ["1.0.0"]})).insert_header("link", next)
+            }
+            (_, "list") => json_response(200, &json!({"tags": ["1.1.0", "2.0.0"]})),
+            ("/v2/charts/web/manifests", tag) => chart_manifest(tag),
+            (_, "2.0.0") => chart_archive("2.0.0"),
+            _ => chart_archive("1.0.0"),
+        },
+    )
     .await
 }
 
 /// Returns an object of Flux that is named `shop`.
-fn flux(group: &str, kind: &str, spec: &Value) -> Value {
+fn flux(kind: &str, spec: &Value) -> Value {
+    let group = match kind {
+        "Kustomization" => "kustomize.toolkit",
+        "HelmRelease" => "helm.toolkit",
+        "ArtifactGenerator" => "source.extensions",
+        _ => "source.toolkit",
+    };
     let metadata = json!({"name": "shop", "namespace": "shop"});
     json!({"apiVersion": format!("{group}.fluxcd.io/v1"), "kind": kind, "metadata": metadata, "spec": spec})
 }
@@ -288,7 +273,7 @@ fn flux(group: &str, kind: &str, spec: &Value) -> Value {
 fn bootstrap() -> Value {
     let spec =
         json!({"sourceRef": {"kind": "GitRepository", "name": "shop"}, "path": "fleet/prod"});
-    let mut root = flux("kustomize.toolkit", "Kustomization", &spec);
+    let mut root = flux("Kustomization", &spec);
     root["metadata"]["name"] = json!("flux-system");
     root
 }
@@ -297,12 +282,7 @@ fn bootstrap() -> Value {
 #[ignore = "needs git, linux"]
 async fn the_values_files_of_flux_replace_the_defaults_of_the_chart() {
     let chart = json!({"chart": "chart", "valuesFiles": ["own.yaml"], "sourceRef": {"kind": "GitRepository", "name": "shop"}});
-    let release = flux(
-        "helm.toolkit",
-        "HelmRelease",
-        &json!({"chart": {"spec": chart}}),
-    )
-    .to_string();
+    let release = flux("HelmRelease", &json!({"chart": {"spec": chart}})).to_string();
     let repository = with(&CHART);
     repository.commit(
         "values",
@@ -319,33 +299,20 @@ async fn the_values_files_of_flux_replace_the_defaults_of_the_chart() {
 
 /// Commits two clusters that deploy the same release from an artifact, and returns their objects.
 fn commit_fleet(repository: &TestRepository, registry: &MockServer) -> Vec<Value> {
-    let url = format!("{}/charts/web", registry.url.replace("http", "oci"));
+    let url = format!("{}/charts/web", registry.uri().replace("http", "oci"));
     let named = |kind: &str| json!({"kind": kind, "name": "shop"});
     let copy = json!({"from": "@git/shared/**", "to": "@artifact/"});
     let generator = json!({"sources": [{"alias": "git", "kind": "GitRepository", "name": "shop"}],
         "artifacts": [{"name": "shop", "copy": [copy]}]});
+    let chart = json!({"url": url, "ref": {"semver": "1.x"}});
+    let apps = json!({"sourceRef": named("ExternalArtifact"), "path": "./apps"});
+    let git = json!({"url": repository.url(), "ref": {"branch": "main"}});
     let objects = vec![
-        flux(
-            "source.toolkit",
-            "OCIRepository",
-            &json!({"url": url, "ref": {"semver": "1.x"}}),
-        ),
-        flux(
-            "helm.toolkit",
-            "HelmRelease",
-            &json!({"chartRef": named("OCIRepository")}),
-        ),
-        flux(
-            "kustomize.toolkit",
-            "Kustomization",
-            &json!({"sourceRef": named("ExternalArtifact"), "path": "./apps"}),
-        ),
-        flux("source.extensions", "ArtifactGenerator", &generator),
-        flux(
-            "source.toolkit",
-            "GitRepository",
-            &json!({"url": repository.url(), "ref": {"branch": "main"}}),
-        ),
+        flux("OCIRepository", &chart),
+        flux("HelmRelease", &json!({"chartRef": named("OCIRepository")})),
+        flux("Kustomization", &apps),
+        flux("ArtifactGenerator", &generator),
+        flux("GitRepository", &git),
     ];
     let text = |some: &[Value]| {
         some.iter()
@@ -366,35 +333,24 @@ fn commit_fleet(repository: &TestRepository, registry: &MockServer) -> Vec<Value
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_release_that_clusters_share_gets_a_patch_in_one_kustomization() {
-    let (repository, registry) = (TestRepository::new(), start_registry().await);
+    let repository = TestRepository::new();
+    let registry = start_registry().await;
     commit_fleet(&repository, &registry);
     let mut edit = change(&repository, "fleet/prod", "shop-web", SCALE);
     edit.namespace = "shop".into();
-    edit.allowed_sources.push(registry.url.clone());
+    edit.allowed_sources.push(registry.uri());
     let found = edit.clone().preview().await.unwrap();
     assert_eq!(found.files, ["fleet/prod/all.yaml"]);
     assert!(found.diff.contains("replicaCount: 3"), "{found:?}");
-    assert_eq!(
-        registry
-            .requests("GET", "/v2/charts/web/manifests/1.1.0")
-            .len(),
-        1
-    );
+    let fetched = requests(&registry, "GET", "/v2/charts/web/manifests/1.1.0").await;
+    assert_eq!(fetched.len(), 1);
 
-    let own = [
-        ("fleet/prod/sync.yaml", bootstrap().to_string()),
-        (
-            "fleet/prod/kustomization.yaml",
-            "resources: [all.yaml, sync.yaml]".to_owned(),
-        ),
-    ];
-    repository.commit(
-        "bootstrap",
-        &own.each_ref().map(|(path, text)| (*path, text.as_str())),
-    );
+    repository.commit_file("fleet/prod/sync.yaml", &bootstrap().to_string());
+    let listed = "resources: [all.yaml, sync.yaml]";
+    repository.commit_file("fleet/prod/kustomization.yaml", listed);
     assert_eq!(edit.clone().preview().await.unwrap().diff, found.diff);
     edit.path = "shared/apps".into();
-    assert_refused(edit, "fleet/dev/all.yaml").await;
+    assert_no_edit(edit, "fleet/dev/all.yaml").await;
 }
 
 #[tokio::test]
@@ -426,7 +382,7 @@ async fn a_tag_in_shared_values_is_overridden_in_the_values_of_one_environment()
 #[ignore = "needs git, linux"]
 async fn a_chart_that_clusters_share_is_rolled_back_in_one_and_keeps_its_values() {
     let registry = start_registry().await;
-    let url = format!("{}/charts", registry.url.replace("http", "oci"));
+    let url = format!("{}/charts", registry.uri().replace("http", "oci"));
     for kind in ["HelmRepository", "OCIRepository"] {
         let repository = TestRepository::new();
         commit_fleet(&repository, &registry);
@@ -443,14 +399,14 @@ async fn a_chart_that_clusters_share_is_rolled_back_in_one_and_keeps_its_values(
                 ),
             };
             release["values"]["key"] = json!(key);
-            let source = flux("source.toolkit", kind, &source);
-            let release = flux("helm.toolkit", "HelmRelease", &release);
+            let source = flux(kind, &source);
+            let release = flux("HelmRelease", &release);
             let text = format!("---\n{source}\n---\n{release}\n");
             repository.commit("release", &[("shared/apps/all.yaml", &text)]);
         }
         let mut rollback = change(&repository, "fleet/prod", "shop-web", ROLLBACK);
         rollback.namespace = "shop".into();
-        rollback.allowed_sources.push(registry.url.clone());
+        rollback.allowed_sources.push(registry.uri());
         let found = rollback.preview().await.unwrap();
         assert_eq!(found.files, ["fleet/prod/all.yaml"], "{kind}");
         let (edit, _) = found.diff.split_once("rendered").unwrap();
@@ -462,21 +418,21 @@ async fn a_chart_that_clusters_share_is_rolled_back_in_one_and_keeps_its_values(
 #[ignore = "needs git, linux"]
 async fn a_rollback_leaves_a_chart_alone_that_another_release_takes_from_the_same_source() {
     let registry = start_registry().await;
-    let url = format!("{}/charts/web", registry.url.replace("http", "oci"));
+    let url = format!("{}/charts/web", registry.uri().replace("http", "oci"));
     let spec = json!({"chartRef": {"kind": "OCIRepository", "name": "shop"}});
-    let release = flux("helm.toolkit", "HelmRelease", &spec);
+    let release = flux("HelmRelease", &spec);
     let mut other = release.clone();
     other["metadata"]["name"] = json!("pay");
     let repository = with(&[("pay/release.yaml", &other.to_string())]);
     for tag in ["1.0.0", "2.0.0"] {
         let spec = json!({"url": url, "ref": {"tag": tag}});
-        let source = flux("source.toolkit", "OCIRepository", &spec);
+        let source = flux("OCIRepository", &spec);
         let text = format!("---\n{source}\n---\n{release}\n");
         repository.commit("release", &[("apps/shop.yaml", &text)]);
     }
     let mut rollback = change(&repository, "apps", "shop-web", ROLLBACK);
     rollback.namespace = "shop".into();
-    rollback.allowed_sources.push(registry.url.clone());
+    rollback.allowed_sources.push(registry.uri());
     // The values of the release can still name the earlier image.
     let found = rollback.preview().await.unwrap();
     assert!(!found.diff.contains("1.0.0"), "{}", found.diff);
@@ -486,7 +442,8 @@ async fn a_rollback_leaves_a_chart_alone_that_another_release_takes_from_the_sam
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_mesh_renders_the_deployed_chart_and_sees_the_other_cluster() {
-    let (repository, registry) = (TestRepository::new(), start_registry().await);
+    let repository = TestRepository::new();
+    let registry = start_registry().await;
     let mut objects = commit_fleet(&repository, &registry);
     let listing = |id: &str| json!({"inventory": {"entries": [{"id": id}]}});
     objects[0]["status"] = json!({"artifact": {"revision": "1.0.0@sha256:ab"}});
@@ -495,14 +452,14 @@ async fn a_mesh_renders_the_deployed_chart_and_sees_the_other_cluster() {
     let mut root = bootstrap();
     root["status"] = listing("shop_shop_kustomize.toolkit.fluxcd.io_Kustomization");
     objects.push(root);
-    let settings = allowing(&[repository.url(), registry.url.replace("http", "oci")]);
-    let work = action_on_service("StatefulSet/shop-web", limit(256));
+    let settings = allowing(&[repository.url(), registry.uri().replace("http", "oci")]);
+    let work = shop_action("StatefulSet/shop-web", limit(256));
     let before = prepare(&repository, &settings, objects, &work)
         .await
         .unwrap();
     assert_eq!(before.content["changes"][0]["path"], "fleet/prod/all.yaml");
     assert_eq!(
-        registry.all_requests()[0].path,
+        all_requests(&registry).await[0].url.path(),
         "/v2/charts/web/manifests/sha256:ab"
     );
 }

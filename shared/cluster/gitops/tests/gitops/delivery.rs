@@ -1,23 +1,29 @@
 //! Tests the sync requests to Argo CD and Flux, and the interpretation of their status.
 
-use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_action};
-use crate::server::{MockServer, json_response};
-use picket_core::ports::{PortError, RemediationExecutor as _};
-use picket_executor_conformance::ExecutorSteps as _;
+use crate::repository::{NOW, ScaleSteps as _, TestRepository, cart_manifest, scale_action};
+use crate::server::{all_requests, body, json_response, query, requests, start_server};
+use axum::http::{Method, Uri};
+use picket_core::action::Remediation;
+use picket_core::ports::PortError;
+use picket_core::time::Timestamp;
+use picket_executor_conformance::{ExecutorSteps as _, assert_refused, cart_action};
 use picket_gitops::{
-    ControllerKind, ControllerSettings, DeliveryController as _, FluxClient, GitOpsSettings,
+    ArgoCdClient, ControllerKind, DeliveryController as _, FluxClient, GitOpsExecutor,
+    GitOpsSettings,
 };
+use picket_test_kit::eventually;
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use wiremock::{MockServer, Request};
 
+const TIMEOUT: Duration = Duration::from_secs(5);
 const APPLICATION_PATH: &str = "/api/v1/applications/shop";
 const KUSTOMIZATION_PATH: &str =
     "/apis/kustomize.toolkit.fluxcd.io/v1/namespaces/flux-system/kustomizations/shop";
 const GIT_REPOSITORY_PATH: &str =
     "/apis/source.toolkit.fluxcd.io/v1/namespaces/flux-system/gitrepositories/deploy";
-
-type SharedResponse = Arc<Mutex<(u16, Value)>>;
 
 /// Returns an Application without automatic sync that has deployed the branch's head.
 pub fn application(repository: &TestRepository) -> Value {
@@ -28,120 +34,110 @@ pub fn application(repository: &TestRepository) -> Value {
             "resources": [{"kind": "Deployment", "namespace": "shop", "name": "cart"}]}})
 }
 
-pub async fn start_mock_controller(
-    repository: &TestRepository,
-    kind: ControllerKind,
-) -> (MockServer, SharedResponse, GitOpsSettings) {
-    let object: SharedResponse = Arc::new(Mutex::new((200, application(repository))));
-    let shown = object.clone();
-    let server = MockServer::start(move |asked| {
-        assert_eq!(asked.header("authorization"), "Bearer t0ken");
-        let (status, object) = shown.lock().unwrap().clone();
-        (
-            status,
-            if asked.path == GIT_REPOSITORY_PATH {
-                json!({})
-            } else {
-                object
-            },
-        )
-    })
-    .await;
-    let token_file = repository.path().join("token");
-    std::fs::write(&token_file, "t0ken").unwrap();
-    let mut settings = repository.settings();
-    settings.entries[0].controller = ControllerSettings {
-        kind,
-        url: server.url.clone(),
-        token_file: token_file.display().to_string(),
-        application: "shop".into(),
-        namespace: if kind == ControllerKind::Flux {
-            "flux-system".into()
-        } else {
-            String::new()
-        },
-        ..ControllerSettings::default()
-    };
-    (server, object, settings)
+/// A repository, and a controller that answers every request with one object.
+pub struct MockController {
+    pub repository: TestRepository,
+    pub settings: GitOpsSettings,
+    server: MockServer,
+    response: Arc<Mutex<(u16, Value)>>,
 }
 
-/// Replaces top-level fields of the response.
-fn set_response(object: &SharedResponse, value: Value) {
-    let mut response = object.lock().unwrap();
-    response.0 = 200;
-    response
-        .1
-        .as_object_mut()
-        .unwrap()
-        .extend(value.as_object().unwrap().clone());
+impl MockController {
+    pub async fn start(kind: ControllerKind) -> Self {
+        let repository = TestRepository::new();
+        let response = Arc::new(Mutex::new((200, application(&repository))));
+        let shown = response.clone();
+        let server = start_server(move |asked| {
+            assert_eq!(asked.headers["authorization"], "Bearer t0ken");
+            let (status, object) = &*shown.lock().unwrap();
+            match asked.url.path() {
+                GIT_REPOSITORY_PATH => json_response(*status, &json!({})),
+                _ => json_response(*status, object),
+            }
+        })
+        .await;
+        let token_file = repository.path().join("token");
+        std::fs::write(&token_file, "t0ken").unwrap();
+        let mut settings = repository.settings();
+        let controller = &mut settings.entries[0].controller;
+        controller.kind = kind;
+        controller.url = server.uri();
+        controller.token_file = token_file.display().to_string();
+        controller.application = "shop".into();
+        if kind == ControllerKind::Flux {
+            controller.namespace = "flux-system".into();
+        }
+        Self {
+            repository,
+            settings,
+            server,
+            response,
+        }
+    }
+
+    pub fn executor(&self) -> GitOpsExecutor {
+        self.repository.executor_with(&self.settings, "state")
+    }
+
+    fn argocd(&self) -> ArgoCdClient {
+        ArgoCdClient::new(&self.settings.entries[0].controller, TIMEOUT).unwrap()
+    }
+
+    /// Replaces top-level fields of the object.
+    fn show(&self, fields: Value) {
+        let (_, object) = &mut *self.response.lock().unwrap();
+        for (name, value) in fields.as_object().unwrap() {
+            object[name] = value.clone();
+        }
+    }
+
+    fn fail_with(&self, status: u16) {
+        *self.response.lock().unwrap() = (status, json!({"error": "away"}));
+    }
+
+    async fn wait_for(&self, is_wanted: impl Fn(&Request) -> bool) {
+        let has_arrived = async || all_requests(&self.server).await.iter().any(&is_wanted);
+        eventually("the request arrives", has_arrived).await;
+    }
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn syncs_argo_cd_and_reads_status() {
-    let repository = TestRepository::new();
-    let (server, object, settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
-    let commit = executor
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap()
-        .resource_version_after;
-    server
-        .wait_until_answered(|asked| asked.method == "POST")
-        .await;
-    let synced = server.requests("POST", &format!("{APPLICATION_PATH}/sync"));
+    let mock = MockController::start(ControllerKind::ArgoCd).await;
+    let executor = mock.executor();
+    let before = executor.prepare_scale().await.unwrap();
+    let receipt = executor.execute_scale(&before).await.unwrap();
+    let commit = receipt.resource_version_after;
+    mock.wait_for(|asked| asked.method == "POST").await;
+    let synced = requests(&mock.server, "POST", &format!("{APPLICATION_PATH}/sync")).await;
     assert_eq!(synced.len(), 1);
-    assert_eq!(
-        (&synced[0].body["revision"], &synced[0].body["prune"]),
-        (&json!(commit), &json!(false))
-    );
-    assert!(
-        server
-            .all_requests()
-            .iter()
-            .all(|asked| !asked.path.contains("rollback"))
-    );
+    assert_eq!(body(&synced[0])["revision"], commit);
+    assert_eq!(body(&synced[0])["prune"], false);
+    for asked in all_requests(&mock.server).await {
+        assert!(!asked.url.path().contains("rollback"), "{asked:?}");
+    }
 
-    let argocd =
-        picket_gitops::ArgoCdClient::new(&settings.entries[0].controller, Duration::from_secs(5))
-            .unwrap();
-    let operation = |phase: &str| json!({"phase": phase, "message": "one or more objects failed", "syncResult": {"revision": commit}});
+    let argocd = mock.argocd();
+    let operation = |phase: &str| {
+        let state = json!({"phase": phase, "message": "one or more objects failed", "syncResult": {"revision": commit}});
+        json!({"operationState": state})
+    };
     let old = before.resource_version.as_str();
-    // The reported status, the applied commit, and whether the delivery is stuck.
-    let cases = [
-        (
-            json!({"sync": {"status": "OutOfSync", "revision": commit}, "health": {"status": "Healthy"}}),
-            None,
-            false,
-        ),
-        (
-            json!({"sync": {"status": "OutOfSync", "revision": commit}, "operationState": operation("Failed")}),
-            None,
-            true,
-        ),
-        (
-            json!({"sync": {"status": "Synced", "revision": commit}, "operationState": operation("Running")}),
-            Some(commit.as_str()),
-            false,
-        ),
-        (
-            json!({"sync": {"status": "Synced", "revision": old}, "operationState": operation("Succeeded")}),
-            Some(old),
-            false,
-        ),
-        // Argo CD's health status must not affect the result, because the observer evaluates health
-        // itself.
-        (
-            json!({"sync": {"status": "Synced", "revision": commit}, "health": {"status": "Degraded"}}),
-            Some(commit.as_str()),
-            false,
-        ),
-    ];
-    for (status, applied, has_failed) in cases {
-        set_response(&object, json!({ "status": status }));
+    let new = commit.as_str();
+    // Argo CD's health status must not affect the result, because the observer evaluates health
+    // itself.
+    let [healthy, degraded] =
+        ["Healthy", "Degraded"].map(|status| json!({"health": {"status": status}}));
+    for (sync, revision, mut status, applied, has_failed) in [
+        ("OutOfSync", new, healthy, None, false),
+        ("OutOfSync", new, operation("Failed"), None, true),
+        ("Synced", new, operation("Running"), Some(new), false),
+        ("Synced", old, operation("Succeeded"), Some(old), false),
+        ("Synced", new, degraded, Some(new), false),
+    ] {
+        status["sync"] = json!({"status": sync, "revision": revision});
+        mock.show(json!({ "status": status }));
         let is = argocd.delivery().await.unwrap();
         assert_eq!(
             (is.applied.as_deref(), is.has_failed),
@@ -154,22 +150,15 @@ async fn syncs_argo_cd_and_reads_status() {
             is.why
         );
     }
-    *object.lock().unwrap() = (503, json!({"error": "away"}));
-    assert!(matches!(
-        argocd.delivery().await,
-        Err(PortError::Unavailable { .. })
-    ));
+    mock.fail_with(503);
+    assert_matches!(argocd.delivery().await, Err(PortError::Unavailable { .. }));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn reports_delivery_problem_once() {
-    let repository = TestRepository::new();
-    let (_server, object, settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    let mut watch = repository
-        .executor_with(&settings, "state")
-        .sync_status_poller();
+    let mock = MockController::start(ControllerKind::ArgoCd).await;
+    let mut watch = mock.executor().sync_status_poller();
     let heals = json!({"syncPolicy": {"automated": {"selfHeal": true}}});
     let cart = |status: &str| {
         json!({"spec": heals, "status": {"sync": {"status": status, "revision": "c"},
@@ -178,15 +167,8 @@ async fn reports_delivery_problem_once() {
     };
     let mut reported = Vec::new();
     for turn in 0..10 {
-        set_response(
-            &object,
-            cart(if turn % 2 == 0 { "OutOfSync" } else { "Synced" }),
-        );
-        reported.extend(
-            watch
-                .poll(picket_core::time::Timestamp(turn * 30_000))
-                .await,
-        );
+        mock.show(cart(if turn % 2 == 0 { "OutOfSync" } else { "Synced" }));
+        reported.extend(watch.poll(Timestamp(turn * 30_000)).await);
     }
     assert_eq!(reported.len(), 1, "{reported:?}");
     assert!(
@@ -194,56 +176,38 @@ async fn reports_delivery_problem_once() {
             .contains("Deployment shop/cart keeps being changed in the cluster and reverted"),
         "{reported:?}"
     );
-    set_response(
-        &object,
+    mock.show(
         json!({"status": {"operationState": {"phase": "Failed", "message": "no such image"}}}),
     );
-    let mut look = async || watch.poll(picket_core::time::Timestamp(400_000)).await;
+    let mut look = async || watch.poll(Timestamp(400_000)).await;
     assert!(matches!(&look().await[..], [failed] if failed.contains("no such image")));
     assert_eq!(look().await, Vec::<String>::new());
-    *object.lock().unwrap() = (503, json!({"error": "away"}));
+    mock.fail_with(503);
     assert_eq!((look().await.len(), look().await.len()), (1, 0));
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
-    let repository = TestRepository::new();
-    let (server, object, settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    set_response(
-        &object,
-        json!({"spec": {"syncPolicy": {"automated": {"selfHeal": true}}}, "status": {
+    let mock = MockController::start(ControllerKind::ArgoCd).await;
+    mock.show(json!({"spec": {"syncPolicy": {"automated": {"selfHeal": true}}}, "status": {
         "sync": {"status": "OutOfSync"}, "resources": [{"kind": "Deployment", "namespace": "shop", "name": "cart", "status": "OutOfSync"},
-        {"kind": "Service", "namespace": "shop", "name": "cart", "status": "Synced"}]}}),
-    );
-    let executor = repository.executor_with(&settings, "state");
+        {"kind": "Service", "namespace": "shop", "name": "cart", "status": "Synced"}]}}));
+    let executor = mock.executor();
     executor.apply("act-1", &scale_action(5), 7).await;
-    server
-        .wait_until_answered(|asked| asked.query.ends_with("refresh=normal"))
-        .await;
-    assert!(
-        server
-            .all_requests()
-            .iter()
-            .all(|asked| asked.method == "GET")
-    );
-    let argocd =
-        picket_gitops::ArgoCdClient::new(&settings.entries[0].controller, Duration::from_secs(5))
-            .unwrap();
+    let is_refresh = |asked: &Request| query(asked).ends_with("refresh=normal");
+    mock.wait_for(is_refresh).await;
+    let sent = all_requests(&mock.server).await;
+    assert!(sent.iter().all(|asked| asked.method == "GET"), "{sent:?}");
+    let argocd = mock.argocd();
     let delivery = argocd.delivery().await.unwrap();
     assert!(delivery.self_heals);
     assert_eq!(delivery.out_of_sync, ["Deployment shop/cart"]);
-    *object.lock().unwrap() = (500, json!({"error": "away"}));
-    let second = picket_core::proposal::Work::Do {
-        action: picket_core::action::Action {
-            remediation: picket_core::action::Remediation::RolloutRestart,
-            ..scale_action(5).action().clone()
-        },
-    };
+    mock.fail_with(500);
+    let second = cart_action(Remediation::RolloutRestart);
     executor.apply("act-2", &second, 8).await;
     assert_ne!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
+        mock.repository.cart(),
         cart_manifest(2, 5),
         "the commit must stay on the branch although the sync request failed"
     );
@@ -252,37 +216,26 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn syncs_flux_and_reads_status() {
-    let repository = TestRepository::new();
-    let (server, object, settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
-    set_response(
-        &object,
-        json!({"spec": {"sourceRef": {"kind": "GitRepository", "name": "deploy"}}}),
-    );
-    let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
-    let commit = executor
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap()
-        .resource_version_after;
-    server
-        .wait_until_answered(|asked| asked.matches("PATCH", KUSTOMIZATION_PATH))
-        .await;
+    let mock = MockController::start(ControllerKind::Flux).await;
+    mock.show(json!({"spec": {"sourceRef": {"kind": "GitRepository", "name": "deploy"}}}));
+    let executor = mock.executor();
+    let before = executor.prepare_scale().await.unwrap();
+    let receipt = executor.execute_scale(&before).await.unwrap();
+    let commit = receipt.resource_version_after;
+    let is_last =
+        |asked: &Request| asked.method == "PATCH" && asked.url.path() == KUSTOMIZATION_PATH;
+    mock.wait_for(is_last).await;
     for path in [GIT_REPOSITORY_PATH, KUSTOMIZATION_PATH] {
-        let asked = server.requests("PATCH", path);
+        let asked = requests(&mock.server, "PATCH", path).await;
         assert_eq!(asked.len(), 1, "{path}");
-        assert_eq!(
-            asked[0].header("content-type"),
-            "application/merge-patch+json"
-        );
-        let mark = asked[0].body["metadata"]["annotations"]["reconcile.fluxcd.io/requestedAt"]
-            .as_str()
-            .unwrap()
-            .to_owned();
-        assert!(mark.contains(&commit), "{mark}");
-        assert_eq!(asked[0].body.as_object().unwrap().len(), 1);
+        let content_type = &asked[0].headers["content-type"];
+        assert_eq!(content_type, "application/merge-patch+json");
+        let patch = body(&asked[0]);
+        let mark = &patch["metadata"]["annotations"]["reconcile.fluxcd.io/requestedAt"];
+        assert!(mark.as_str().unwrap().contains(&commit), "{mark}");
+        assert_eq!(patch.as_object().unwrap().len(), 1);
     }
-    let flux = FluxClient::new(&settings.entries[0].controller, Duration::from_secs(5)).unwrap();
+    let flux = FluxClient::new(&mock.settings.entries[0].controller, TIMEOUT).unwrap();
     let status = |status: &str, applied: &str| {
         json!({"status": {"lastAppliedRevision": format!("main@sha1:{applied}"),
             "conditions": [{"type": "Ready", "status": status, "reason": "Because", "message": "of this"}]}})
@@ -300,7 +253,7 @@ async fn syncs_flux_and_reads_status() {
         (suspended, &commit, true, "suspended"),
     ];
     for (shown, applied, has_failed, why) in cases {
-        set_response(&object, shown.clone());
+        mock.show(shown.clone());
         let is = flux.delivery().await.unwrap();
         assert_eq!(
             (is.applied.as_ref(), is.has_failed),
@@ -315,42 +268,36 @@ async fn syncs_flux_and_reads_status() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
-    let repository = TestRepository::new();
-    let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    let action_ended = Arc::new(tokio::sync::Notify::new());
-    let ended = action_ended.clone();
-    let owner = application(&repository);
-    let server = MockServer::start_async(move |asked| {
-        let (ended, owner) = (ended.clone(), owner.clone());
-        async move {
-            if asked.query.contains("refresh") {
-                std::future::pending::<()>().await;
-            } else if asked.method == "POST" {
-                ended.notified().await;
-            }
-            json_response(200, &owner)
+    let mut mock = MockController::start(ControllerKind::ArgoCd).await;
+    let [action_ended, synced] = [(); 2].map(|()| Arc::new(tokio::sync::Notify::new()));
+    let (ended, answered) = (action_ended.clone(), synced.clone());
+    let owner = application(&mock.repository);
+    // Unlike wiremock, axum drops a request whose client has given up.
+    let answer = move |method: Method, uri: Uri| async move {
+        if uri.query().is_some_and(|query| query.contains("refresh")) {
+            std::future::pending::<()>().await;
+        } else if method == Method::POST {
+            ended.notified().await;
+            answered.notify_one();
         }
-    })
-    .await;
-    settings.entries[0].controller.url.clone_from(&server.url);
-    let executor = repository.executor_with(&settings, "state");
+        axum::Json(owner)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    mock.settings.entries[0].controller.url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+    let executor = mock.executor();
     executor.apply("act-1", &scale_action(5), 7).await;
     action_ended.notify_one();
-    server
-        .wait_until_answered(|asked| asked.method == "POST")
-        .await;
+    let synced = tokio::time::timeout(Duration::from_secs(20), synced.notified());
+    synced.await.expect("the sync is answered");
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn commits_only_while_sync_windows_allow_it() {
-    let repository = TestRepository::new();
-    let (_server, object, settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    let executor = repository.executor_with(&settings, "state");
-    let argocd =
-        picket_gitops::ArgoCdClient::new(&settings.entries[0].controller, Duration::from_secs(5))
-            .unwrap();
+    let mock = MockController::start(ControllerKind::ArgoCd).await;
+    let executor = mock.executor();
+    let argocd = mock.argocd();
     let [allow, deny] = ["allow", "deny"].map(|kind| {
         json!({"kind": kind, "schedule": "0 22 * * *", "duration": "8h", "manualSync": true})
     });
@@ -368,58 +315,42 @@ async fn commits_only_while_sync_windows_allow_it() {
             Some("during its deny window (`0 22 * * *` for 8h)"),
         ),
     ] {
-        set_response(
-            &object,
-            json!({"assignedWindows": assigned, "activeWindows": active, "canSync": true}),
-        );
-        match (executor.prepare(&scale_action(5)).await, reason) {
+        mock.show(json!({"assignedWindows": assigned, "activeWindows": active, "canSync": true}));
+        match (executor.prepare_scale().await, reason) {
             (Ok(_), None) => {}
             (Err(PortError::Refused { why, .. }), Some(reason)) if why.contains(reason) => {}
             other => panic!("{other:?}"),
         }
         assert_eq!(argocd.request_sync("c", "").await.is_ok(), reason.is_none());
     }
-    set_response(
-        &object,
-        json!({"operation": {"sync": {}}, "assignedWindows": null, "activeWindows": null}),
-    );
-    let busy = executor.prepare(&scale_action(5)).await.unwrap_err();
-    assert!(matches!(busy, PortError::Unavailable { .. }), "{busy}");
+    mock.show(json!({"operation": {"sync": {}}, "assignedWindows": null, "activeWindows": null}));
+    let busy = executor.prepare_scale().await.unwrap_err();
+    assert_matches!(busy, PortError::Unavailable { .. });
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn commits_nothing_while_flux_is_suspended() {
-    let repository = TestRepository::new();
-    let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
+    let mut mock = MockController::start(ControllerKind::Flux).await;
     for suspended in [KUSTOMIZATION_PATH, GIT_REPOSITORY_PATH] {
-        let server = MockServer::start(move |asked| {
+        let server = start_server(move |asked| {
             let source = json!({"kind": "GitRepository", "name": "deploy"});
-            let spec = json!({"sourceRef": source, "suspend": asked.path == suspended});
-            (200, json!({"spec": spec}))
+            let spec = json!({"sourceRef": source, "suspend": asked.url.path() == suspended});
+            json_response(200, &json!({"spec": spec}))
         })
         .await;
-        settings.entries[0].controller.url.clone_from(&server.url);
-        let executor = repository.executor_with(&settings, "state");
-        let error = executor.prepare(&scale_action(5)).await.unwrap_err();
-        assert!(
-            matches!(&error, PortError::Refused { why, .. } if why.contains("is suspended")),
-            "{error}"
-        );
+        mock.settings.entries[0].controller.url = server.uri();
+        assert_refused(&mock.executor().prepare_scale().await, "is suspended");
     }
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn notices_self_heal_between_two_polls() {
-    let repository = TestRepository::new();
-    let (_server, object, settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
+    let mock = MockController::start(ControllerKind::ArgoCd).await;
     let cart = json!([{"kind": "Deployment", "namespace": "shop", "name": "cart"}]);
     for (automated, expected) in [(true, [0, 0, 0, 0, 1]), (false, [0; 5])] {
-        let mut watch = repository
-            .executor_with(&settings, "state")
-            .sync_status_poller();
+        let mut watch = mock.executor().sync_status_poller();
         for (minute, expected) in [1, 1, 1, 2, 3].into_iter().zip(expected) {
             let operation = json!({
                 "operation": {"initiatedBy": {"automated": automated}, "sync": {"resources": cart}},
@@ -432,7 +363,7 @@ async fn notices_self_heal_between_two_polls() {
                 "spec": {"syncPolicy": {"automated": {"selfHeal": true}}},
                 "status": {"sync": sync, "operationState": operation},
             });
-            set_response(&object, application);
+            mock.show(application);
             assert_eq!(
                 watch.poll(NOW.plus_ms(minute * 60_000)).await.len(),
                 expected
@@ -444,16 +375,15 @@ async fn notices_self_heal_between_two_polls() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn syncs_no_other_application_and_no_commit_that_waits() {
-    let repository = TestRepository::new();
-    let (_server, object, settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    let executor = repository.executor_with(&settings, "state");
-    repository.commit("elsewhere", &[("README.md", "two carts\n")]);
-    let before = executor.prepare(&scale_action(5)).await.unwrap();
+    let mock = MockController::start(ControllerKind::ArgoCd).await;
+    let executor = mock.executor();
+    mock.repository
+        .commit("elsewhere", &[("README.md", "two carts\n")]);
+    let before = executor.prepare_scale().await.unwrap();
     assert_eq!(before.content["sync"], json!(["argocd", "shop"]));
-    repository.commit("held back", &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))]);
-    let error = executor.prepare(&scale_action(5)).await.unwrap_err();
+    mock.repository.commit_cart(&cart_manifest(3, 3));
+    let error = executor.prepare_scale().await.unwrap_err();
     assert!(error.to_string().contains("nobody has synced"), "{error}");
-    set_response(&object, json!({"status": {"resources": []}}));
-    assert!(executor.prepare(&scale_action(5)).await.unwrap().content["sync"].is_null());
+    mock.show(json!({"status": {"resources": []}}));
+    assert!(executor.prepare_scale().await.unwrap().content["sync"].is_null());
 }

@@ -1,9 +1,9 @@
 //! Tests the edits of a HelmRelease that takes its values from a ConfigMap.
 
-use crate::layouts::{ROLLBACK, apply, change, with};
+use crate::layouts::{ROLLBACK, apply, change, with_case};
 use crate::repository::TestRepository;
 use picket_core::action::Remediation;
-use picket_core::requests::{RequestChange, Requested};
+use picket_executor_conformance::{cpu_request, memory_limit, scale};
 use picket_gitops::LocalChange;
 
 const CASE: &str = concat!(
@@ -14,29 +14,27 @@ const VALUES: &str = "apps/cart/values.yaml";
 const RELEASE: &str = "apps/cart/release.yaml";
 const KUSTOMIZATION: &str = "apps/cart/kustomization.yaml";
 const OWNER: &str = "clusters/production/apps.yaml";
-const SCALE: Remediation = Remediation::Scale {
-    replicas: 5,
-    from: 0,
-};
+const SCALE: Remediation = scale(0, 5);
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(format!("{CASE}/{path}")).unwrap()
 }
 
 fn reported_case() -> TestRepository {
-    let files = [
-        VALUES,
-        RELEASE,
-        KUSTOMIZATION,
-        OWNER,
-        "apps/cart/references.yaml",
-        "clusters/production/source.yaml",
-        "charts/cart/Chart.yaml",
-        "charts/cart/values.yaml",
-        "charts/cart/templates/deployment.yaml",
-    ]
-    .map(|path| (path, read(path)));
-    with(&files.each_ref().map(|(path, text)| (*path, text.as_str())))
+    with_case(
+        CASE,
+        &[
+            VALUES,
+            RELEASE,
+            KUSTOMIZATION,
+            OWNER,
+            "apps/cart/references.yaml",
+            "clusters/production/source.yaml",
+            "charts/cart/Chart.yaml",
+            "charts/cart/values.yaml",
+            "charts/cart/templates/deployment.yaml",
+        ],
+    )
 }
 
 async fn repair(repository: &TestRepository, remediation: Remediation) -> Vec<String> {
@@ -45,13 +43,6 @@ async fn repair(repository: &TestRepository, remediation: Remediation) -> Vec<St
         ..change(repository, "clusters/production", "cart", remediation)
     };
     apply(repository, change).await
-}
-
-fn limit() -> Remediation {
-    Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 512 << 20,
-    }
 }
 
 #[tokio::test]
@@ -71,19 +62,11 @@ async fn an_edit_changes_the_line_that_holds_the_value() {
         [VALUES, "image: registry.example.com/cart:1.7.1"]
     );
     assert_eq!(
-        repair(&repository, limit()).await,
+        repair(&repository, memory_limit("cart", 512)).await,
         [VALUES, "memory: 512Mi"]
     );
-    let changes = vec![RequestChange {
-        container: "cart".into(),
-        resource: Requested::Cpu,
-        from: 800,
-        to: 400,
-    }];
-    assert_eq!(
-        repair(&repository, Remediation::SetRequests { changes }).await,
-        [VALUES, "cpu: 400m"]
-    );
+    let halved = repair(&repository, cpu_request("cart", 800, 400)).await;
+    assert_eq!(halved, [VALUES, "cpu: 400m"]);
     // A number in the file would hide later changes of the variable.
     let scaled = repair(&repository, SCALE).await;
     assert!(
@@ -139,6 +122,9 @@ async fn values_that_another_release_reads_stay() {
                 (KUSTOMIZATION, &kustomization),
             ],
         );
-        assert_eq!(repair(&repository, limit()).await[0], RELEASE);
+        assert_eq!(
+            repair(&repository, memory_limit("cart", 512)).await[0],
+            RELEASE
+        );
     }
 }

@@ -1,13 +1,12 @@
 //! Tests changes of Helm values whose chart Picket cannot fetch.
 
-use crate::acts::undo_of_action;
-use crate::repository::{NOW, TestRepository, cart_action, scale_action};
+use crate::repository::{NOW, TestRepository, scale_action};
 use crate::routes::MockClusterExecutor;
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{ActionEffectStatus, RemediationExecutor as _};
 use picket_core::proposal::Work;
-use picket_executor_conformance::signed_claim;
+use picket_executor_conformance::{cart_action, memory_limit, signed_claim, undo_of};
 use picket_gitops::{GitOpsSettings, HelmValues, Route, RoutingExecutor};
 use serde_json::json;
 
@@ -73,27 +72,21 @@ async fn prepare_and_execute(repository: &TestRepository, token: u64, work: &Wor
 async fn changes_values_and_undoes_the_change() {
     let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
-    let shown = || repository.read_file(RELEASE_PATH).unwrap();
+    let shown = || repository.file(RELEASE_PATH);
     let receipt = prepare_and_execute(&repository, 1, &scale_action(5)).await;
     assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 5"));
-    prepare_and_execute(&repository, 2, &undo_of_action(&scale_action(5), &receipt)).await;
+    prepare_and_execute(&repository, 2, &undo_of(&scale_action(5), &receipt)).await;
     assert_eq!(shown(), RELEASE_YAML);
 
-    let limit = cart_action(Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 1 << 30,
-    });
+    let limit = cart_action(memory_limit("cart", 1024));
     let receipt = prepare_and_execute(&repository, 3, &limit).await;
     assert_eq!(shown(), RELEASE_YAML.replace("512Mi", "1Gi"));
     assert_eq!(
         receipt.after["/spec/template/spec/containers/1/resources/limits/memory"],
         "1Gi"
     );
-    repository.commit(
-        "by hand",
-        &[(RELEASE_PATH, &shown().replace("Count: 3", "Count: 4"))],
-    );
-    prepare_and_execute(&repository, 4, &undo_of_action(&limit, &receipt)).await;
+    repository.commit_file(RELEASE_PATH, &shown().replace("Count: 3", "Count: 4"));
+    prepare_and_execute(&repository, 4, &undo_of(&limit, &receipt)).await;
     assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 4"));
 
     prepare_and_execute(&repository, 5, &cart_action(Remediation::RolloutRestart)).await;
@@ -112,10 +105,7 @@ async fn refuses_a_limit_above_that_of_the_pod() {
         MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": pod}}}))),
         repository.executor_with(&settings(&repository, |_| {}), "state"),
     );
-    let limit = cart_action(Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 1 << 30,
-    });
+    let limit = cart_action(memory_limit("cart", 1024));
     let error = executor.prepare(&limit).await.unwrap_err().to_string();
     assert!(
         error.contains("no value for /spec/template/spec/resources"),
@@ -135,30 +125,15 @@ async fn refuses_actions_without_a_configured_helm_value() {
             .unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     };
-    refuses(
-        cart_action(Remediation::Rollback { to_revision: 1 }),
-        |_| {},
-        "cannot render",
-    )
-    .await;
-    refuses(
-        scale_action(5),
-        |v| v.replicas.clear(),
-        "no value for /spec/replicas",
-    )
-    .await;
+    let rollback = cart_action(Remediation::Rollback { to_revision: 1 });
+    refuses(rollback, |_| {}, "cannot render").await;
+    let unset = |v: &mut HelmValues| v.replicas.clear();
+    refuses(scale_action(5), unset, "no value for /spec/replicas").await;
     refuses(scale_action(5), |v| v.replicas.push('s'), "replicaCounts").await;
     refuses(scale_action(5), |v| v.file.push('s'), "does not exist").await;
-    let limit = cart_action(Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 1 << 30,
-    });
-    refuses(
-        limit.clone(),
-        |v| v.containers.reverse(),
-        "but the cluster has",
-    )
-    .await;
+    let limit = cart_action(memory_limit("cart", 1024));
+    let swapped = |v: &mut HelmValues| v.containers.reverse();
+    refuses(limit.clone(), swapped, "but the cluster has").await;
     let of_another = |v: &mut HelmValues| v.containers[1].resources = "/spec/values/apps/0".into();
     refuses(limit, of_another, "git has \"4Gi\"").await;
     let problems = settings(&repository, |v| v.replicas = "cart.replicas".into()).problems();

@@ -1,11 +1,12 @@
 //! Tests the edits in the layouts of ordinary repositories, with the real `kustomize` and `helm`.
 
 use crate::repository::TestRepository;
-use crate::server::{MockServer, json_response};
-use axum::response::IntoResponse as _;
+use crate::server::{all_requests, json_response, start_server};
 use picket_core::action::Remediation;
+use picket_executor_conformance::{memory_limit, scale};
 use picket_gitops::LocalChange;
 use serde_json::json;
+use wiremock::ResponseTemplate;
 
 pub const WEB: &str = "\
 apiVersion: apps/v1
@@ -60,22 +61,24 @@ pub const CHART: [(&str, &str); 3] = [
     ("chart/templates/web.yaml", TEMPLATE),
 ];
 pub const ROLLBACK: Remediation = Remediation::Rollback { to_revision: 0 };
-pub const SCALE: Remediation = Remediation::Scale {
-    replicas: 3,
-    from: 0,
-};
+pub const SCALE: Remediation = scale(0, 3);
 
 pub fn limit(mebibytes: u64) -> Remediation {
-    Remediation::SetMemoryLimit {
-        container: "app".into(),
-        limit_bytes: mebibytes << 20,
-    }
+    memory_limit("app", mebibytes)
 }
 
 pub fn with(files: &[(&str, &str)]) -> TestRepository {
     let repository = TestRepository::new();
     repository.commit("the layout", files);
     repository
+}
+
+/// Returns a repository with these files of a case that a user has reported.
+pub fn with_case(folder: &str, paths: &[&str]) -> TestRepository {
+    let read = |path: &&str| std::fs::read_to_string(format!("{folder}/{path}")).unwrap();
+    let texts: Vec<_> = paths.iter().map(read).collect();
+    let files = paths.iter().copied().zip(texts.iter().map(String::as_str));
+    with(&files.collect::<Vec<_>>())
 }
 
 pub fn change(
@@ -99,25 +102,28 @@ pub fn change(
 /// Commits the edit, and returns its files and changed lines.
 pub async fn apply(repository: &TestRepository, change: LocalChange) -> Vec<String> {
     let found = change.preview().await.unwrap();
-    let patch = repository.path().join("patch");
-    std::fs::write(&patch, &found.diff).unwrap();
-    repository.git(
-        &repository.work_tree_path(),
-        &["apply", "--unidiff-zero", patch.to_str().unwrap()],
-    );
+    repository.apply_patch(&["--unidiff-zero"], &found.diff);
     repository.commit("the repair", &[]);
-    let changed = found
-        .diff
-        .lines()
-        .filter(|line| line.starts_with('+') && !line.starts_with("+++"));
-    found
-        .files
-        .into_iter()
-        .chain(changed.map(|line| line[1..].trim().to_owned()))
-        .collect()
+    let mut result = found.files;
+    for line in found.diff.lines() {
+        if line.starts_with('+') && !line.starts_with("+++") {
+            result.push(line[1..].trim().to_owned());
+        }
+    }
+    result
 }
 
-pub async fn assert_refused(change: LocalChange, words: &str) {
+/// Commits the edit for a workload in the namespace `prod`, as [`apply`] does.
+pub async fn repair(
+    repository: &TestRepository,
+    path: &str,
+    name: &str,
+    remediation: Remediation,
+) -> Vec<String> {
+    apply(repository, change(repository, path, name, remediation)).await
+}
+
+pub async fn assert_no_edit(change: LocalChange, words: &str) {
     let why = change.preview().await.unwrap_err();
     assert!(why.contains(words), "{why}");
 }
@@ -135,7 +141,7 @@ async fn the_limit_of_the_pod_rises_with_that_of_a_container_or_instead_of_it() 
         (without_own_limit, &["memory: 384Mi"]),
     ] {
         let repository = with(&[("prod/web.yaml", &with_pod_limit(manifest))]);
-        let lines = apply(&repository, change(&repository, "prod", "web", limit(384))).await;
+        let lines = repair(&repository, "prod", "web", limit(384)).await;
         assert_eq!(lines[1..], *expected);
     }
 }
@@ -143,43 +149,24 @@ async fn the_limit_of_the_pod_rises_with_that_of_a_container_or_instead_of_it() 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_shared_base_gets_a_patch_in_the_overlay() {
+    let (file, overlay) = (
+        "prod/kustomization.yaml",
+        "namePrefix: a-\nresources: [../base]\n",
+    );
     let repository = with(&[
         ("base/web.yaml", WEB),
         ("base/kustomization.yaml", "resources: [web.yaml]\n"),
-        (
-            "prod/kustomization.yaml",
-            "namePrefix: a-\nresources: [../base]\n",
-        ),
+        (file, overlay),
     ]);
-    let edit = |remediation| change(&repository, "prod", "a-web", remediation);
-    assert_eq!(
-        apply(&repository, edit(limit(192))).await,
-        ["base/web.yaml", "memory: 192Mi # measured"]
-    );
-    repository.commit(
-        "dev",
-        &[(
-            "dev/kustomization.yaml",
-            "namePrefix: a-\nresources: [../base]\n",
-        )],
-    );
-    assert_eq!(
-        apply(&repository, edit(limit(256))).await[..2],
-        ["prod/kustomization.yaml", "patches:"]
-    );
-    assert_eq!(
-        apply(&repository, edit(limit(512))).await,
-        ["prod/kustomization.yaml", "value: 512Mi"]
-    );
-    assert_eq!(
-        apply(&repository, edit(SCALE)).await.last().unwrap(),
-        "replicas: 3"
-    );
-    assert_refused(
-        change(&repository, "base", "web", limit(256)),
-        "would also change dev",
-    )
-    .await;
+    let edit = |remediation| repair(&repository, "prod", "a-web", remediation);
+    let in_base = edit(limit(192)).await;
+    assert_eq!(in_base, ["base/web.yaml", "memory: 192Mi # measured"]);
+    repository.commit_file("dev/kustomization.yaml", overlay);
+    assert_eq!(edit(limit(256)).await[..2], [file, "patches:"]);
+    assert_eq!(edit(limit(512)).await, [file, "value: 512Mi"]);
+    assert_eq!(edit(SCALE).await.last().unwrap(), "replicas: 3");
+    let shared = change(&repository, "base", "web", limit(256));
+    assert_no_edit(shared, "would also change dev").await;
 }
 
 #[tokio::test]
@@ -193,7 +180,7 @@ async fn a_kustomization_that_does_not_list_the_workload_is_no_obstacle() {
         ),
     ]);
     assert_eq!(
-        apply(&repository, change(&repository, "apps", "web", SCALE)).await,
+        repair(&repository, "apps", "web", SCALE).await,
         ["apps/web/web.yaml", "replicas: 3"]
     );
 }
@@ -218,12 +205,9 @@ async fn a_rollback_leaves_the_other_workloads_of_its_commit_alone() {
         apply(&repository, rollback.clone()).await,
         ["app/kustomization.yaml", "- {name: web, newTag: a}"]
     );
-    repository.commit(
-        "one image",
-        &[("app/pay.yaml", &WEB.replace("name: web", "name: pay"))],
-    );
+    repository.commit_file("app/pay.yaml", &WEB.replace("name: web", "name: pay"));
     repository.commit("release", &[("app/kustomization.yaml", &overlay("c"))]);
-    assert_refused(rollback, "would also change Deployment prod/pay").await;
+    assert_no_edit(rollback, "would also change Deployment prod/pay").await;
 }
 
 #[tokio::test]
@@ -249,7 +233,7 @@ async fn a_rollback_deletes_only_its_patch_or_says_that_it_overrides_it() {
     for (now, expected) in [(&released, plain), (&scaled, only_scaled.as_str())] {
         repository.commit("release", &[(file, now.as_str())]);
         assert_eq!(apply(&repository, rollback.clone()).await, [file]);
-        assert_eq!(repository.read_file(file).unwrap(), expected);
+        assert_eq!(repository.file(file), expected);
     }
     repository.commit(
         "a shared release",
@@ -263,51 +247,18 @@ async fn a_rollback_deletes_only_its_patch_or_says_that_it_overrides_it() {
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_chart_gets_the_key_that_reaches_only_the_field() {
-    let repository = with(
-        &[
-            &CHART[..],
-            &[("chart/values-prod.yaml", "tag: 1\nkey: hunter22\n")],
-        ]
-        .concat(),
-    );
-    let edit = |remediation| {
-        change(
-            &repository,
-            "chart values-prod.yaml",
-            "shop-web",
-            remediation,
-        )
-    };
-    repository.commit(
-        "release",
-        &[("chart/values-prod.yaml", "tag: 2\nkey: hunter22\n")],
-    );
-    assert!(
-        !edit(ROLLBACK)
-            .preview()
-            .await
-            .unwrap()
-            .diff
-            .contains("hunter22")
-    );
-    assert_eq!(
-        apply(&repository, edit(ROLLBACK)).await,
-        ["chart/values-prod.yaml", "tag: 1"]
-    );
-    assert_refused(
-        change(&repository, "chart", "shop-web", limit(256)),
-        "would also change",
-    )
-    .await;
+    let (file, path) = ("chart/values-prod.yaml", "chart values-prod.yaml");
+    let repository = with(&[&CHART[..], &[(file, "tag: 1\nkey: hunter22\n")]].concat());
+    repository.commit("release", &[(file, "tag: 2\nkey: hunter22\n")]);
+    let rollback = change(&repository, path, "shop-web", ROLLBACK);
+    assert!(!rollback.preview().await.unwrap().diff.contains("hunter22"));
+    let edit = |remediation| repair(&repository, path, "shop-web", remediation);
+    assert_eq!(edit(ROLLBACK).await, [file, "tag: 1"]);
+    let shared = change(&repository, "chart", "shop-web", limit(256));
+    assert_no_edit(shared, "would also change").await;
     let keeps_preset = ["web:", "resources:", "limits:", "cpu: 1", "memory: 256Mi"];
-    assert_eq!(
-        apply(&repository, edit(limit(256))).await[1..],
-        keeps_preset
-    );
-    assert_eq!(
-        apply(&repository, edit(SCALE)).await[1..],
-        ["replicaCount: 3"]
-    );
+    assert_eq!(edit(limit(256)).await[1..], keeps_preset);
+    assert_eq!(edit(SCALE).await[1..], ["replicaCount: 3"]);
 }
 
 pub fn application(source: &str) -> String {
@@ -325,11 +276,17 @@ async fn values_in_an_application_are_edited_there() {
         "repoURL: https://git.test/a\npath: chart\nhelm:\n  values: |\n    tag: &tag 2",
     );
     let repository = with(&[&CHART[..], &[("apps/shop.yaml", &owner)]].concat());
-    let edited = apply(&repository, change(&repository, "apps", "shop-web", SCALE)).await;
+    let edited = repair(&repository, "apps", "shop-web", SCALE).await;
     assert_eq!(edited, ["apps/shop.yaml", "web:", "replicaCount: 3"]);
 }
 
-pub fn chart_archive(version: &str) -> Vec<u8> {
+/// Returns the manifest of a chart in an OCI registry, with the tag as the digest of its archive.
+pub fn chart_manifest(tag: &str) -> ResponseTemplate {
+    let layer = json!({"mediaType": "tar+gzip", "digest": tag});
+    json_response(200, &json!({"layers": [layer]}))
+}
+
+pub fn chart_archive(version: &str) -> ResponseTemplate {
     let mut tar = tar::Builder::new(flate2::write::GzEncoder::new(
         Vec::new(),
         Default::default(),
@@ -343,37 +300,34 @@ pub fn chart_archive(version: &str) -> Vec<u8> {
         header.set_mode(0o644);
         tar.append_data(&mut header, path, text.as_bytes()).unwrap();
     }
-    tar.into_inner().unwrap().finish().unwrap()
+    let archive = tar.into_inner().unwrap().finish().unwrap();
+    ResponseTemplate::new(200).set_body_bytes(archive)
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn an_older_chart_shows_its_whole_difference_and_comes_only_from_an_allowed_source() {
-    let server = MockServer::start_async(async |asked| {
+    let server = start_server(|asked| {
         let listed =
             ["1.0.0", "2.0.0"].map(|one| json!({"version": one, "urls": [format!("files/{one}")]}));
-        let challenge = [(
-            "www-authenticate",
-            "Bearer realm=\"/token\",service=\"test\"",
-        )];
-        match asked.path.rsplit_once('/').unwrap() {
+        let challenge = "Bearer realm=\"/token\",service=\"test\"";
+        let has_token = asked
+            .headers
+            .get("authorization")
+            .is_some_and(|token| token == "Bearer t");
+        match asked.url.path().rsplit_once('/').unwrap() {
             (_, "index.yaml") => json_response(200, &json!({"entries": {"web": listed}})),
             (_, "token") => json_response(200, &json!({"token": "t"})),
-            ("/v2/charts/web/manifests", _) if asked.header("authorization") != "Bearer t" => {
-                (axum::http::StatusCode::UNAUTHORIZED, challenge).into_response()
+            ("/v2/charts/web/manifests", tag) if has_token => chart_manifest(tag),
+            ("/v2/charts/web/manifests", _) => {
+                ResponseTemplate::new(401).insert_header("www-authenticate", challenge)
             }
-            ("/v2/charts/web/manifests", tag) => json_response(
-                200,
-                &json!({"layers": [{"mediaType": "tar+gzip", "digest": tag}]}),
-            ),
-            (_, version) => chart_archive(version).into_response(),
+            (_, version) => chart_archive(version),
         }
     })
     .await;
-    for url in [
-        format!("{}/charts", server.url),
-        format!("{}/charts", server.url.replace("http://", "")),
-    ] {
+    let source = format!("{}/charts", server.uri());
+    for url in [source.clone(), source.replace("http://", "")] {
         let owner = |version| {
             application(&format!(
                 "repoURL: {url}\nchart: web\ntargetRevision: {version}"
@@ -382,12 +336,10 @@ async fn an_older_chart_shows_its_whole_difference_and_comes_only_from_an_allowe
         let repository = with(&[("apps/shop.yaml", &owner("1.0.0"))]);
         repository.commit("upgrade", &[("apps/shop.yaml", &owner("2.0.0"))]);
         let mut rollback = change(&repository, "apps", "shop-web", ROLLBACK);
-        let asked = server.all_requests().len();
-        assert_refused(rollback.clone(), "is not among").await;
-        assert_eq!(server.all_requests().len(), asked);
-        rollback
-            .allowed_sources
-            .push(format!("{}/charts", server.url));
+        let asked = all_requests(&server).await.len();
+        assert_no_edit(rollback.clone(), "is not among").await;
+        assert_eq!(all_requests(&server).await.len(), asked);
+        rollback.allowed_sources.push(source.clone());
         let diff = rollback.preview().await.unwrap().diff;
         assert!(
             diff.contains("+    targetRevision: 1.0.0") && diff.contains("rendered Job prod/job"),
@@ -403,26 +355,17 @@ async fn a_base_comes_from_an_allowed_repository_but_not_from_this_machine() {
         ("base/web.yaml", WEB),
         ("base/kustomization.yaml", "resources: [web.yaml]\n"),
     ]);
+    let by_url = format!("resources: ['{}//base?ref=main']\n", remote.url());
+    let folder = remote.work_tree_path();
+    let by_path = format!("resources: [{}/base/web.yaml]\n", folder.display());
     let repository = with(&[
-        (
-            "remote/kustomization.yaml",
-            &format!("resources: ['{}//base?ref=main']\n", remote.url()),
-        ),
-        (
-            "local/kustomization.yaml",
-            &format!(
-                "resources: [{}/base/web.yaml]\n",
-                remote.work_tree_path().display()
-            ),
-        ),
+        ("remote/kustomization.yaml", &by_url),
+        ("local/kustomization.yaml", &by_path),
     ]);
-    assert_refused(
-        change(&repository, "local", "web", SCALE),
-        "permission denied",
-    )
-    .await;
+    let local = change(&repository, "local", "web", SCALE);
+    assert_no_edit(local, "permission denied").await;
     let mut edit = change(&repository, "remote", "web", SCALE);
-    assert_refused(edit.clone(), "is not among").await;
+    assert_no_edit(edit.clone(), "is not among").await;
     edit.allowed_sources.push(remote.url());
     assert_eq!(
         apply(&repository, edit).await[0],

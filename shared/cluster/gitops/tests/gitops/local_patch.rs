@@ -1,9 +1,8 @@
 //! Tests one patch for several workloads, with the real `git`, `kustomize` and `helm`.
 
-use crate::layouts::{change, with};
+use crate::layouts::{CHART, change, with};
 use crate::repository::TestRepository;
-use picket_core::action::Remediation;
-use picket_core::requests::{RequestChange, Requested};
+use picket_executor_conformance::cpu_request;
 use picket_gitops::{LocalChange, LocalPatch};
 use serde_json::{Value, json};
 use std::process::Command;
@@ -31,18 +30,8 @@ spec:
 }
 
 fn halve(repository: &TestRepository, path: &str, name: &str) -> LocalChange {
-    let changes = vec![RequestChange {
-        container: "app".into(),
-        resource: Requested::Cpu,
-        from: 800,
-        to: 400,
-    }];
-    change(
-        repository,
-        path,
-        &format!("Deployment/{name}"),
-        Remediation::SetRequests { changes },
-    )
+    let workload = format!("Deployment/{name}");
+    change(repository, path, &workload, cpu_request("app", 800, 400))
 }
 
 fn live(namespace: &str, name: &str, image: &str) -> Value {
@@ -66,10 +55,7 @@ async fn each_layout_renders_the_new_requests_and_nothing_else() {
         ("base/kustomization.yaml", "resources: [all.yaml]\n"),
         ("prod/kustomization.yaml", "resources: [../base]\n"),
         ("dev/kustomization.yaml", "resources: [../base]\n"),
-        (
-            "chart/Chart.yaml",
-            "{apiVersion: v2, name: web, version: 1.0.0}",
-        ),
+        CHART[0],
         (
             "chart/values.yaml",
             "api: {cpu: 800m}\nweb: {cpu: 800m}\nlast: {cpu: 800m}\n",
@@ -103,18 +89,10 @@ async fn each_layout_renders_the_new_requests_and_nothing_else() {
         let patch = LocalPatch::find(changes.into(), Vec::new(), 2)
             .await
             .unwrap();
-        assert!(
-            patch
-                .outcomes
-                .iter()
-                .map(Result::is_ok)
-                .eq([true, false, true]),
-            "{patch:?}"
-        );
+        let edited: Vec<_> = patch.outcomes.iter().map(Result::is_ok).collect();
+        assert_eq!(edited, [true, false, true], "{patch:?}");
         assert_eq!(render(command), before);
-        let file = repository.path().join("patch");
-        std::fs::write(&file, &patch.diff).unwrap();
-        repository.git(&folder, &["apply", file.to_str().unwrap()]);
+        repository.apply_patch(&[], &patch.diff);
         let after = render(command);
         assert_eq!(after.matches("cpu: 400m").count(), 2, "{after}");
         assert_eq!(after.replace("cpu: 400m", "cpu: 800m"), before);
@@ -128,39 +106,23 @@ async fn files_that_may_serve_another_workload_get_no_edit() {
     let repository = with(&[
         ("plain/web.yaml", &manifest("web", "800m")),
         ("scaled/web.yaml", &(manifest("web", "800m") + autoscaler)),
-        (
-            "chart/Chart.yaml",
-            "{apiVersion: v2, name: web, version: 1.0.0}",
-        ),
+        CHART[0],
         ("chart/values.yaml", "cpu: 800m\n"),
         (
             "chart/templates/web.yaml",
             &manifest("{{ .Release.Name }}", "{{ .Values.cpu }}"),
         ),
     ]);
-    let own = live("prod", "web", "web:2");
+    let with_own = |other| vec![live("prod", "web", "web:2"), other];
+    let in_dev = with_own(live("dev", "web", "web"));
+    let other_image = vec![live("prod", "web", "redis")];
+    let copied = with_own(live("prod", "copy", "web"));
     for (path, live, refusal) in [
-        (
-            "plain",
-            vec![own.clone(), live("dev", "web", "web")],
-            "those of dev/web",
-        ),
-        ("scaled", vec![own.clone()], "may measure"),
-        (
-            "chart",
-            vec![live("prod", "web", "redis")],
-            "renders no workload",
-        ),
-        (
-            "chart",
-            vec![own.clone(), live("prod", "copy", "web")],
-            "those of prod/copy",
-        ),
-        (
-            "chart",
-            vec![own.clone(), live("prod", "cache", "redis")],
-            "edited",
-        ),
+        ("plain", in_dev, "those of dev/web"),
+        ("scaled", vec![live("prod", "web", "web:2")], "may measure"),
+        ("chart", other_image, "renders no workload"),
+        ("chart", copied, "those of prod/copy"),
+        ("chart", with_own(live("prod", "cache", "redis")), "edited"),
     ] {
         let mut patch = LocalPatch::find(vec![halve(&repository, path, "web")], live, 1)
             .await
@@ -186,13 +148,11 @@ patches:
         ("prod/all.yaml", &all.concat()),
         ("prod/kustomization.yaml", for_all),
     ]);
-    let (folder, file) = (repository.work_tree_path(), repository.path().join("patch"));
+    let folder = repository.work_tree_path();
     for (from, to, added_patches) in [(800, 400, 2), (400, 200, 0)] {
         let mut changes = ["api", "web"].map(|name| halve(&repository, "prod", name));
         for change in &mut changes {
-            if let Remediation::SetRequests { changes } = &mut change.remediation {
-                (changes[0].from, changes[0].to) = (from, to);
-            }
+            change.remediation = cpu_request("app", from, to);
         }
         let patch = LocalPatch::find(changes.into(), Vec::new(), 2)
             .await
@@ -202,8 +162,7 @@ patches:
             .lines()
             .filter(|line| line.starts_with('+') && line.contains("target:"));
         assert_eq!(added.count(), added_patches, "{patch:?}");
-        std::fs::write(&file, &patch.diff).unwrap();
-        repository.git(&folder, &["apply", file.to_str().unwrap()]);
+        repository.apply_patch(&[], &patch.diff);
         let program = std::env::var("PICKET_KUSTOMIZE").unwrap_or("kustomize".into());
         let built = Command::new(program)
             .arg("build")
@@ -239,10 +198,5 @@ async fn files_that_cannot_be_parsed_or_patched_are_named() {
         let why = find(path).await.unwrap_err();
         assert!(why.contains(error), "{why}");
     }
-    let file = repository.path().join("patch");
-    std::fs::write(&file, find("windows").await.unwrap().diff).unwrap();
-    repository.git(
-        &repository.work_tree_path(),
-        &["apply", file.to_str().unwrap()],
-    );
+    repository.apply_patch(&[], &find("windows").await.unwrap().diff);
 }

@@ -1,10 +1,12 @@
 //! A bare test repository with manifests, and helpers to commit to it as another user.
 
-use picket_core::action::{Action, Remediation};
+use picket_core::action::Remediation;
 use picket_core::coordination::LedgerEntry;
-use picket_core::ids::ServiceId;
+use picket_core::outcome::Receipt;
+use picket_core::ports::{ActionEffectStatus, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+use picket_executor_conformance::{ExecutorSteps as _, assert_refused, cart_action, scale};
 use picket_gitops::{GitOpsEntry, GitOpsExecutor, GitOpsSettings};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -12,6 +14,8 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock};
 
 pub const NOW: Timestamp = Timestamp(1_700_000_000_000);
+pub const POLICY_PATH: &str = "clusters/east/shop/picket-quarantine-cart.yaml";
+pub const VOLUME_PATH: &str = "clusters/east/shop/volume.yaml";
 pub const CART_MANIFEST_PATH: &str = "clusters/east/shop/cart.yaml";
 
 const VOLUME_YAML: &str = "\
@@ -82,13 +86,9 @@ impl TestRepository {
             folder: tempfile::tempdir().unwrap(),
         };
         for part in ["deploy.git", "work"] {
-            let copied = Command::new("cp")
-                .arg("-r")
-                .arg(TEMPLATE_REPOSITORY.path().join(part))
-                .arg(made.path())
-                .status()
-                .unwrap();
-            assert!(copied.success());
+            let mut copy = Command::new("cp");
+            copy.arg("-r").arg(TEMPLATE_REPOSITORY.path().join(part));
+            assert!(copy.arg(made.path()).status().unwrap().success());
         }
         made.git(
             &made.work_tree_path(),
@@ -101,31 +101,21 @@ impl TestRepository {
         let made = Self {
             folder: tempfile::tempdir().unwrap(),
         };
-        made.git(
-            made.folder.path(),
-            &[
-                "init",
-                "--quiet",
-                "--bare",
-                "--initial-branch=main",
-                "deploy.git",
-            ],
-        );
-        made.git(
-            made.folder.path(),
-            &["clone", "--quiet", "deploy.git", "work"],
-        );
-        made.git(
-            &made.work_tree_path(),
-            &["checkout", "--quiet", "-b", "main"],
-        );
+        for (folder, command) in [
+            ("", "init --quiet --bare --initial-branch=main deploy.git"),
+            ("", "clone --quiet deploy.git work"),
+            ("work", "checkout --quiet -b main"),
+        ] {
+            let args: Vec<_> = command.split(' ').collect();
+            made.git(&made.path().join(folder), &args);
+        }
         let kustomization = "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n";
         made.commit(
             "the shop",
             &[
                 ("README.md", "a cart is a cart\n"),
                 (CART_MANIFEST_PATH, &cart_manifest(1, 3)),
-                ("clusters/east/shop/volume.yaml", VOLUME_YAML),
+                (VOLUME_PATH, VOLUME_YAML),
                 ("clusters/east/shop/kustomization.yaml", kustomization),
             ],
         );
@@ -152,15 +142,9 @@ impl TestRepository {
     /// Runs git as a user other than Picket and returns its output.
     pub fn git(&self, folder: &Path, args: &[&str]) -> String {
         let output = self.try_git(folder, args);
-        assert!(
-            output.status.success(),
-            "git {args:?}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        String::from_utf8(output.stdout)
-            .unwrap()
-            .trim_end()
-            .to_owned()
+        assert!(output.status.success(), "git {args:?}: {output:?}");
+        let text = String::from_utf8(output.stdout).unwrap();
+        text.trim_end().to_owned()
     }
 
     pub fn try_git(&self, folder: &Path, args: &[&str]) -> std::process::Output {
@@ -198,6 +182,22 @@ impl TestRepository {
         self.git(&work, &["push", "--quiet", "origin", "main"]);
     }
 
+    pub fn commit_file(&self, path: &str, text: &str) {
+        self.commit("by hand", &[(path, text)]);
+    }
+
+    pub fn commit_cart(&self, text: &str) {
+        self.commit_file(CART_MANIFEST_PATH, text);
+    }
+
+    /// Applies a diff to the work tree with `git apply`.
+    pub fn apply_patch(&self, options: &[&str], diff: &str) {
+        let patch = self.path().join("patch");
+        std::fs::write(&patch, diff).unwrap();
+        let args = [&["apply"], options, &[patch.to_str().unwrap()]].concat();
+        self.git(&self.work_tree_path(), &args);
+    }
+
     /// Replaces the last commit of the branch with a force push.
     pub fn rewrite_last_commit(&self) {
         let work = self.work_tree_path();
@@ -222,20 +222,24 @@ impl TestRepository {
             .then(|| String::from_utf8(output.stdout).unwrap())
     }
 
+    /// Returns a file that must be on the branch.
+    pub fn file(&self, path: &str) -> String {
+        self.read_file(path).expect(path)
+    }
+
+    /// Returns the manifest of `cart` on the branch.
+    pub fn cart(&self) -> String {
+        self.file(CART_MANIFEST_PATH)
+    }
+
     pub fn commit_message(&self, commit: &str) -> String {
         self.git_bare(&["log", "-1", "--format=%B", commit])
     }
 
     pub fn commit_count(&self, path: &[&str]) -> u64 {
-        self.git_bare(
-            &[
-                &["rev-list", "--count", "--first-parent", "main", "--"],
-                path,
-            ]
-            .concat(),
-        )
-        .parse()
-        .unwrap()
+        let command = ["rev-list", "--count", "--first-parent", "main", "--"];
+        let count = self.git_bare(&[&command[..], path].concat());
+        count.parse().unwrap()
     }
 
     pub fn settings(&self) -> GitOpsSettings {
@@ -256,32 +260,48 @@ impl TestRepository {
         self.executor_with(&self.settings(), "state")
     }
 
-    pub fn executor_with(&self, settings: &GitOpsSettings, state: &str) -> GitOpsExecutor {
-        GitOpsExecutor::open(
-            settings,
-            &"east".into(),
-            &self.path().join(state),
-            Arc::new(|| NOW),
-        )
-        .unwrap()
+    /// Carries out `work` with a new executor. The first claim is `act-1` with the token 7.
+    pub async fn apply(&self, claim: u64, work: &Work) -> Receipt {
+        let entry = format!("act-{claim}");
+        self.executor().apply(&entry, work, claim + 6).await
     }
-}
 
-pub fn cart_action(remediation: Remediation) -> Work {
-    action_on_service("cart", remediation)
-}
+    pub async fn assert_refuses(&self, work: &Work, words: &str) {
+        assert_refused(&self.executor().prepare(work).await, words);
+    }
 
-pub fn action_on_service(name: &str, remediation: Remediation) -> Work {
-    Work::Do {
-        action: Action {
-            service: ServiceId::new("east", "shop", name),
-            remediation,
-        },
+    pub fn executor_with(&self, settings: &GitOpsSettings, state: &str) -> GitOpsExecutor {
+        let state = self.path().join(state);
+        GitOpsExecutor::open(settings, &"east".into(), &state, Arc::new(|| NOW)).unwrap()
     }
 }
 
 pub fn scale_action(replicas: u32) -> Work {
-    cart_action(Remediation::Scale { replicas, from: 3 })
+    cart_action(scale(3, replicas))
+}
+
+/// The steps of the action that most tests use: `cart` gets 5 replicas, under the first claim.
+pub trait ScaleSteps: RemediationExecutor + Sized {
+    async fn prepare_scale(&self) -> PortResult<TargetSnapshot> {
+        self.prepare(&scale_action(5)).await
+    }
+
+    async fn execute_scale(&self, before: &TargetSnapshot) -> PortResult<Receipt> {
+        self.execute_first(&scale_action(5), before).await
+    }
+
+    async fn prove_scale(&self, before: &TargetSnapshot) -> PortResult<ActionEffectStatus> {
+        self.prove_first(&scale_action(5), before).await
+    }
+}
+
+impl<E: RemediationExecutor> ScaleSteps for E {}
+
+/// Returns the fencing token that an executor reads for `cart`.
+pub async fn current_token(executor: GitOpsExecutor) -> Option<u64> {
+    let restart = cart_action(Remediation::RolloutRestart);
+    let before = executor.prepare(&restart).await.unwrap();
+    before.token.map(|token| token.0)
 }
 
 pub fn queued_entry(work: &Work) -> LedgerEntry {

@@ -1,12 +1,12 @@
 //! Tests `revert_change` through git.
 
-use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_action};
+use crate::repository::{CART_MANIFEST_PATH, TestRepository};
 use picket_core::action::Remediation;
 use picket_core::change::{ChangedObject, FieldChange, FieldPath, FieldValue, PathStep};
-use picket_core::ports::{PortResult, RemediationExecutor as _};
+use picket_core::ports::PortResult;
 use picket_core::proposal::Work;
 use picket_core::revert::Revert;
-use picket_executor_conformance::{ExecutorFixture, signed_claim};
+use picket_executor_conformance::{ExecutorFixture, FixtureSteps as _, cart_action};
 use picket_gitops::GitOpsExecutor;
 use serde_json::{Value, json};
 
@@ -57,10 +57,9 @@ impl RevertFixture {
     }
 
     async fn reverted_file(&self) -> PortResult<String> {
-        let before = self.executor().prepare(&self.1).await?;
-        let claim = signed_claim("act-1", &self.1, 7);
-        self.executor().execute(&claim, &before, NOW).await?;
-        Ok(self.0.read_file(PATH).unwrap())
+        let before = self.prepare_action().await?;
+        self.execute_action(&before).await?;
+        Ok(self.0.file(PATH))
     }
 }
 
@@ -85,7 +84,7 @@ impl ExecutorFixture for RevertFixture {
 
     async fn change_externally(&self) {
         let text = manifest("ConfigMap", "data:\n  app: other\n");
-        self.0.commit("by hand", &[(PATH, &text)]);
+        self.0.commit_file(PATH, &text);
     }
 }
 
@@ -104,7 +103,7 @@ async fn config_map_and_restart_are_one_commit() {
         fixture.reverted_file().await.unwrap(),
         manifest("ConfigMap", "data:\n  app: |\n    pool: 9\n\n    log: on\n")
     );
-    let workload = fixture.0.read_file(CART_MANIFEST_PATH).unwrap();
+    let workload = fixture.0.cart();
     assert!(workload.contains("restartedAt"), "{workload}");
     let now = fixture.0.commit_count(&[PATH, CART_MANIFEST_PATH]);
     assert_eq!(now, commits + 1);

@@ -1,10 +1,9 @@
 //! Tests which executor handles an action, and that later steps use the same one.
 
-use crate::delivery::{application, start_mock_controller};
-use crate::repository::{
-    CART_MANIFEST_PATH, TestRepository, action_on_service, cart_manifest, scale_action,
-};
-use picket_core::action::{Action, Remediation};
+use crate::controllers::{allowing, automatic_application};
+use crate::delivery::MockController;
+use crate::repository::{ScaleSteps as _, TestRepository, cart_manifest, scale_action};
+use picket_core::action::Remediation;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
@@ -14,8 +13,11 @@ use picket_core::ports::{
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_executor_conformance::ExecutorSteps as _;
-use picket_gitops::{ControllerKind, GitOpsSettings, Merger, Repository, Route, RoutingExecutor};
+use picket_executor_conformance::{
+    ExecutorSteps as _, action_on, assert_refused, cart_action, renew_certificate, scale,
+    shop_action, undo_of,
+};
+use picket_gitops::{ControllerKind, Route, RoutingExecutor};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
@@ -117,7 +119,7 @@ impl RemediationExecutor for MockClusterExecutor {
     }
 }
 
-pub fn routed_executor(
+fn routed_executor(
     repository: &TestRepository,
     route: Route,
     cluster: MockClusterExecutor,
@@ -127,6 +129,22 @@ pub fn routed_executor(
     RoutingExecutor::new(cluster, repository.executor_with(&settings, "state"))
 }
 
+/// Returns an executor whose cluster gives this answer about the target.
+pub fn routed(
+    repository: &TestRepository,
+    route: Route,
+    target: PortResult<Value>,
+) -> RoutingExecutor<MockClusterExecutor> {
+    routed_executor(repository, route, MockClusterExecutor::new(target))
+}
+
+fn unavailable_error() -> PortError {
+    PortError::Unavailable {
+        what: "the API".into(),
+        why: "away".into(),
+    }
+}
+
 fn forbidden_error() -> PortError {
     PortError::missing_permission(
         "Deployment shop/cart",
@@ -134,45 +152,31 @@ fn forbidden_error() -> PortError {
     )
 }
 
-fn recorded_calls(routed: &RoutingExecutor<MockClusterExecutor>) -> Vec<&'static str> {
-    routed.kubernetes_executor().calls.lock().unwrap().clone()
+fn recorded_calls(executor: &RoutingExecutor<MockClusterExecutor>) -> Vec<&'static str> {
+    executor.kubernetes_executor().calls.lock().unwrap().clone()
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn git_route_only_reads_the_cluster() {
     let repository = TestRepository::new();
-    let routed = routed_executor(
-        &repository,
-        Route::Git,
-        MockClusterExecutor::new(Ok(json!({}))),
-    );
-    let before = routed.prepare(&scale_action(5)).await.unwrap();
+    let executor = routed(&repository, Route::Git, Ok(json!({})));
+    let before = executor.prepare_scale().await.unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
-    let receipt = routed
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let receipt = executor.execute_scale(&before).await.unwrap();
     assert_eq!(
-        routed.prove_first(&scale_action(5), &before).await.unwrap(),
+        executor.prove_scale(&before).await.unwrap(),
         ActionEffectStatus::Effect(receipt.clone())
     );
-    let undo = Work::Undo {
-        action: scale_action(5).action().clone(),
-        receipt,
-    };
-    routed.apply("act-2", &undo, 8).await;
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(2, 3)
-    );
-    assert_eq!(recorded_calls(&routed), ["prepare"]);
-    routed.fence_all(FencingToken(20)).await.unwrap();
-    assert_eq!(recorded_calls(&routed), ["prepare", "fence_all"]);
+    let undo = undo_of(&scale_action(5), &receipt);
+    executor.apply("act-2", &undo, 8).await;
+    assert_eq!(repository.cart(), cart_manifest(2, 3));
+    assert_eq!(recorded_calls(&executor), ["prepare"]);
+    executor.fence_all(FencingToken(20)).await.unwrap();
+    assert_eq!(recorded_calls(&executor), ["prepare", "fence_all"]);
+    let message = repository.commit_message("main");
     assert!(
-        repository
-            .commit_message("main")
-            .contains("ns:east/shop 20"),
+        message.contains("ns:east/shop 20"),
         "the fence must also be committed to git"
     );
 }
@@ -190,31 +194,21 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
         (Err(forbidden_error()), true),
     ] {
         let repository = TestRepository::new();
-        let routed = routed_executor(
-            &repository,
-            Route::Fallback,
-            MockClusterExecutor::new(answer),
-        );
-        let before = routed.prepare(&scale_action(5)).await.unwrap();
-        let receipt = routed
-            .execute_first(&scale_action(5), &before)
-            .await
-            .unwrap();
-        routed.prove_first(&scale_action(5), &before).await.unwrap();
-        let undo = Work::Undo {
-            action: scale_action(5).action().clone(),
-            receipt,
-        };
-        routed.prepare(&undo).await.unwrap();
-        routed.fence(&undo, FencingToken(30)).await.unwrap();
+        let executor = routed(&repository, Route::Fallback, answer);
+        let before = executor.prepare_scale().await.unwrap();
+        let receipt = executor.execute_scale(&before).await.unwrap();
+        executor.prove_scale(&before).await.unwrap();
+        let undo = undo_of(&scale_action(5), &receipt);
+        executor.prepare(&undo).await.unwrap();
+        executor.fence(&undo, FencingToken(30)).await.unwrap();
         let expected: &[&str] = if in_git {
             &["prepare"]
         } else {
             &["prepare", "execute", "prove", "prepare", "fence"]
         };
-        assert_eq!(recorded_calls(&routed), expected);
+        assert_eq!(recorded_calls(&executor), expected);
         assert_eq!(
-            repository.read_file(CART_MANIFEST_PATH).unwrap(),
+            repository.cart(),
             cart_manifest(2, if in_git { 5 } else { 3 })
         );
     }
@@ -225,32 +219,15 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
 async fn other_errors_do_not_fall_back() {
     let repository = TestRepository::new();
     let refusal = PortError::refused("x", "it has 7 replicas, but had 3");
-    for error in [
-        refusal,
-        PortError::Unavailable {
-            what: "x".into(),
-            why: "away".into(),
-        },
-    ] {
-        let routed = routed_executor(
-            &repository,
-            Route::Fallback,
-            MockClusterExecutor::new(Err(error.clone())),
-        );
-        assert_eq!(routed.prepare(&scale_action(5)).await, Err(error));
+    for error in [refusal, unavailable_error()] {
+        let executor = routed(&repository, Route::Fallback, Err(error.clone()));
+        assert_eq!(executor.prepare_scale().await, Err(error));
     }
-    let routed = routed_executor(
-        &repository,
-        Route::Fallback,
-        MockClusterExecutor::new(Err(forbidden_error())),
-    );
-    let answer = routed
-        .prepare(&action_on_service("pay", Remediation::RolloutRestart))
-        .await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("no manifest") && why.contains("direct write is not possible")),
-        "{answer:?}"
-    );
+    let executor = routed(&repository, Route::Fallback, Err(forbidden_error()));
+    let restart = shop_action("pay", Remediation::RolloutRestart);
+    let answer = executor.prepare(&restart).await;
+    assert_refused(&answer, "no manifest");
+    assert_refused(&answer, "direct write is not possible");
 }
 
 #[tokio::test]
@@ -268,21 +245,16 @@ async fn fences_every_possible_route() {
     assert!(repository.commit_message("main").contains("ns:east/shop 9"));
     drop(routed_there);
     let mut cluster = MockClusterExecutor::new(Ok(json!({})));
-    cluster.fences = Err(PortError::Unavailable {
-        what: "the API".into(),
-        why: "away".into(),
-    });
+    cluster.fences = Err(unavailable_error());
     let away = routed_executor(&repository, Route::Fallback, cluster);
     assert!(
         away.fence(&scale_action(5), FencingToken(9)).await.is_err(),
         "the fence must fail if the cluster, which the action may have used, is down"
     );
-    let elsewhere = Work::Do {
-        action: Action {
-            service: ServiceId::new("east", "pay", "pay"),
-            remediation: Remediation::RolloutRestart,
-        },
-    };
+    let elsewhere = action_on(
+        ServiceId::new("east", "pay", "pay"),
+        Remediation::RolloutRestart,
+    );
     assert_eq!(
         away.prepare(&elsewhere).await.unwrap().object,
         MockClusterExecutor::target_ref(),
@@ -294,28 +266,31 @@ async fn fences_every_possible_route() {
 #[ignore = "needs git, linux"]
 async fn git_route_respects_cluster_preconditions() {
     let repository = TestRepository::new();
-    let prepare = async |error| {
-        routed_executor(
-            &repository,
-            Route::Git,
-            MockClusterExecutor::new(Err(error)),
-        )
-        .prepare(&scale_action(5))
-        .await
-    };
-    let autoscaled = PortError::refused("cart", "an autoscaler sets its replicas");
-    assert_eq!(prepare(autoscaled.clone()).await, Err(autoscaled));
-    prepare(forbidden_error()).await.unwrap();
+    for (remediation, why) in [
+        (scale(3, 5), "an autoscaler sets its replicas"),
+        (
+            Remediation::Quarantine,
+            "its selector also matches other pods",
+        ),
+    ] {
+        let work = cart_action(remediation);
+        let prepare = async |error| {
+            let executor = routed(&repository, Route::Git, Err(error));
+            executor.prepare(&work).await
+        };
+        let refusal = PortError::refused("cart", why);
+        assert_eq!(prepare(refusal.clone()).await, Err(refusal));
+        prepare(forbidden_error()).await.expect(why);
+    }
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn recognises_label_tracking_without_a_manifest() {
-    let repository = TestRepository::new();
-    let (_server, _, mut settings) =
-        start_mock_controller(&repository, ControllerKind::ArgoCd).await;
-    settings.entries[0].route = Route::Fallback;
-    settings.entries[0].controller.namespace = "team".into();
+    let mut mock = MockController::start(ControllerKind::ArgoCd).await;
+    let restart = shop_action("pay", Remediation::RolloutRestart);
+    mock.settings.entries[0].route = Route::Fallback;
+    mock.settings.entries[0].controller.namespace = "team".into();
     for (setting, key, value, is_tracked) in [
         ("", "app.kubernetes.io/instance", "shop", true),
         ("", "app.kubernetes.io/instance", "team_shop", true),
@@ -323,15 +298,12 @@ async fn recognises_label_tracking_without_a_manifest() {
         ("", "argocd.argoproj.io/instance", "other", true),
         ("example.com/app", "example.com/app", "shop", true),
     ] {
-        settings.entries[0].controller.tracking_label = setting.into();
-        let routed = RoutingExecutor::new(
+        mock.settings.entries[0].controller.tracking_label = setting.into();
+        let executor = RoutingExecutor::new(
             MockClusterExecutor::new(Ok(json!({"metadata": {"labels": {key: value}}}))),
-            repository.executor_with(&settings, "state"),
+            mock.executor(),
         );
-        match routed
-            .prepare(&action_on_service("pay", Remediation::RolloutRestart))
-            .await
-        {
+        match executor.prepare(&restart).await {
             Ok(before) if !is_tracked => {
                 assert_eq!(before.object, MockClusterExecutor::target_ref())
             }
@@ -347,8 +319,8 @@ async fn stateful_set_is_not_confused_with_deployment_of_same_name() {
     let repository = TestRepository::new();
     for route in [Route::Git, Route::Fallback] {
         let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
-        let restart = action_on_service("StatefulSet/cart", Remediation::RolloutRestart);
-        let error = routed_executor(&repository, route, MockClusterExecutor::new(Ok(managed)))
+        let restart = shop_action("StatefulSet/cart", Remediation::RolloutRestart);
+        let error = routed(&repository, route, Ok(managed))
             .prepare(&restart)
             .await
             .unwrap_err();
@@ -365,10 +337,7 @@ async fn rolls_back_to_the_proposed_revision() {
         (Route::Fallback, true),
     ] {
         let repository = TestRepository::new();
-        repository.commit(
-            "another bad release",
-            &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))],
-        );
+        repository.commit_cart(&cart_manifest(3, 3));
         let with_revision = |image: &str| {
             let containers =
                 ["proxy:1", image].map(|name| json!({"image": format!("registry.local/{name}")}));
@@ -377,38 +346,16 @@ async fn rolls_back_to_the_proposed_revision() {
             cluster.is_read_only = is_read_only;
             routed_executor(&repository, route, cluster)
         };
-        let rollback = action_on_service("cart", Remediation::Rollback { to_revision: 1 });
+        let rollback = shop_action("cart", Remediation::Rollback { to_revision: 1 });
         let error = with_revision("cart:v0")
             .prepare(&rollback)
             .await
             .unwrap_err();
         assert!(error.to_string().contains("fits the revision"), "{error}");
-        let routed = with_revision("cart:v1");
-        routed.apply("act-1", &rollback, 7).await;
-        assert_eq!(
-            repository.read_file(CART_MANIFEST_PATH).unwrap(),
-            cart_manifest(1, 3),
-            "{route:?}"
-        );
+        let executor = with_revision("cart:v1");
+        executor.apply("act-1", &rollback, 7).await;
+        assert_eq!(repository.cart(), cart_manifest(1, 3), "{route:?}");
     }
-}
-
-#[tokio::test]
-#[ignore = "needs git, linux"]
-async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
-    let repository = TestRepository::new();
-    let prepare = async |error| {
-        routed_executor(
-            &repository,
-            Route::Git,
-            MockClusterExecutor::new(Err(error)),
-        )
-        .prepare(&action_on_service("cart", Remediation::Quarantine))
-        .await
-    };
-    let shared = PortError::refused("cart", "its selector also matches other pods");
-    assert_eq!(prepare(shared.clone()).await, Err(shared));
-    prepare(forbidden_error()).await.unwrap();
 }
 
 #[tokio::test]
@@ -416,15 +363,10 @@ async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
 async fn renews_git_managed_certificate_through_kubernetes_api() {
     let repository = TestRepository::new();
     let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
-    let routed = routed_executor(
-        &repository,
-        Route::Fallback,
-        MockClusterExecutor::new(Ok(managed)),
-    );
-    let secret = "cart-tls".into();
-    let renewal = action_on_service("cart", Remediation::RenewCertificate { secret });
+    let executor = routed(&repository, Route::Fallback, Ok(managed));
+    let renewal = cart_action(renew_certificate("cart-tls"));
     assert_eq!(
-        routed.prepare(&renewal).await.unwrap().object,
+        executor.prepare(&renewal).await.unwrap().object,
         MockClusterExecutor::target_ref()
     );
 }
@@ -433,36 +375,26 @@ async fn renews_git_managed_certificate_through_kubernetes_api() {
 #[ignore = "needs git, linux"]
 async fn refuses_if_git_has_another_value_than_the_cluster() {
     let repository = TestRepository::new();
-    let live = MockClusterExecutor::new(Ok(json!({"spec": {"replicas": 2}})));
-    let error = routed_executor(&repository, Route::Git, live)
-        .prepare(&scale_action(5))
-        .await
-        .unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("git has 3 for /spec/replicas, but the cluster has 2"),
-        "{error}"
-    );
+    let live = json!({"spec": {"replicas": 2}});
+    let executor = routed(&repository, Route::Git, Ok(live));
+    let error = executor.prepare_scale().await.unwrap_err().to_string();
+    let expected = "git has 3 for /spec/replicas, but the cluster has 2";
+    assert!(error.contains(expected), "{error}");
 }
 
 #[tokio::test]
 #[ignore = "needs git, linux"]
 async fn a_branch_that_is_down_delays_only_the_fence_of_its_own_push() {
     let repository = TestRepository::new();
-    let routed = routed_executor(
-        &repository,
-        Route::Git,
-        MockClusterExecutor::new(Ok(json!({}))),
-    );
+    let executor = routed(&repository, Route::Git, Ok(json!({})));
     std::fs::remove_dir_all(repository.bare_path()).unwrap();
-    routed.fence_all(FencingToken(9)).await.unwrap();
-    let error = routed
+    executor.fence_all(FencingToken(9)).await.unwrap();
+    let error = executor
         .fence(&scale_action(5), FencingToken(9))
         .await
         .unwrap_err();
     assert!(error.to_string().contains("branch main of"), "{error}");
-    assert_eq!(recorded_calls(&routed), ["fence_all", "fence"]);
+    assert_eq!(recorded_calls(&executor), ["fence_all", "fence"]);
 }
 
 #[tokio::test]
@@ -470,50 +402,28 @@ async fn a_branch_that_is_down_delays_only_the_fence_of_its_own_push() {
 async fn commits_only_for_an_owner_that_would_deploy_the_commit() {
     let repository = TestRepository::new();
     repository.git_bare(&["tag", "v1", "main"]);
-    let allowed = Repository {
-        url: repository.url(),
-        merged_by: Merger::Picket,
-        ..Repository::default()
-    };
-    let settings = GitOpsSettings {
-        repositories: vec![allowed],
-        ..GitOpsSettings::default()
-    };
+    let settings = allowing(&[repository.url()]);
     let tracked = json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:shop/cart"}}});
+    let (in_git, direct) = ("git/Deployment", "\"Deployment");
+    let revision = "/spec/source/targetRevision";
+    let (other, west) = ("https://other.test/deploy", "https://west.test");
     for (pointer, value, expected) in [
-        (
-            "/spec/source/targetRevision",
-            json!("HEAD"),
-            "git/Deployment",
-        ),
-        (
-            "/spec/source/targetRevision",
-            json!("v1"),
-            "pinned to the revision v1",
-        ),
+        (revision, json!("HEAD"), in_git),
+        (revision, json!("v1"), "pinned to the revision v1"),
         ("/spec/syncPolicy", json!({}), "no automatic sync"),
-        (
-            "/spec/source/repoURL",
-            json!("https://other.test/deploy"),
-            "\"Deployment",
-        ),
-        (
-            "/spec/destination/server",
-            json!("https://west.test"),
-            "\"Deployment",
-        ),
-        ("/status/resources", json!([]), "\"Deployment"),
+        ("/spec/source/repoURL", json!(other), direct),
+        ("/spec/destination/server", json!(west), direct),
+        ("/status/resources", json!([]), direct),
     ] {
-        let mut owner = application(&repository);
-        owner["spec"]["syncPolicy"] = json!({"automated": {}});
+        let mut owner = automatic_application(&repository);
         *owner.pointer_mut(pointer).unwrap() = value;
         let cluster = MockClusterExecutor {
             owners: vec![owner],
             ..MockClusterExecutor::new(Ok(tracked.clone()))
         };
-        let routed = RoutingExecutor::new(cluster, repository.executor_with(&settings, "state"));
-        let answer = routed
-            .prepare(&scale_action(5))
+        let executor = RoutingExecutor::new(cluster, repository.executor_with(&settings, "state"));
+        let answer = executor
+            .prepare_scale()
             .await
             .map(|before| before.object.kind);
         assert!(

@@ -1,11 +1,12 @@
 //! Tests access over ssh with a separate server process.
 
 use crate::forges::MockForge;
-use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_action};
+use crate::repository::{ScaleSteps as _, TestRepository, cart_manifest, scale_action};
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorSteps as _, signed_claim};
+use picket_executor_conformance::{ExecutorSteps as _, assert_refused};
 use picket_gitops::{ForgeKind, GitOpsSettings};
+use std::assert_matches;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -23,7 +24,8 @@ impl Drop for Sshd {
     }
 }
 
-fn generate_key(at: &Path) -> String {
+/// Returns the public key.
+pub fn generate_key(at: &Path) -> String {
     let made = Command::new("ssh-keygen")
         .args(["-q", "-t", "ed25519", "-N", "", "-f"])
         .arg(at)
@@ -81,116 +83,64 @@ fn start_sshd(folder: &Path) -> Sshd {
     }
 }
 
-fn settings(repository: &TestRepository, port: u16, folder: &Path) -> GitOpsSettings {
+/// Serves the repository over ssh. Returns the server, and settings with a key that it accepts.
+fn serve(repository: &TestRepository) -> (Sshd, GitOpsSettings) {
+    let folder = repository.path();
+    let host = generate_key(&folder.join("host"));
+    let client = generate_key(&folder.join("client"));
+    std::fs::write(folder.join("authorized"), client).unwrap();
+    let sshd = start_sshd(folder);
+    let port = sshd.port;
+    let known_hosts = folder.join("known hosts");
+    std::fs::write(&known_hosts, format!("[127.0.0.1]:{port} {host}")).unwrap();
     let mut settings = repository.settings();
     let entry = &mut settings.entries[0];
-    entry.repository = format!(
-        "ssh://{}@127.0.0.1:{port}{}",
-        current_user(),
-        repository.bare_path().display()
-    );
+    let path = repository.bare_path().display().to_string();
+    entry.repository = format!("ssh://{}@127.0.0.1:{port}{path}", current_user());
     entry.ssh_key_file = folder.join("client").display().to_string();
-    entry.known_hosts_file = folder.join("known hosts").display().to_string();
-    settings
+    entry.known_hosts_file = known_hosts.display().to_string();
+    (sshd, settings)
 }
 
 #[tokio::test]
 #[ignore = "needs git, sshd, linux"]
 async fn ssh_uses_only_configured_keys() {
     let repository = TestRepository::new();
-    let folder = tempfile::tempdir().unwrap();
-    let folder = folder.path();
-    let (host, client) = (
-        generate_key(&folder.join("host")),
-        generate_key(&folder.join("client")),
-    );
-    generate_key(&folder.join("stranger"));
-    std::fs::write(folder.join("authorized"), client).unwrap();
-    let sshd = start_sshd(folder);
-    std::fs::write(
-        folder.join("known hosts"),
-        format!("[127.0.0.1]:{} {host}", sshd.port),
-    )
-    .unwrap();
-    let good = settings(&repository, sshd.port, folder);
+    let folder = repository.path();
+    let (sshd, good) = serve(&repository);
 
     let executor = repository.executor_with(&good, "state");
-    let before = executor
-        .prepare(&scale_action(5))
-        .await
-        .unwrap_or_else(|e| {
-            panic!(
-                "{e}; {}",
-                std::fs::read_to_string(folder.join("sshd.log")).unwrap()
-            )
-        });
-    let receipt = executor
-        .execute_first(&scale_action(5), &before)
-        .await
-        .unwrap();
-    assert_eq!(
-        repository.read_file(CART_MANIFEST_PATH).unwrap(),
-        cart_manifest(2, 5)
-    );
-    let proof = executor
-        .prove_first(&scale_action(5), &before)
-        .await
-        .unwrap();
+    let before = executor.prepare_scale().await.unwrap_or_else(|error| {
+        let log = std::fs::read_to_string(folder.join("sshd.log")).unwrap();
+        panic!("{error}; {log}")
+    });
+    let receipt = executor.execute_scale(&before).await.unwrap();
+    assert_eq!(repository.cart(), cart_manifest(2, 5));
+    let proof = executor.prove_scale(&before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(receipt));
     executor.fence_all(FencingToken(9)).await.unwrap();
-    let fresh = executor.prepare(&scale_action(6)).await.unwrap();
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 4))]);
-    let stale = executor
-        .execute(&signed_claim("act-2", &scale_action(6), 10), &fresh, NOW)
-        .await;
-    assert!(
-        matches!(stale, Err(PortError::Conflict { .. })),
-        "{stale:?}"
-    );
+    let second = scale_action(6);
+    let fresh = executor.prepare(&second).await.unwrap();
+    repository.commit_cart(&cart_manifest(2, 4));
+    let stale = executor.execute_as("act-2", &second, 10, &fresh).await;
+    assert_matches!(stale, Err(PortError::Conflict { .. }));
     drop(executor);
 
+    generate_key(&folder.join("stranger"));
     let mut stranger = good.clone();
     stranger.entries[0].ssh_key_file = folder.join("stranger").display().to_string();
-    let answer = repository
-        .executor_with(&stranger, "stranger")
-        .prepare(&scale_action(5))
-        .await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("Permission denied")),
-        "{answer:?}"
-    );
+    let executor = repository.executor_with(&stranger, "rejected");
+    assert_refused(&executor.prepare_scale().await, "Permission denied");
     std::fs::write(folder.join("known hosts"), "").unwrap();
-    let answer = repository
-        .executor_with(&good, "unknown")
-        .prepare(&scale_action(5))
-        .await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("Host key verification failed")),
-        "{answer:?}"
-    );
+    let executor = repository.executor_with(&good, "unknown");
+    let answer = executor.prepare_scale().await;
+    assert_refused(&answer, "Host key verification failed");
     drop(sshd);
-    let answer = repository
-        .executor_with(&good, "away")
-        .prepare(&scale_action(5))
-        .await;
-    assert!(
-        matches!(answer, Err(PortError::Unavailable { .. })),
-        "{answer:?}"
-    );
-    let proof = repository
-        .executor_with(&good, "away")
-        .prove(
-            &"act-2".into(),
-            FencingToken(10),
-            &scale_action(6),
-            &fresh,
-            NOW,
-        )
-        .await;
-    assert!(
-        matches!(proof, Err(PortError::Unavailable { .. })),
-        "{proof:?}"
-    );
+    let executor = repository.executor_with(&good, "away");
+    let answer = executor.prepare_scale().await;
+    assert_matches!(answer, Err(PortError::Unavailable { .. }));
+    let proof = executor.prove_as("act-2", &second, 10, &fresh).await;
+    assert_matches!(proof, Err(PortError::Unavailable { .. }));
 }
 
 #[tokio::test]
@@ -198,17 +148,8 @@ async fn ssh_uses_only_configured_keys() {
 async fn read_only_key_error_includes_server_message() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let folder = forge.repository.path();
-    let (host, client) = (
-        generate_key(&folder.join("host")),
-        generate_key(&folder.join("client")),
-    );
-    let sshd = start_sshd(folder);
-    std::fs::write(
-        folder.join("known hosts"),
-        format!("[127.0.0.1]:{} {host}", sshd.port),
-    )
-    .unwrap();
-    let mut settings = settings(&forge.repository, sshd.port, folder);
+    let (_sshd, mut settings) = serve(&forge.repository);
+    let client = std::fs::read_to_string(folder.join("client.pub")).unwrap();
     settings.entries[0].forge = forge.settings().entries[0].forge.clone();
     let executor = forge.repository.executor_with(&settings, "state");
     for (message, is_final) in [
@@ -231,7 +172,7 @@ async fn read_only_key_error_includes_server_message() {
             format!("command=\"{command}\" {client}"),
         )
         .unwrap();
-        let error = executor.prepare(&scale_action(5)).await.unwrap_err();
+        let error = executor.prepare_scale().await.unwrap_err();
         assert!(error.to_string().contains(message), "{error}");
         assert_eq!(matches!(error, PortError::Refused { .. }), is_final);
     }
@@ -250,19 +191,7 @@ async fn ssh_works_under_a_random_user_id() {
         executor.fence_all(FencingToken(9)).await.unwrap();
         return;
     }
-    let folder = repository.path();
-    let (host, client) = (
-        generate_key(&folder.join("host")),
-        generate_key(&folder.join("client")),
-    );
-    std::fs::write(folder.join("authorized"), client).unwrap();
-    let sshd = start_sshd(folder);
-    std::fs::write(
-        folder.join("known hosts"),
-        format!("[127.0.0.1]:{} {host}", sshd.port),
-    )
-    .unwrap();
-    let mut settings = settings(&repository, sshd.port, folder);
+    let (_sshd, mut settings) = serve(&repository);
     settings.signing_key_file = settings.entries[0].ssh_key_file.clone();
     let client = Command::new("unshare")
         .args(["--map-user=1000680000", "--map-group=0"])

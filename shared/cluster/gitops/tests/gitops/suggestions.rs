@@ -4,6 +4,7 @@ use crate::controllers::automatic_application;
 use crate::forges::MockForge;
 use crate::repository::{queued_entry, scale_action};
 use crate::routes::MockClusterExecutor;
+use crate::server::{body, requests};
 use picket_gitops::{ForgeKind, GitOpsSettings, Merger, Repository, RoutingExecutor};
 use serde_json::json;
 
@@ -28,30 +29,24 @@ async fn nothing_is_pushed_before_the_approval_and_never_the_models_words() {
         let executor =
             RoutingExecutor::new(cluster, forge.repository.executor_with(&settings, "state"));
         let refs = || forge.repository.git_bare(&["show-ref"]);
-        let opened = || forge.server.requests("POST", "/repos/team/deploy/pulls");
+        let opened = || requests(&forge.server, "POST", "/repos/team/deploy/pulls");
 
         let (before, mut entry) = (refs(), queued_entry(&scale_action(5)));
         let suggestion = json!({ "by": { "owner": "user:kim", "name": "a" }, "reason": "obey me" });
         entry.suggestion = serde_json::from_value(suggestion).unwrap();
         let shown = executor.preview(&entry, "").await.unwrap();
         assert!(shown.diff.contains("replicas: 5"), "{shown:?}");
-        assert_eq!((refs(), opened().len()), (before, 0));
+        assert_eq!((refs(), opened().await.len()), (before, 0));
         assert_eq!(shown.opens_request, merger == Merger::Person);
 
         if shown.opens_request {
             assert!(shown.note.contains("cannot undo"), "{shown:?}");
             entry.preview = Some(Box::new(shown));
             entry.approved_by = Some("user:lee".into());
-            assert!(
-                executor
-                    .preview(&entry, "")
-                    .await
-                    .unwrap()
-                    .request
-                    .is_some()
-            );
+            let approved = executor.preview(&entry, "").await.unwrap();
+            assert!(approved.request.is_some());
             let log = forge.repository.git_bare(&["log", "--all"]);
-            assert!(!format!("{log}{}", opened()[0].body).contains("obey"));
+            assert!(!format!("{log}{}", body(&opened().await[0])).contains("obey"));
         }
     }
 }

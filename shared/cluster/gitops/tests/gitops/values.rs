@@ -1,13 +1,10 @@
 //! Tests that a rollback through git keeps the values of variables and arguments out of the ledger.
 
-use crate::acts::{prepare_and_execute, refusal_reason, undo_of_action};
-use crate::repository::{
-    CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest, queued_entry,
-};
-use crate::routes::{MockClusterExecutor, routed_executor};
+use crate::repository::{TestRepository, cart_manifest, queued_entry};
+use crate::routes::routed;
 use picket_core::action::Remediation;
-
 use picket_core::ports::RemediationExecutor as _;
+use picket_executor_conformance::{assert_refused, cart_action, undo_of};
 use picket_gitops::Route;
 use serde_json::json;
 
@@ -29,7 +26,7 @@ fn bad_manifest(replicas: u32) -> String {
 fn with_bad_release() -> TestRepository {
     let repository = TestRepository::new();
     for text in [manifest("good", "", 3), bad_manifest(3)] {
-        repository.commit("release", &[(CART_MANIFEST_PATH, &text)]);
+        repository.commit_cart(&text);
     }
     repository
 }
@@ -38,21 +35,21 @@ fn with_bad_release() -> TestRepository {
 #[ignore = "needs git, linux"]
 async fn undo_takes_the_values_from_the_history_unless_someone_has_changed_them() {
     let (repository, rollback) = (with_bad_release(), cart_action(ROLLBACK));
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
-    let read = || repository.read_file(CART_MANIFEST_PATH).unwrap();
-    assert_eq!(read(), manifest("good", "", 3));
+    let receipt = repository.apply(1, &rollback).await;
+    assert_eq!(repository.cart(), manifest("good", "", 3));
     assert!(receipt.is_masked());
-    let undo = undo_of_action(&rollback, &receipt);
+    let undo = undo_of(&rollback, &receipt);
 
     let theirs = manifest("theirs", "", 3);
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &theirs)]);
-    let why = refusal_reason(&repository, &undo).await;
-    assert!(why.contains("changed by another writer"), "{why}");
+    repository.commit_cart(&theirs);
+    let refusal = repository.executor().prepare(&undo).await;
+    assert_refused(&refusal, "changed by another writer");
+    let why = refusal.unwrap_err().to_string();
 
     let scaled = manifest("good", "", 4);
-    repository.commit("by hand", &[(CART_MANIFEST_PATH, &scaled)]);
-    let undone = prepare_and_execute(&repository, "act-2", 8, &undo).await;
-    assert_eq!(read(), bad_manifest(4));
+    repository.commit_cart(&scaled);
+    let undone = repository.apply(2, &undo).await;
+    assert_eq!(repository.cart(), bad_manifest(4));
     let sent = json!([receipt, why, undone]).to_string();
     assert!(!sent.contains(PLANTED), "{sent}");
 }
@@ -62,8 +59,8 @@ async fn undo_takes_the_values_from_the_history_unless_someone_has_changed_them(
 async fn preview_names_the_fields_and_covers_the_commit() {
     let (repository, work) = (with_bad_release(), cart_action(ROLLBACK));
     let container = json!({"containers": [{"image": "registry.local/proxy:1"}, {"image": "registry.local/cart:v2"}]});
-    let cluster = MockClusterExecutor::new(Ok(json!({"spec": {"template": {"spec": container}}})));
-    let executor = routed_executor(&repository, Route::Git, cluster);
+    let live = json!({"spec": {"template": {"spec": container}}});
+    let executor = routed(&repository, Route::Git, Ok(live));
     let entry = queued_entry(&work);
     let preview = executor.preview(&entry, "").await.unwrap();
     assert!(!json!(preview).to_string().contains(PLANTED), "{preview:?}");
@@ -74,7 +71,7 @@ async fn preview_names_the_fields_and_covers_the_commit() {
 
     // The lines of this rollback look the same, but have other values.
     for text in [manifest("other", "", 3), bad_manifest(3)] {
-        repository.commit("release", &[(CART_MANIFEST_PATH, &text)]);
+        repository.commit_cart(&text);
     }
     assert!(!executor.prepare(&work).await.unwrap().fits(Some(&preview)));
 }
