@@ -68,34 +68,21 @@ pub(crate) fn sanitize(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn unknown_write_outcome_is_timeout() {
+        use PortError::{Timeout, Unavailable};
+        let read = |error| transport_error("x", CallKind::Read, error);
+        let write = |error| transport_error("x", CallKind::Write, error);
         let unknown = || TransportError::Unknown("reset".into());
-        assert!(matches!(
-            transport_error("x", CallKind::Write, unknown()),
-            PortError::Timeout { .. }
-        ));
-        assert!(matches!(
-            transport_error("x", CallKind::Read, unknown()),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(
-            transport_error(
-                "x",
-                CallKind::Write,
-                TransportError::NotSent("refused".into())
-            ),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(
-            transport_error("x", CallKind::Read, TransportError::TimedOut),
-            PortError::Timeout { .. }
-        ));
-        assert!(matches!(
-            server_error("x", CallKind::Write, "500".into()),
-            PortError::Timeout { .. }
-        ));
+        assert_matches!(write(unknown()), Timeout { .. });
+        assert_matches!(read(unknown()), Unavailable { .. });
+        let not_sent = TransportError::NotSent("refused".into());
+        assert_matches!(write(not_sent), Unavailable { .. });
+        assert_matches!(read(TransportError::TimedOut), Timeout { .. });
+        let failed = server_error("x", CallKind::Write, "500".into());
+        assert_matches!(failed, Timeout { .. });
     }
 
     #[test]

@@ -235,7 +235,7 @@ pub(crate) fn fence_above(claim: FencingToken, existing: Option<FencingToken>) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_core::ids::ServiceId;
+    use picket_executor_conformance::{cart_action, memory_limit, scale, undo_of};
 
     fn ecs_target() -> CloudTarget {
         CloudTarget::Ecs {
@@ -263,15 +263,6 @@ mod tests {
         }
     }
 
-    fn cart_action(remediation: Remediation) -> Work {
-        Work::Do {
-            action: Action {
-                service: ServiceId::new("east", "shop", "cart"),
-                remediation,
-            },
-        }
-    }
-
     fn planned_change(
         work: &Work,
         target: &CloudTarget,
@@ -280,103 +271,49 @@ mod tests {
         plan_resource_change(work, &crate::object::object_ref(target), target, read)
     }
 
-    fn scale_action(replicas: u32, from: u32) -> Work {
-        cart_action(Remediation::Scale { replicas, from })
+    fn plan_on_ecs(
+        remediation: Remediation,
+        read: &ResourceSnapshot,
+    ) -> Result<ResourceChange, String> {
+        planned_change(&cart_action(remediation), &ecs_target(), read)
     }
 
     #[test]
     fn scale_checks_direction_and_bounds() {
-        assert_eq!(
-            planned_change(&scale_action(5, 3), &ecs_target(), &sample_snapshot()),
-            Ok(ResourceChange::Size(5))
-        );
-        for (work, word) in [
-            (scale_action(3, 2), "already"),
-            (scale_action(2, 1), "but had 1"),
-            (scale_action(11, 3), "bounds"),
-        ] {
-            assert!(
-                planned_change(&work, &ecs_target(), &sample_snapshot())
-                    .unwrap_err()
-                    .contains(word),
-                "{work:?}"
-            );
+        let idle = sample_snapshot();
+        let mut held = sample_snapshot();
+        held.size_is_held = Some("an autoscaler sets it".into());
+        let mut steep = sample_snapshot();
+        steep.restart_is_held = Some("all at once".into());
+        let mut busy = sample_snapshot();
+        busy.busy = Some("a deployment is in progress".into());
+        for read in [&idle, &steep] {
+            assert_eq!(plan_on_ecs(scale(3, 5), read), Ok(ResourceChange::Size(5)));
         }
-        let held = ResourceSnapshot {
-            size_is_held: Some("an autoscaler sets it".into()),
-            ..sample_snapshot()
-        };
-        assert!(
-            planned_change(&scale_action(5, 3), &ecs_target(), &held)
-                .unwrap_err()
-                .contains("autoscaler")
-        );
-        assert_eq!(
-            planned_change(
-                &cart_action(Remediation::RolloutRestart),
-                &ecs_target(),
-                &held
-            ),
-            Ok(ResourceChange::Restart)
-        );
-        let steep = ResourceSnapshot {
-            restart_is_held: Some("all at once".into()),
-            ..sample_snapshot()
-        };
-        assert!(
-            planned_change(
-                &cart_action(Remediation::RolloutRestart),
-                &ecs_target(),
-                &steep
-            )
-            .is_err()
-        );
-        assert_eq!(
-            planned_change(&scale_action(5, 3), &ecs_target(), &steep),
-            Ok(ResourceChange::Size(5))
-        );
-        let busy = ResourceSnapshot {
-            busy: Some("a deployment is in progress".into()),
-            ..sample_snapshot()
-        };
-        assert!(
-            planned_change(
-                &cart_action(Remediation::RolloutRestart),
-                &ecs_target(),
-                &busy
-            )
-            .is_err()
-        );
+        for (remediation, read, word) in [
+            (scale(2, 3), &idle, "already"),
+            (scale(1, 2), &idle, "but had 1"),
+            (scale(3, 11), &idle, "bounds"),
+            (scale(3, 5), &held, "autoscaler"),
+        ] {
+            let why = plan_on_ecs(remediation, read).unwrap_err();
+            assert!(why.contains(word), "{word}: {why}");
+        }
+        let restart = |read| plan_on_ecs(Remediation::RolloutRestart, read);
+        assert_eq!(restart(&held), Ok(ResourceChange::Restart));
+        assert!(restart(&steep).is_err());
+        assert!(restart(&busy).is_err());
     }
 
     #[test]
     fn refusal_lists_supported_actions() {
-        assert!(
-            planned_change(
-                &cart_action(Remediation::RolloutRestart),
-                &vmss_target(),
-                &sample_snapshot()
-            )
-            .unwrap_err()
-            .contains("supported action: scale")
-        );
-        let container = Remediation::SetMemoryLimit {
-            container: "c".into(),
-            limit_bytes: 1,
-        };
-        assert!(
-            planned_change(&cart_action(container), &ecs_target(), &sample_snapshot())
-                .unwrap_err()
-                .contains("task definition")
-        );
-        assert!(
-            planned_change(
-                &cart_action(Remediation::Quarantine),
-                &ecs_target(),
-                &sample_snapshot()
-            )
-            .is_err()
-        );
+        let idle = sample_snapshot();
+        let restart = cart_action(Remediation::RolloutRestart);
+        let why = planned_change(&restart, &vmss_target(), &idle).unwrap_err();
+        assert!(why.contains("supported action: scale"), "{why}");
+        let why = plan_on_ecs(memory_limit("c", 1), &idle).unwrap_err();
+        assert!(why.contains("task definition"), "{why}");
+        assert!(plan_on_ecs(Remediation::Quarantine, &idle).is_err());
     }
 
     #[test]
@@ -394,22 +331,16 @@ mod tests {
             now: Timestamp(0),
         };
         let receipt = build_receipt(made);
-        let Work::Do { action } = scale_action(5, 3) else {
-            unreachable!()
-        };
-        let undo = |receipt: &Receipt| Work::Undo {
-            action: action.clone(),
-            receipt: receipt.clone(),
+        let plan_undo = |receipt: &Receipt, read: &ResourceSnapshot| {
+            let undo = undo_of(&cart_action(scale(3, 5)), receipt);
+            planned_change(&undo, &ecs_target(), read)
         };
         let existing = ResourceSnapshot {
             size: 5,
             action_id: Some("act-1".into()),
             ..sample_snapshot()
         };
-        assert_eq!(
-            planned_change(&undo(&receipt), &ecs_target(), &existing),
-            Ok(ResourceChange::Size(3))
-        );
+        assert_eq!(plan_undo(&receipt, &existing), Ok(ResourceChange::Size(3)));
         for changed in [
             ResourceSnapshot {
                 size: 6,
@@ -421,45 +352,33 @@ mod tests {
             },
         ] {
             assert!(
-                planned_change(&undo(&receipt), &ecs_target(), &changed)
+                plan_undo(&receipt, &changed)
                     .unwrap_err()
                     .contains("another writer")
             );
         }
         let mut unstamped = receipt.clone();
         unstamped.after.remove(ACTION_ID_POINTER);
-        assert!(planned_change(&undo(&unstamped), &ecs_target(), &existing).is_err());
+        assert!(plan_undo(&unstamped, &existing).is_err());
         let other = Receipt {
             object: ObjectRef::default(),
             ..receipt
         };
-        assert!(planned_change(&undo(&other), &ecs_target(), &existing).is_err());
+        assert!(plan_undo(&other, &existing).is_err());
     }
 
     #[cfg(feature = "aws")]
     #[test]
     fn rollout_with_other_template_is_not_our_restart() {
-        let after = ResourceSnapshot {
-            rollout: Some("d2".into()),
-            ..sample_snapshot()
+        let before = sample_snapshot();
+        let is_restart = |after: &ResourceSnapshot| {
+            resource_reflects_change(ResourceChange::Restart, &before, after)
         };
-        assert!(resource_reflects_change(
-            ResourceChange::Restart,
-            &sample_snapshot(),
-            &after
-        ));
-        assert!(!resource_reflects_change(
-            ResourceChange::Restart,
-            &sample_snapshot(),
-            &sample_snapshot()
-        ));
-        assert!(!resource_reflects_change(
-            ResourceChange::Restart,
-            &sample_snapshot(),
-            &ResourceSnapshot {
-                template: Some("t2".into()),
-                ..after
-            }
-        ));
+        let mut after = sample_snapshot();
+        assert!(!is_restart(&after));
+        after.rollout = Some("d2".into());
+        assert!(is_restart(&after));
+        after.template = Some("t2".into());
+        assert!(!is_restart(&after));
     }
 }

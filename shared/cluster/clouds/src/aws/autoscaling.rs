@@ -396,21 +396,14 @@ mod tests {
         let tag = |key: &str, value: &str| {
             format!("<Tags><member><Key>{key}</Key><Value>{value}</Value></member></Tags>")
         };
-        assert!(
-            parse_group_with_extra_xml(&tag("eks:nodegroup-name", "apps"))
-                .hands_off
-                .is_some()
-        );
-        assert!(
-            parse_group_with_extra_xml(&tag("picket.dev/managed", "false"))
-                .hands_off
-                .is_some()
-        );
-        assert!(
-            parse_group_with_extra_xml("<Status>Delete in progress</Status>")
-                .hands_off
-                .is_some()
-        );
+        for xml in [
+            tag("eks:nodegroup-name", "apps"),
+            tag("picket.dev/managed", "false"),
+            "<Status>Delete in progress</Status>".to_owned(),
+        ] {
+            let read = parse_group_with_extra_xml(&xml);
+            assert!(read.hands_off.is_some(), "{xml}");
+        }
         let suspended = "<SuspendedProcesses><member><ProcessName>Launch</ProcessName></member></SuspendedProcesses>";
         assert!(parse_group_with_extra_xml(suspended).size_is_held.is_some());
     }

@@ -261,38 +261,23 @@ mod tests {
             *service.pointer_mut(pointer).unwrap() = value;
             parse_service(&service).unwrap().snapshot
         };
-        assert!(
-            with("/deployments/0/rolloutState", json!("IN_PROGRESS"))
-                .busy
-                .is_some()
-        );
-        assert!(
-            with(
-                "/deployments",
-                json!([{"status": "PRIMARY"}, {"status": "ACTIVE"}])
-            )
-            .busy
-            .is_some()
-        );
-        assert!(
-            with("/deploymentController/type", json!("CODE_DEPLOY"))
-                .hands_off
-                .is_some()
-        );
-        assert!(with("/status", json!("DRAINING")).hands_off.is_some());
-        assert!(
-            with(
-                "/tags",
-                json!([{"key": "picket.dev/managed", "value": "false"}])
-            )
-            .hands_off
-            .is_some()
-        );
-        assert!(
-            with("/schedulingStrategy", json!("DAEMON"))
-                .size_is_held
-                .is_some()
-        );
+        let two = json!([{"status": "PRIMARY"}, {"status": "ACTIVE"}]);
+        for (pointer, value) in [
+            ("/deployments/0/rolloutState", json!("IN_PROGRESS")),
+            ("/deployments", two),
+        ] {
+            assert!(with(pointer, value).busy.is_some(), "{pointer}");
+        }
+        let opted_out = json!([{"key": "picket.dev/managed", "value": "false"}]);
+        for (pointer, value) in [
+            ("/deploymentController/type", json!("CODE_DEPLOY")),
+            ("/status", json!("DRAINING")),
+            ("/tags", opted_out),
+        ] {
+            assert!(with(pointer, value).hands_off.is_some(), "{pointer}");
+        }
+        let daemon = with("/schedulingStrategy", json!("DAEMON"));
+        assert!(daemon.size_is_held.is_some());
         assert!(parse_service(&json!({"serviceArn": "a"})).is_err());
     }
 

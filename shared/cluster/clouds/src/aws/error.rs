@@ -165,6 +165,7 @@ fn parse_xml_error(body: &str) -> Option<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn response(status: u16, body: &str) -> Response {
         Response {
@@ -175,59 +176,32 @@ mod tests {
         }
     }
 
-    fn write_error_for(status: u16, body: &str) -> PortError {
+    fn write_error(status: u16, body: &str) -> PortError {
         RequestFailure::from_response(&response(status, body)).into_port_error("x", CallKind::Write)
     }
 
     #[test]
     fn parses_json_and_xml_errors() {
-        let json = |code: &str| format!(r#"{{"__type":"com.amazonaws.ecs#{code}","message":"m"}}"#);
-        let xml = |code: &str| {
-            format!(
-                "<ErrorResponse \
-                 xmlns='a'><Error><Code>{code}</Code><Message>m</Message></Error></ErrorResponse>"
-            )
+        use PortError::{Conflict, Full, NotFound, Refused, Timeout, Unavailable};
+        let json = |status, code: &str| {
+            let body = format!(r#"{{"__type":"com.amazonaws.ecs#{code}","message":"m"}}"#);
+            write_error(status, &body)
         };
-        assert!(matches!(
-            write_error_for(400, &json("ThrottlingException")),
-            PortError::Full { .. }
-        ));
-        assert!(matches!(
-            write_error_for(400, &xml("Throttling")),
-            PortError::Full { .. }
-        ));
-        assert!(matches!(
-            write_error_for(400, &json("AccessDeniedException")),
-            PortError::Refused { .. }
-        ));
-        assert!(matches!(
-            write_error_for(403, &xml("AccessDenied")),
-            PortError::Refused { .. }
-        ));
-        assert!(matches!(
-            write_error_for(400, &json("ServiceNotFoundException")),
-            PortError::NotFound { .. }
-        ));
-        assert!(matches!(
-            write_error_for(400, &xml("InstanceRefreshInProgress")),
-            PortError::Conflict { .. }
-        ));
-        assert!(matches!(
-            write_error_for(403, &json("ExpiredTokenException")),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(
-            write_error_for(500, &json("ServerException")),
-            PortError::Timeout { .. }
-        ));
-        assert!(matches!(
-            write_error_for(503, "<html>"),
-            PortError::Timeout { .. }
-        ));
-        assert!(matches!(
-            write_error_for(400, "nonsense"),
-            PortError::Refused { .. }
-        ));
+        let xml = |status, code: &str| {
+            let error = format!("<Error><Code>{code}</Code><Message>m</Message></Error>");
+            let body = format!("<ErrorResponse xmlns='a'>{error}</ErrorResponse>");
+            write_error(status, &body)
+        };
+        assert_matches!(json(400, "ThrottlingException"), Full { .. });
+        assert_matches!(xml(400, "Throttling"), Full { .. });
+        assert_matches!(json(400, "AccessDeniedException"), Refused { .. });
+        assert_matches!(xml(403, "AccessDenied"), Refused { .. });
+        assert_matches!(json(400, "ServiceNotFoundException"), NotFound { .. });
+        assert_matches!(xml(400, "InstanceRefreshInProgress"), Conflict { .. });
+        assert_matches!(json(403, "ExpiredTokenException"), Unavailable { .. });
+        assert_matches!(json(500, "ServerException"), Timeout { .. });
+        assert_matches!(write_error(503, "<html>"), Timeout { .. });
+        assert_matches!(write_error(400, "nonsense"), Refused { .. });
     }
 
     #[test]

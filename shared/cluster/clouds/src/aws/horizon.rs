@@ -74,53 +74,26 @@ mod tests {
     const T: fn(u64) -> FencingToken = FencingToken;
 
     #[test]
-    fn fence_goes_from_missing_to_effective() {
-        assert_eq!(
-            fence_state(T(8), None, None, 1000, 900),
-            FenceState::Missing
-        );
-        assert_eq!(
-            fence_state(T(8), Some(T(7)), Some((T(7), 0)), 1000, 900),
-            FenceState::Missing
-        );
-        assert_eq!(
-            fence_state(T(8), Some(T(8)), None, 1000, 900),
-            FenceState::Unseen(T(8))
-        );
-        assert_eq!(
-            fence_state(T(8), Some(T(8)), Some((T(8), 1000)), 1000, 900),
-            FenceState::Pending(1020)
-        );
-        assert_eq!(
-            fence_state(T(8), Some(T(8)), Some((T(8), 1000)), 2019, 900),
-            FenceState::Pending(1)
-        );
-        assert_eq!(
-            fence_state(T(8), Some(T(8)), Some((T(8), 1000)), 2020, 900),
-            FenceState::Passed
-        );
-    }
-
-    #[test]
-    fn only_equal_or_higher_fence_counts() {
-        assert_eq!(
-            fence_state(T(8), Some(T(9)), Some((T(9), 1000)), 5000, 900),
-            FenceState::Passed
-        );
-        assert_eq!(
-            fence_state(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900),
-            FenceState::Unseen(T(9))
-        );
-        // A record of when fence 9 was first read does not count if the fence tag is now lower.
-        assert_eq!(
-            fence_state(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900),
-            FenceState::Missing
-        );
-        assert_eq!(
-            fence_state(T(8), Some(T(8)), Some((T(8), 9000)), 1000, 900),
-            FenceState::Unseen(T(8)),
-            "a future time is ignored"
-        );
+    fn fence_becomes_effective_only_if_it_is_equal_or_higher_and_old_enough() {
+        use FenceState::{Missing, Passed, Pending, Unseen};
+        for (wanted, tag, seen, now_s, expected) in [
+            (8, None, None, 1000, Missing),
+            (8, Some(7), Some((7, 0)), 1000, Missing),
+            (8, Some(8), None, 1000, Unseen(T(8))),
+            (8, Some(8), Some((8, 1000)), 1000, Pending(1020)),
+            (8, Some(8), Some((8, 1000)), 2019, Pending(1)),
+            (8, Some(8), Some((8, 1000)), 2020, Passed),
+            (8, Some(9), Some((9, 1000)), 5000, Passed),
+            (9, Some(9), Some((8, 1000)), 5000, Unseen(T(9))),
+            // A record of when fence 9 was first read does not count if the fence tag is now lower.
+            (9, Some(8), Some((9, 1000)), 5000, Missing),
+            // A future time is ignored.
+            (8, Some(8), Some((8, 9000)), 1000, Unseen(T(8))),
+        ] {
+            let seen = seen.map(|(token, at_s)| (T(token), at_s));
+            let state = fence_state(T(wanted), tag.map(T), seen, now_s, 900);
+            assert_eq!(state, expected, "{wanted} {tag:?} {seen:?} at {now_s}");
+        }
     }
 
     #[test]

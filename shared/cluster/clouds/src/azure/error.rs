@@ -46,6 +46,7 @@ fn parse_code_and_message(body: &[u8]) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn port_error_for(status: u16, body: &str, retry_after: Option<&str>) -> PortError {
         let mut headers = reqwest::header::HeaderMap::new();
@@ -66,47 +67,29 @@ mod tests {
 
     #[test]
     fn maps_statuses_to_errors() {
-        let expired = r#"{"error":{"code":"ExpiredAuthenticationToken"}}"#;
-        assert!(matches!(
-            port_error_for(401, expired, None),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(
-            port_error_for(412, "", None),
-            PortError::Conflict { .. }
-        ));
-        assert!(matches!(
-            port_error_for(404, "", None),
-            PortError::NotFound { .. }
-        ));
-        assert!(matches!(
-            port_error_for(409, r#"{"error":{"code":"OperationNotAllowed"}}"#, None),
-            PortError::Unavailable { .. }
-        ));
-        assert!(matches!(
-            port_error_for(409, r#"{"error":{"code":"ScopeLocked"}}"#, None),
-            PortError::Refused { .. }
-        ));
-        assert_eq!(
-            port_error_for(429, "", Some("7")),
-            PortError::Full {
-                what: "x".into(),
-                retry_after_ms: 7000
-            }
-        );
-        assert!(matches!(
-            port_error_for(429, "", Some("soon")),
-            PortError::Full {
-                retry_after_ms: 5000,
-                ..
-            }
-        ));
-        assert!(matches!(
-            port_error_for(500, "", None),
-            PortError::Timeout { .. }
-        ));
-        assert!(
-            matches!(port_error_for(403, r#"{"code":"AuthorizationFailed"}"#, None), PortError::Refused { why, .. } if why.contains("AuthorizationFailed"))
-        );
+        use PortError::{Conflict, Full, NotFound, Refused, Timeout, Unavailable};
+        let coded = |status, code: &str| {
+            let body = format!(r#"{{"error":{{"code":"{code}"}}}}"#);
+            port_error_for(status, &body, None)
+        };
+        assert_matches!(coded(401, "ExpiredAuthenticationToken"), Unavailable { .. });
+        assert_matches!(coded(409, "OperationNotAllowed"), Unavailable { .. });
+        assert_matches!(coded(409, "ScopeLocked"), Refused { .. });
+        assert_matches!(port_error_for(412, "", None), Conflict { .. });
+        assert_matches!(port_error_for(404, "", None), NotFound { .. });
+        assert_matches!(port_error_for(500, "", None), Timeout { .. });
+        for (header, retry_after_ms) in [("7", 7000), ("soon", 5000)] {
+            let error = port_error_for(429, "", Some(header));
+            let what = "x".into();
+            assert_eq!(
+                error,
+                Full {
+                    what,
+                    retry_after_ms
+                }
+            );
+        }
+        let error = port_error_for(403, r#"{"code":"AuthorizationFailed"}"#, None);
+        assert_matches!(error, Refused { why, .. } if why.contains("AuthorizationFailed"));
     }
 }

@@ -102,6 +102,7 @@ fn parse_operation_status(polled: &Response, has_status: bool) -> PortResult<Ope
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn response(status: u16, headers: &[(&'static str, &str)], body: &str) -> Response {
         let headers = headers
@@ -123,47 +124,23 @@ mod tests {
 
     #[test]
     fn supports_both_polling_headers() {
+        use OperationStatus::{Failed, Running, Succeeded};
         let operation = ("azure-asyncoperation", "https://h/o");
-        assert_eq!(
-            polling_url(&response(
-                201,
-                &[operation, ("location", "https://h/l")],
-                ""
-            )),
-            Some(("https://h/o".into(), true))
-        );
-        assert_eq!(
-            polling_url(&response(202, &[("location", "https://h/l")], "")),
-            Some(("https://h/l".into(), false))
-        );
+        let location = ("location", "https://h/l");
+        let both = polling_url(&response(201, &[operation, location], ""));
+        assert_eq!(both, Some(("https://h/o".into(), true)));
+        let only_location = polling_url(&response(202, &[location], ""));
+        assert_eq!(only_location, Some(("https://h/l".into(), false)));
         assert_eq!(polling_url(&response(200, &[], "")), None);
-        assert_eq!(
-            parse_operation_status(&response(202, &[], ""), false),
-            Ok(OperationStatus::Running)
-        );
-        assert_eq!(
-            parse_operation_status(&response(200, &[], ""), false),
-            Ok(OperationStatus::Succeeded)
-        );
-        assert_eq!(
-            parse_operation_status(&response(200, &[], r#"{"status":"InProgress"}"#), true),
-            Ok(OperationStatus::Running)
-        );
-        assert_eq!(
-            parse_operation_status(&response(200, &[], r#"{"status":"Succeeded"}"#), true),
-            Ok(OperationStatus::Succeeded)
-        );
-        let failed = parse_operation_status(
-            &response(
-                200,
-                &[],
-                r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#,
-            ),
-            true,
-        );
-        assert!(
-            matches!(failed, Ok(OperationStatus::Failed(why)) if why.contains("QuotaExceeded"))
-        );
-        assert!(parse_operation_status(&response(500, &[], ""), true).is_err());
+
+        let at_location = |status| parse_operation_status(&response(status, &[], ""), false);
+        assert_eq!(at_location(202), Ok(Running));
+        assert_eq!(at_location(200), Ok(Succeeded));
+        let polled = |status, body| parse_operation_status(&response(status, &[], body), true);
+        assert_eq!(polled(200, r#"{"status":"InProgress"}"#), Ok(Running));
+        assert_eq!(polled(200, r#"{"status":"Succeeded"}"#), Ok(Succeeded));
+        let failed = r#"{"status":"Failed","error":{"code":"QuotaExceeded","message":"m"}}"#;
+        assert_matches!(polled(200, failed), Ok(Failed(why)) if why.contains("QuotaExceeded"));
+        assert!(polled(500, "").is_err());
     }
 }

@@ -33,26 +33,21 @@ mod tests {
 
     #[test]
     fn applies_patterns_and_exclusions() {
-        for (actions, not_actions, allowed) in [
-            (json!(["*"]), json!([]), true),
-            (json!(["Microsoft.Compute/*"]), json!([]), true),
-            (
-                json!(["microsoft.compute/virtualmachinescalesets/WRITE"]),
-                json!([]),
-                true,
-            ),
-            (json!(["*/read"]), json!([]), false),
-            (json!(["*"]), json!(["Microsoft.Compute/*/write"]), false),
-            (
-                json!(["Microsoft.Compute/virtualMachineScaleSets"]),
-                json!([]),
-                false,
-            ),
-            (json!([]), json!([]), false),
-        ] {
+        let allows = |actions: &[&str], not_actions: &[&str]| {
             let list = json!({"value": [{"actions": actions, "notActions": not_actions}]});
-            assert_eq!(allows_action(&list, WRITE_ACTION), Some(allowed), "{list}");
+            allows_action(&list, WRITE_ACTION)
+        };
+        for (action, allowed) in [
+            ("*", true),
+            ("Microsoft.Compute/*", true),
+            ("microsoft.compute/virtualmachinescalesets/WRITE", true),
+            ("*/read", false),
+            ("Microsoft.Compute/virtualMachineScaleSets", false),
+        ] {
+            assert_eq!(allows(&[action], &[]), Some(allowed), "{action}");
         }
+        assert_eq!(allows(&["*"], &["Microsoft.Compute/*/write"]), Some(false));
+        assert_eq!(allows(&[], &[]), Some(false));
         assert_eq!(allows_action(&json!({}), WRITE_ACTION), None);
     }
 }

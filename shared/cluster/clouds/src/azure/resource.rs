@@ -337,37 +337,20 @@ mod tests {
 
     #[test]
     fn detects_busy_and_unmanaged_pools() {
-        let with = |pointer: &str, value: Value| {
+        let with = |property: &str, value: Value| {
             let mut pool = sample_pool_json();
-            let (parent, name) = pointer.rsplit_once('/').unwrap();
-            pool.pointer_mut(parent).unwrap()[name] = value;
+            pool["properties"][property] = value;
             parse_agent_pool(&pool).unwrap()
         };
-        assert!(
-            with("/properties/enableAutoScaling", json!(true))
-                .snapshot
-                .size_is_held
-                .is_some()
-        );
-        assert!(
-            with("/properties/powerState", json!({"code": "Stopped"}))
-                .snapshot
-                .hands_off
-                .is_some()
-        );
-        assert!(
-            with("/properties/tags", json!({"Picket.dev.Managed": "false"}))
-                .snapshot
-                .hands_off
-                .is_some()
-        );
-        assert!(
-            with("/properties/provisioningState", json!("Updating"))
-                .snapshot
-                .busy
-                .is_some()
-        );
-        assert!(with("/properties/provisioningState", json!("Failed")).failed);
+        let autoscaled = with("enableAutoScaling", json!(true));
+        assert!(autoscaled.snapshot.size_is_held.is_some());
+        let stopped = with("powerState", json!({"code": "Stopped"}));
+        assert!(stopped.snapshot.hands_off.is_some());
+        let opted_out = with("tags", json!({"Picket.dev.Managed": "false"}));
+        assert!(opted_out.snapshot.hands_off.is_some());
+        let updating = with("provisioningState", json!("Updating"));
+        assert!(updating.snapshot.busy.is_some());
+        assert!(with("provisioningState", json!("Failed")).failed);
         assert!(
             parse_agent_pool(&json!({"properties": {"count": 1}})).is_err(),
             "a pool without an eTag must be rejected, because writes need it for If-Match"

@@ -1,7 +1,10 @@
 //! Injects faults between an executor and its cloud: calls are passed on, lost, delayed or refused.
 
+use axum::response::Response;
 use picket_clouds::Clock;
-use std::future::Future;
+use picket_core::outcome::Receipt;
+use picket_core::ports::PortResult;
+use std::future::pending;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The timeout of one test step. A passing test never reaches it.
-pub const TEST_STEP_TIMEOUT: Duration = Duration::from_secs(20);
+const TEST_STEP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The fault for one call.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -25,39 +28,12 @@ pub enum Fault {
 }
 
 /// Decides which call gets a fault.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct FaultInjector {
     armed: Mutex<Option<(usize, Fault)>>,
     reached: watch::Sender<bool>,
     released: watch::Sender<bool>,
     done: watch::Sender<bool>,
-}
-
-/// How to handle a call.
-#[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum CallHandling {
-    /// Forward the call and return the response.
-    Forward,
-    /// Drop the call.
-    Lost,
-    /// Forward the call, but drop the response.
-    Unanswered,
-    /// Forward the call after a delay, and report when it has finished.
-    Late,
-    /// Return this error at once.
-    Reject(u16, &'static str),
-}
-
-impl Default for FaultInjector {
-    fn default() -> Self {
-        let signal = || watch::channel(false).0;
-        Self {
-            armed: Mutex::new(None),
-            reached: signal(),
-            released: signal(),
-            done: signal(),
-        }
-    }
 }
 
 impl FaultInjector {
@@ -69,52 +45,64 @@ impl FaultInjector {
         *self.armed.lock().unwrap() = Some((after, fault));
     }
 
-    /// Lets all further calls pass.
-    pub fn clear_fault(&self) {
-        *self.armed.lock().unwrap() = None;
+    fn next_fault(&self) -> Option<Fault> {
+        let mut armed = self.armed.lock().unwrap();
+        let (left, fault) = armed.take()?;
+        *armed = left.checked_sub(1).map(|left| (left, fault));
+        (left == 0).then_some(fault)
     }
 
-    /// Decides how to handle the next call. Must be called once for each.
-    pub async fn next_handling(&self) -> CallHandling {
-        let fault = {
-            let mut armed = self.armed.lock().unwrap();
-            match armed.take() {
-                Some((0, fault)) => fault,
-                Some((left, fault)) => {
-                    *armed = Some((left - 1, fault));
-                    return CallHandling::Forward;
+    /// Carries out a call with `serve`, unless its fault says otherwise. Call it in a task of its
+    /// own, so that the call continues if its sender disconnects.
+    pub async fn handle(
+        &self,
+        serve: impl Future<Output = Response>,
+        reject: impl FnOnce(u16, &str) -> Response,
+    ) -> Response {
+        match self.next_fault() {
+            None => serve.await,
+            Some(Fault::Answer(status, code)) => reject(status, code),
+            Some(fault @ (Fault::Lose | Fault::LoseAnswer)) => {
+                if fault == Fault::LoseAnswer {
+                    drop(serve.await);
                 }
-                None => return CallHandling::Forward,
-            }
-        };
-        match fault {
-            Fault::Lose => {
                 self.reached.send_replace(true);
-                CallHandling::Lost
+                pending().await
             }
-            Fault::LoseAnswer => CallHandling::Unanswered,
-            Fault::Answer(status, code) => CallHandling::Reject(status, code),
-            Fault::Hold => {
+            Some(Fault::Hold) => {
                 let mut released = self.released.subscribe();
                 self.reached.send_replace(true);
                 released.wait_for(|released| *released).await.unwrap();
-                CallHandling::Late
+                let response = serve.await;
+                self.done.send_replace(true);
+                response
             }
         }
     }
 
-    /// Reports that the fault was injected into a call.
-    pub fn report_fault_reached(&self) {
-        self.reached.send_replace(true);
+    /// Injects the fault into the write's call number `at`, and cancels the write there to simulate
+    /// a crash. Returns `false` if the write makes fewer calls.
+    pub async fn crash_at(
+        &self,
+        at: usize,
+        fault: Fault,
+        write: impl Future<Output = PortResult<Receipt>>,
+    ) -> bool {
+        self.schedule_fault(at, fault);
+        let ended = self.run_until_fault(write).await;
+        *self.armed.lock().unwrap() = None;
+        ended
+            .transpose()
+            .expect("it succeeds without a fault")
+            .is_none()
     }
 
-    /// Reports that a delayed call was carried out or refused.
-    pub fn report_delayed_call_done(&self) {
-        self.done.send_replace(true);
+    pub async fn wait_for_fault(&self) {
+        self.run_until_fault(pending::<()>()).await;
     }
 
     /// Runs `other` until the fault is injected. Returns its result if it finishes before that.
-    pub async fn run_until_fault<T>(&self, other: impl Future<Output = T>) -> Option<T> {
+    async fn run_until_fault<T>(&self, other: impl Future<Output = T>) -> Option<T> {
         let mut reached = self.reached.subscribe();
         tokio::time::timeout(TEST_STEP_TIMEOUT, async {
             tokio::select! {

@@ -1,14 +1,12 @@
 //! An agent pool or scale set with an action to execute.
 
-use crate::arm::{MockAzureApi, instance_count};
+use super::arm::{MockAzureApi, instance_count};
 use crate::gate::TestClock;
 use picket_clouds::{
     AzureCredentialsFrom, AzureEndpoints, AzureSettings, CloudExecutor, CloudSettings, CloudTarget,
 };
-use picket_core::action::{Action, Remediation};
-use picket_core::ids::ServiceId;
 use picket_core::proposal::Work;
-use picket_executor_conformance::ExecutorFixture;
+use picket_executor_conformance::{ExecutorFixture, cart_action, scale};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -112,21 +110,23 @@ impl Fixture {
         CloudExecutor::with_clock(&"east".into(), settings, Arc::new(self.clock.clone())).unwrap()
     }
 
-    pub fn action_on_target(&self, remediation: Remediation) -> Work {
-        Work::Do {
-            action: Action {
-                service: ServiceId::new("east", "shop", "cart"),
-                remediation,
-            },
+    fn tags_pointer(&self) -> &'static str {
+        match self.kind {
+            ResourceKind::AksPool => "/properties/tags",
+            ResourceKind::Vmss => "/tags",
         }
+    }
+
+    /// Sets a tag as a user outside Picket would.
+    pub fn set_tag(&self, key: &str, value: &str) {
+        self.arm.modify_resource(&self.path(), |resource| {
+            resource.pointer_mut(self.tags_pointer()).unwrap()[key] = json!(value);
+        });
     }
 
     pub fn tags(&self) -> Value {
         let resource = self.arm.read(&self.path());
-        resource["tags"].as_object().map_or_else(
-            || resource["properties"]["tags"].clone(),
-            |tags| json!(tags),
-        )
+        resource.pointer(self.tags_pointer()).unwrap().clone()
     }
 
     pub fn resize(&self, to: u32) {
@@ -150,10 +150,7 @@ impl ExecutorFixture for Fixture {
     }
 
     fn act(&self) -> Work {
-        self.action_on_target(Remediation::Scale {
-            replicas: 5,
-            from: 3,
-        })
+        cart_action(scale(3, 5))
     }
 
     async fn state(&self) -> Value {

@@ -1,6 +1,6 @@
 //! Tests the client for backups.
 
-use crate::moto::MotoServer;
+use super::moto::MotoServer;
 use picket_clouds::S3Client;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,16 +1,15 @@
 //! A service or group behind the proxy, with an action to execute.
 
-use crate::gate::TestClock;
-use crate::moto::MotoServer;
-use crate::proxy::AwsProxy;
+use super::moto::MotoServer;
+use super::proxy::AwsProxy;
+use crate::gate::{FaultInjector, TestClock};
 use picket_clouds::{
     AwsCredentialsFrom, AwsEndpoints, AwsSettings, Clock as _, CloudExecutor, CloudSettings,
     CloudTarget, SystemClock,
 };
-use picket_core::action::{Action, Remediation};
-use picket_core::ids::ServiceId;
+use picket_core::action::Remediation;
 use picket_core::proposal::Work;
-use picket_executor_conformance::ExecutorFixture;
+use picket_executor_conformance::{ExecutorFixture, scale, shop_action};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,6 +23,23 @@ pub enum ActionKind {
     EcsRestart,
     AsgScale,
     AsgRestart,
+}
+
+impl ActionKind {
+    const fn is_ecs(self) -> bool {
+        matches!(self, Self::EcsScale | Self::EcsRestart)
+    }
+
+    /// Returns the number of the call that sets the tags. The executor reads, tags, reads again and
+    /// changes the resource. Each read of an Auto Scaling group takes two calls.
+    pub const fn tagging_call(self) -> usize {
+        if self.is_ecs() { 1 } else { 2 }
+    }
+
+    /// Returns the number of the call that changes the resource.
+    pub const fn last_call(self) -> usize {
+        2 * self.tagging_call() + 1
+    }
 }
 
 pub const ACTION_KINDS: [ActionKind; 4] = [
@@ -51,17 +67,10 @@ impl MockAws {
             .await;
         let image = format!("registry.local/cart@sha256:{}", "a".repeat(64));
         let container = json!({"name": "c", "image": image, "memory": 64});
-        moto.call_ecs(
-            "RegisterTaskDefinition",
-            &json!({"family": "cart", "containerDefinitions": [container]}),
-        )
-        .await;
-        let launch = [
-            ("LaunchConfigurationName", "lc"),
-            ("ImageId", "ami-12c6146b"),
-            ("InstanceType", "t2.micro"),
-        ];
-        moto.call_autoscaling("CreateLaunchConfiguration", &launch)
+        let definition = json!({"family": "cart", "containerDefinitions": [container]});
+        moto.call_ecs("RegisterTaskDefinition", &definition).await;
+        let launch = "LaunchConfigurationName=lc&ImageId=ami-12c6146b&InstanceType=t2.micro";
+        moto.call_autoscaling("CreateLaunchConfiguration", launch)
             .await;
         let keys = tempfile::tempdir().unwrap();
         std::fs::write(
@@ -80,24 +89,17 @@ impl MockAws {
 
     pub async fn fixture(&self, kind: ActionKind) -> Fixture<'_> {
         let name = format!("svc-{}", self.made.fetch_add(1, Ordering::SeqCst));
-        match kind {
-            ActionKind::EcsScale | ActionKind::EcsRestart => {
-                let service = json!({"cluster": "shop", "serviceName": name, "taskDefinition": "cart:1", "desiredCount": 3});
-                self.moto.call_ecs("CreateService", &service).await;
-            }
-            ActionKind::AsgScale | ActionKind::AsgRestart => {
-                let parameters = [
-                    ("AutoScalingGroupName", name.as_str()),
-                    ("LaunchConfigurationName", "lc"),
-                    ("MinSize", "1"),
-                    ("MaxSize", "10"),
-                    ("DesiredCapacity", "3"),
-                    ("AvailabilityZones.member.1", "eu-west-1a"),
-                ];
-                self.moto
-                    .call_autoscaling("CreateAutoScalingGroup", &parameters)
-                    .await;
-            }
+        if kind.is_ecs() {
+            let service = json!({"cluster": "shop", "serviceName": name, "taskDefinition": "cart:1", "desiredCount": 3});
+            self.moto.call_ecs("CreateService", &service).await;
+        } else {
+            let parameters = format!(
+                "AutoScalingGroupName={name}&LaunchConfigurationName=lc&MinSize=1&MaxSize=10\
+                     &DesiredCapacity=3&AvailabilityZones.member.1=eu-west-1a"
+            );
+            self.moto
+                .call_autoscaling("CreateAutoScalingGroup", &parameters)
+                .await;
         }
         Fixture {
             cloud: self,
@@ -105,6 +107,10 @@ impl MockAws {
             name,
             external_changes: AtomicU64::new(0),
         }
+    }
+
+    pub fn gate(&self) -> &FaultInjector {
+        &self.proxy.gate
     }
 
     pub fn credentials(&self) -> AwsCredentialsFrom {
@@ -176,12 +182,7 @@ impl Fixture<'_> {
     }
 
     pub fn action_on_target(&self, remediation: Remediation) -> Work {
-        Work::Do {
-            action: Action {
-                service: ServiceId::new("east", "shop", &self.name),
-                remediation,
-            },
-        }
+        shop_action(&self.name, remediation)
     }
 
     async fn describe_service(&self) -> Value {
@@ -190,58 +191,38 @@ impl Fixture<'_> {
     }
 
     async fn describe_group(&self) -> String {
-        self.cloud
-            .moto
-            .call_autoscaling(
-                "DescribeAutoScalingGroups",
-                &[("AutoScalingGroupNames.member.1", &self.name)],
-            )
+        let group = format!("AutoScalingGroupNames.member.1={}", self.name);
+        let moto = &self.cloud.moto;
+        moto.call_autoscaling("DescribeAutoScalingGroups", &group)
             .await
     }
 
     /// Returns the current value of a tag.
     pub async fn tag(&self, key: &str) -> Option<String> {
-        match self.kind {
-            ActionKind::EcsScale | ActionKind::EcsRestart => {
-                let service = self.describe_service().await;
-                let tag = service["tags"]
-                    .as_array()?
-                    .iter()
-                    .find(|tag| tag["key"] == key)?;
-                Some(tag["value"].as_str()?.to_owned())
-            }
-            ActionKind::AsgScale | ActionKind::AsgRestart => {
-                let group = self.describe_group().await;
-                let (_, rest) = group.split_once(&format!("<Key>{key}</Key><Value>"))?;
-                Some(rest.split_once("</Value>")?.0.to_owned())
-            }
+        if self.kind.is_ecs() {
+            let service = self.describe_service().await;
+            let tag = service["tags"]
+                .as_array()?
+                .iter()
+                .find(|tag| tag["key"] == key)?;
+            Some(tag["value"].as_str()?.to_owned())
+        } else {
+            let group = self.describe_group().await;
+            let (_, rest) = group.split_once(&format!("<Key>{key}</Key><Value>"))?;
+            Some(rest.split_once("</Value>")?.0.to_owned())
         }
     }
 
     /// Changes the size directly, as a user outside Picket would.
     pub async fn resize(&self, size: u32) {
         self.external_changes.fetch_add(1, Ordering::SeqCst);
-        match self.kind {
-            ActionKind::EcsScale | ActionKind::EcsRestart => {
-                self.cloud
-                    .moto
-                    .call_ecs(
-                        "UpdateService",
-                        &json!({"cluster": "shop", "service": self.name, "desiredCount": size}),
-                    )
-                    .await;
-            }
-            ActionKind::AsgScale | ActionKind::AsgRestart => {
-                let size = size.to_string();
-                let parameters = [
-                    ("AutoScalingGroupName", self.name.as_str()),
-                    ("DesiredCapacity", size.as_str()),
-                ];
-                self.cloud
-                    .moto
-                    .call_autoscaling("SetDesiredCapacity", &parameters)
-                    .await;
-            }
+        let (moto, name) = (&self.cloud.moto, &self.name);
+        if self.kind.is_ecs() {
+            let update = json!({"cluster": "shop", "service": name, "desiredCount": size});
+            moto.call_ecs("UpdateService", &update).await;
+        } else {
+            let update = format!("AutoScalingGroupName={name}&DesiredCapacity={size}");
+            moto.call_autoscaling("SetDesiredCapacity", &update).await;
         }
     }
 }
@@ -257,10 +238,7 @@ impl ExecutorFixture for Fixture<'_> {
 
     fn act(&self) -> Work {
         self.action_on_target(match self.kind {
-            ActionKind::EcsScale | ActionKind::AsgScale => Remediation::Scale {
-                replicas: 5,
-                from: 3,
-            },
+            ActionKind::EcsScale | ActionKind::AsgScale => scale(3, 5),
             ActionKind::EcsRestart | ActionKind::AsgRestart => Remediation::RolloutRestart,
         })
     }

@@ -1,14 +1,8 @@
 //! Tests with ECS services and Auto Scaling groups on a real `moto` server, behind a proxy that
 //! refuses what AWS would refuse.
 
-#![cfg(feature = "aws")]
-
-#[path = "../../../../../tests/cache/packages.rs"]
-mod cached_packages;
 mod crashes;
 mod fixture;
-#[path = "../gate/mod.rs"]
-mod gate;
 mod keys;
 mod moto;
 mod proxy;

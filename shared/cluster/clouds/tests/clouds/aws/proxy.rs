@@ -2,8 +2,8 @@
 //! requests that are unsigned or too old, returns its time, and stores instance refreshes. It
 //! also injects faults into calls.
 
-use crate::gate::{CallHandling, FaultInjector, TestClock};
-use crate::moto::MotoServer;
+use super::moto::MotoServer;
+use crate::gate::{FaultInjector, TestClock};
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -73,26 +73,22 @@ impl AwsProxy {
 
     /// Returns how often a service or group was resized or restarted.
     pub fn effect_count(&self, name: &str) -> u64 {
-        let effects = [
-            "UpdateService",
-            "SetDesiredCapacity",
-            "StartInstanceRefresh",
-        ];
-        self.done
-            .lock()
-            .unwrap()
+        let done = self.done.lock().unwrap();
+        let is_effect = |operation: &str| {
+            matches!(
+                operation,
+                "UpdateService" | "SetDesiredCapacity" | "StartInstanceRefresh"
+            )
+        };
+        let effects = done
             .iter()
-            .filter(|(operation, on)| effects.contains(&operation.as_str()) && on == name)
-            .count() as u64
+            .filter(|(operation, on)| is_effect(operation) && on == name);
+        effects.count() as u64
     }
 
     pub fn successful_calls(&self, operation: &str) -> usize {
-        self.done
-            .lock()
-            .unwrap()
-            .iter()
-            .filter(|(done, _)| done == operation)
-            .count()
+        let done = self.done.lock().unwrap();
+        done.iter().filter(|(done, _)| done == operation).count()
     }
 
     /// Starts an instance refresh as a user outside Picket would. It either ends at once or never.
@@ -116,12 +112,8 @@ impl AwsProxy {
     }
 
     pub fn newest_refresh(&self, group: &str) -> Option<String> {
-        self.refreshes
-            .lock()
-            .unwrap()
-            .get(group)
-            .and_then(|list| list.last())
-            .map(|refresh| refresh.id.clone())
+        let refreshes = self.refreshes.lock().unwrap();
+        Some(refreshes.get(group)?.last()?.id.clone())
     }
 
     fn refreshes_xml(&self, group: &str) -> String {
@@ -132,7 +124,7 @@ impl AwsProxy {
             .flatten()
             .rev()
             .map(|refresh| {
-                let started = format_rfc3339(refresh.started_s);
+                let started = jiff::Timestamp::from_second(refresh.started_s).unwrap();
                 format!(
                     "<member><InstanceRefreshId>{}</InstanceRefreshId><AutoScalingGroupName>{group}</AutoScalingGroupName><Status>{}</Status>\
                  <StartTime>{started}</StartTime></member>",
@@ -177,18 +169,8 @@ impl AwsProxy {
                 (StatusCode::OK, self.refreshes_xml(&call.name)).into_response()
             }
             "StartInstanceRefresh" => {
-                assert_eq!(
-                    call.form
-                        .get("Preferences.AutoRollback")
-                        .map(String::as_str),
-                    Some("false")
-                );
-                assert_eq!(
-                    call.form
-                        .get("Preferences.MinHealthyPercentage")
-                        .map(String::as_str),
-                    Some("90")
-                );
+                assert_eq!(call.form["Preferences.AutoRollback"], "false");
+                assert_eq!(call.form["Preferences.MinHealthyPercentage"], "90");
                 match self.start_instance_refresh(&call.name, "Successful") {
                     Ok(id) => format!(
                         "<StartInstanceRefreshResponse><StartInstanceRefreshResult><InstanceRefreshId>{id}</InstanceRefreshId>\
@@ -242,31 +224,13 @@ impl AwsProxy {
 }
 
 async fn handle(State(proxy): State<Arc<AwsProxy>>, headers: HeaderMap, body: Bytes) -> Response {
-    // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
-        let handling = proxy.gate.next_handling().await;
-        let mut response = match handling {
-            CallHandling::Lost => std::future::pending().await,
-            CallHandling::Reject(status, code) => {
-                ParsedRequest::parse(&headers, &body).error_response(status, code)
-            }
-            CallHandling::Forward | CallHandling::Unanswered | CallHandling::Late => {
-                proxy.serve(&headers, &body).await
-            }
-        };
-        match handling {
-            CallHandling::Unanswered => {
-                proxy.gate.report_fault_reached();
-                std::future::pending().await
-            }
-            CallHandling::Late => proxy.gate.report_delayed_call_done(),
-            _ => {}
-        }
-        let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(proxy.now_s()).unwrap());
-        response
-            .headers_mut()
-            .insert(header::DATE, format_http_date(at).parse().unwrap());
-        response
+        let reject =
+            |status, code: &str| ParsedRequest::parse(&headers, &body).error_response(status, code);
+        let served = proxy.serve(&headers, &body);
+        let response = proxy.gate.handle(served, reject).await;
+        let now = UNIX_EPOCH + Duration::from_secs(proxy.now_s().unsigned_abs());
+        ([(header::DATE, httpdate::fmt_http_date(now))], response).into_response()
     });
     task.await.expect("the proxy responds")
 }
@@ -288,19 +252,16 @@ impl ParsedRequest {
                 .unwrap_or_default()
         };
         let (authorization, target) = (text("authorization"), text("x-amz-target"));
+        let is_signed = authorization.starts_with("AWS4-HMAC-SHA256 Credential=");
         if let Some(operation) = target.strip_prefix("AmazonEC2ContainerServiceV20141113.") {
-            assert!(
-                authorization.starts_with("AWS4-HMAC-SHA256 Credential="),
-                "{authorization}"
-            );
-            assert!(
-                authorization.contains("SignedHeaders=content-type;host;x-amz-date;"),
-                "{authorization}"
-            );
-            assert!(
-                authorization.contains("x-amz-target"),
-                "the signature must cover the x-amz-target header: {authorization}"
-            );
+            assert!(is_signed, "{authorization}");
+            // The signature must cover the header that names the operation.
+            for part in [
+                "SignedHeaders=content-type;host;x-amz-date;",
+                "x-amz-target",
+            ] {
+                assert!(authorization.contains(part), "{authorization}");
+            }
             let body: serde_json::Value = serde_json::from_slice(body).unwrap();
             let name = body["service"].as_str().unwrap_or_default().to_owned();
             return Self {
@@ -310,21 +271,13 @@ impl ParsedRequest {
                 form: HashMap::new(),
             };
         }
-        let url = reqwest::Url::parse(&format!(
-            "http://form/?{}",
-            std::str::from_utf8(body).unwrap()
-        ))
-        .unwrap();
-        let form: HashMap<String, String> = url.query_pairs().into_owned().collect();
+        let form: HashMap<_, _> = form_urlencoded::parse(body).into_owned().collect();
         let service = if form["Action"] == "AssumeRoleWithWebIdentity" {
             "sts"
         } else {
             "autoscaling"
         };
-        assert!(
-            service == "sts" || authorization.starts_with("AWS4-HMAC-SHA256 Credential="),
-            "{authorization}"
-        );
+        assert!(service == "sts" || is_signed, "{authorization}");
         let name = form
             .get("AutoScalingGroupName")
             .cloned()
@@ -352,27 +305,11 @@ impl ParsedRequest {
     }
 }
 
-fn format_http_date(at: std::time::SystemTime) -> String {
-    httpdate::fmt_http_date(at)
-}
-
-fn format_rfc3339(seconds: i64) -> String {
-    jiff::Timestamp::from_second(seconds).unwrap().to_string()
-}
-
 /// Parses a time like `20150830T123600Z`.
 fn parse_amz_date(text: &str) -> Option<i64> {
-    let part = |range: std::ops::Range<usize>| text.get(range);
-    let iso = format!(
-        "{}-{}-{}T{}:{}:{}Z",
-        part(0..4)?,
-        part(4..6)?,
-        part(6..8)?,
-        part(9..11)?,
-        part(11..13)?,
-        part(13..15)?
-    );
-    iso.parse::<jiff::Timestamp>()
-        .ok()
-        .map(jiff::Timestamp::as_second)
+    let (date, time) = text.split_once('T')?;
+    let (year, month, day) = (date.get(..4)?, date.get(4..6)?, date.get(6..)?);
+    let (hour, minute, rest) = (time.get(..2)?, time.get(2..4)?, time.get(4..)?);
+    let iso = format!("{year}-{month}-{day}T{hour}:{minute}:{rest}");
+    iso.parse().ok().map(jiff::Timestamp::as_second)
 }

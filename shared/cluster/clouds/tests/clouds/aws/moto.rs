@@ -57,46 +57,29 @@ impl MotoServer {
         moto
     }
 
-    /// Calls an ECS operation directly, without the proxy.
-    pub async fn call_ecs(&self, operation: &str, body: &Value) -> Value {
-        let request = self.http.post(&self.url).header(
-            "authorization",
-            DUMMY_AUTHORIZATION.replace("SERVICE", "ecs"),
-        );
-        let request = request.header(
-            "x-amz-target",
-            format!("AmazonEC2ContainerServiceV20141113.{operation}"),
-        );
-        let answer = request
-            .header("content-type", "application/x-amz-json-1.1")
-            .body(body.to_string())
-            .send()
-            .await
-            .unwrap();
-        assert!(
-            answer.status().is_success(),
-            "{operation}: {}",
-            answer.text().await.unwrap()
-        );
-        answer.json().await.unwrap()
+    async fn call(&self, service: &str, request: reqwest::RequestBuilder) -> String {
+        let authorization = DUMMY_AUTHORIZATION.replace("SERVICE", service);
+        let request = request.header("authorization", authorization);
+        let answer = request.send().await.unwrap();
+        let (status, text) = (answer.status(), answer.text().await.unwrap());
+        assert!(status.is_success(), "{text}");
+        text
     }
 
-    /// Calls an Auto Scaling action directly, without the proxy.
-    pub async fn call_autoscaling(&self, action: &str, parameters: &[(&str, &str)]) -> String {
-        let mut form = reqwest::Url::parse("http://form/").unwrap();
-        form.query_pairs_mut()
-            .extend_pairs([("Action", action), ("Version", "2011-01-01")])
-            .extend_pairs(parameters);
-        let request = self.http.post(&self.url).header(
-            "authorization",
-            DUMMY_AUTHORIZATION.replace("SERVICE", "autoscaling"),
-        );
-        let request = request
-            .header("content-type", "application/x-www-form-urlencoded")
-            .body(form.query().unwrap().to_owned());
-        let answer = request.send().await.unwrap();
-        let (good, text) = (answer.status().is_success(), answer.text().await.unwrap());
-        assert!(good, "{action}: {text}");
-        text
+    /// Calls an ECS operation directly, without the proxy.
+    pub async fn call_ecs(&self, operation: &str, body: &Value) -> Value {
+        let target = format!("AmazonEC2ContainerServiceV20141113.{operation}");
+        let request = self.http.post(&self.url).header("x-amz-target", target);
+        let request = request.header("content-type", "application/x-amz-json-1.1");
+        let answer = self.call("ecs", request.body(body.to_string())).await;
+        serde_json::from_str(&answer).unwrap()
+    }
+
+    /// Calls an Auto Scaling action directly, without the proxy. `parameters` is an encoded form.
+    pub async fn call_autoscaling(&self, action: &str, parameters: &str) -> String {
+        let form = format!("Action={action}&Version=2011-01-01&{parameters}");
+        let request = self.http.post(&self.url).body(form);
+        let request = request.header("content-type", "application/x-www-form-urlencoded");
+        self.call("autoscaling", request).await
     }
 }

@@ -1,12 +1,15 @@
 //! Tests documented behaviour of AWS: mutable tags, outdated reads, busy groups, deleted keys.
 
-use crate::fixture::{ActionKind, MockAws};
+use super::fixture::{ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_clouds::AwsCredentialsFrom;
 use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture as _, ExecutorSteps as _, NOW, signed_claim};
+use picket_executor_conformance::{
+    ExecutorFixture as _, ExecutorSteps as _, FixtureSteps as _, assert_refused,
+};
 use serde_json::json;
+use std::assert_matches;
 
 /// The cases share one server, because it takes seconds to start.
 #[tokio::test(flavor = "multi_thread")]
@@ -38,11 +41,7 @@ async fn restarts_only_pinned_images(cloud: &MockAws) {
             .prepare(&fixture.act())
             .await
     };
-    let error = prepare("registry.local:5000/car").await.unwrap_err();
-    assert!(
-        matches!(&error, PortError::Refused { why, .. } if why.contains("cart:stable")),
-        "{error}"
-    );
+    assert_refused(&prepare("registry.local:5000/car").await, "cart:stable");
     prepare("registry.local:5000/cart").await.unwrap();
 }
 
@@ -52,23 +51,19 @@ async fn write_refused_by_busy_group_has_no_effect(cloud: &MockAws) {
     let before = executor.prepare(&act).await.unwrap();
     // The sixth request is the one that changes the group.
     cloud
-        .proxy
-        .gate
+        .gate()
         .schedule_fault(5, Fault::Answer(500, "ResourceContention"));
-    let claim = signed_claim("act-1", &act, 7);
-    let error = executor.execute(&claim, &before, NOW).await.unwrap_err();
-    assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
-    let proof = executor.prove(claim.entry(), claim.token(), &act, &before, NOW);
+    let error = executor.execute_first(&act, &before).await.unwrap_err();
+    assert_matches!(error, PortError::Unavailable { .. });
+    let proof = executor.prove_first(&act, &before);
     assert_eq!(proof.await, Ok(ActionEffectStatus::Absence));
 }
 
 async fn reloads_credentials_after_key_is_deleted(cloud: &MockAws) {
     *cloud.proxy.deleted_key.lock().unwrap() = Some("DELETED");
     for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
-        let (fixture, file) = (
-            cloud.fixture(kind).await,
-            tempfile::NamedTempFile::new().unwrap(),
-        );
+        let fixture = cloud.fixture(kind).await;
+        let file = tempfile::NamedTempFile::new().unwrap();
         let store = |id: &str| {
             let keys = format!("[default]\naws_access_key_id = {id}\naws_secret_access_key = x\n");
             std::fs::write(file.path(), keys).unwrap();
@@ -81,7 +76,7 @@ async fn reloads_credentials_after_key_is_deleted(cloud: &MockAws) {
         store("DELETED");
         let executor = fixture.executor_with(&settings);
         let error = executor.prepare(&fixture.act()).await.unwrap_err();
-        assert!(matches!(error, PortError::Refused { .. }), "{error}");
+        assert_matches!(error, PortError::Refused { .. });
         store("ROTATED");
         executor.prepare(&fixture.act()).await.unwrap();
     }
@@ -93,10 +88,7 @@ async fn waits_for_outdated_reads(cloud: &MockAws) {
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = 2;
     executor.execute_first(&act, &before).await.unwrap();
-    assert_eq!(
-        (fixture.state().await, fixture.changes().await),
-        (json!(5), 1)
-    );
+    assert_eq!(fixture.observe().await, (json!(5), 1));
     let tagged = cloud.proxy.successful_calls("TagResource");
     executor.fence(&act, FencingToken(8)).await.unwrap();
     assert_eq!(
@@ -112,6 +104,6 @@ async fn sends_no_change_until_action_tags_are_visible(cloud: &MockAws) {
     let before = executor.prepare(&act).await.unwrap();
     *cloud.proxy.read_lag.lock().unwrap() = u32::MAX;
     let error = executor.execute_first(&act, &before).await.unwrap_err();
-    assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
+    assert_matches!(error, PortError::Unavailable { .. });
     assert_eq!(fixture.changes().await, 0);
 }

@@ -1,15 +1,11 @@
 //! Tests the sources of credentials and their renewal before they expire.
 
-use crate::fixture::{ActionKind, Fixture, MockAws};
-use crate::gate::TestClock;
-use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
-use axum::routing::{get, put};
+use super::fixture::{ActionKind, Fixture, MockAws};
 use picket_clouds::{AwsCredentialsFrom, Clock as _, CloudSettings};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_executor_conformance::ExecutorFixture as _;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use wiremock::matchers::{header, header_exists, method, path};
+use wiremock::{Mock, MockServer, Request, ResponseTemplate};
 
 fn settings(fixture: &Fixture<'_>, credentials: AwsCredentialsFrom) -> CloudSettings {
     let mut settings = fixture.settings();
@@ -62,70 +58,41 @@ async fn a_web_identity_is_exchanged_and_renewed() {
     );
 }
 
-struct MockInstanceMetadata {
-    asked: AtomicUsize,
-    clock: TestClock,
-}
-
-async fn handle_role_request(
-    State(metadata): State<Arc<MockInstanceMetadata>>,
-    headers: HeaderMap,
-    path: Option<Path<String>>,
-) -> Result<String, StatusCode> {
-    if headers
-        .get("x-aws-ec2-metadata-token")
-        .is_none_or(|token| token != "session")
-    {
-        return Err(StatusCode::UNAUTHORIZED);
-    }
-    match path.as_ref().map(|Path(role)| role.as_str()) {
-        None => Ok("picket-role".to_owned()),
-        Some("picket-role") => {
-            metadata.asked.fetch_add(1, Ordering::SeqCst);
-            let expires = jiff::Timestamp::from_second(metadata.clock.now_s() + 3600).unwrap();
-            Ok(serde_json::json!({"Code": "Success", "AccessKeyId": "ASIA", "SecretAccessKey": "hush", "Token": "t", "Expiration": expires.to_string()})
-                .to_string())
-        }
-        Some(_) => Err(StatusCode::NOT_FOUND),
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs python"]
 async fn fetches_instance_role_with_imdsv2() {
+    const ROLES: &str = "/latest/meta-data/iam/security-credentials/";
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::AsgScale).await;
-    let metadata = Arc::new(MockInstanceMetadata {
-        asked: AtomicUsize::new(0),
-        clock: cloud.clock.clone(),
-    });
-    let session = |headers: HeaderMap| async move {
-        if headers.contains_key("x-aws-ec2-metadata-token-ttl-seconds") {
-            Ok("session")
-        } else {
-            Err(StatusCode::BAD_REQUEST)
-        }
+    let metadata = MockServer::start().await;
+    let text = |text: &str| ResponseTemplate::new(200).set_body_string(text);
+    let session = Mock::given(method("PUT"))
+        .and(path("/latest/api/token"))
+        .and(header_exists("x-aws-ec2-metadata-token-ttl-seconds"));
+    metadata
+        .register(session.respond_with(text("session")))
+        .await;
+    let get = |at: &str| {
+        Mock::given(method("GET"))
+            .and(path(at))
+            .and(header("x-aws-ec2-metadata-token", "session"))
     };
-    let app = axum::Router::new()
-        .route("/latest/api/token", put(session))
-        .route(
-            "/latest/meta-data/iam/security-credentials/",
-            get(handle_role_request),
-        )
-        .route(
-            "/latest/meta-data/iam/security-credentials/{role}",
-            get(handle_role_request),
-        )
-        .with_state(metadata.clone());
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    metadata
+        .register(get(ROLES).respond_with(text("picket-role")))
+        .await;
+    let clock = cloud.clock.clone();
+    let keys = get(&format!("{ROLES}picket-role")).respond_with(move |_: &Request| {
+let expires = jiff::Timestamp::from_second(clock.now_s() + 3600).unwrap();
+let keys = serde_json::json!({"Code": "Success", "AccessKeyId": "ASIA", "SecretAccessKey": "hush", "Token": "t", "Expiration": expires.to_string()});
+ResponseTemplate::new(200).set_body_json(keys)
+});
+    let keys = metadata.register_as_scoped(keys).await;
     let mut settings = settings(&fixture, AwsCredentialsFrom::Instance);
-    settings.aws.endpoints.instance_metadata =
-        Some(format!("http://{}", listener.local_addr().unwrap()));
-    tokio::spawn(axum::serve(listener, app).into_future());
+    settings.aws.endpoints.instance_metadata = Some(metadata.uri());
     let executor = fixture.executor_with(&settings);
     for expected in [1, 1, 2] {
         executor.prepare(&fixture.act()).await.unwrap();
-        assert_eq!(metadata.asked.load(Ordering::SeqCst), expected);
+        assert_eq!(keys.received_requests().await.len(), expected);
         cloud.clock.advance(2000);
     }
 }

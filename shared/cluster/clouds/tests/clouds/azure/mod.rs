@@ -1,33 +1,22 @@
 //! Tests with AKS agent pools and VM scale sets on a local mock of the Azure Resource Manager.
 
-#![cfg(feature = "azure")]
-
 mod arm;
 mod fixture;
-#[path = "../gate/mod.rs"]
-mod gate;
 
+use crate::gate::Fault;
 use fixture::{Fixture, RESOURCE_KINDS, ResourceKind};
-use gate::Fault;
-use picket_clouds::{AzureCredentialsFrom, CloudExecutor};
+use picket_clouds::AzureCredentialsFrom;
 use picket_core::action::Remediation;
-use picket_core::ports::{
-    ActionEffectStatus, PortError, PortResult, RemediationExecutor as _, TargetSnapshot,
-};
-use picket_core::proposal::Work;
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture as _, ExecutorSteps as _, NOW, signed_claim};
+use picket_executor_conformance::{
+    ExecutorFixture as _, ExecutorSteps as _, FixtureSteps as _, NOW, assert_landed,
+    assert_refused, assert_unknown, cart_action, scale, signed_claim, undo_of,
+};
 use serde_json::json;
+use std::assert_matches;
 
 const CALLS_MAX: usize = 6;
-
-async fn prove(
-    executor: &CloudExecutor,
-    fixture: &Fixture,
-    before: &TargetSnapshot,
-) -> PortResult<ActionEffectStatus> {
-    executor.prove_first(&fixture.act(), before).await
-}
 
 #[tokio::test]
 async fn passes_executor_conformance_suite() {
@@ -43,23 +32,15 @@ async fn reports_correct_outcome_after_crash_at_any_call() {
             let mut crashes = 0;
             for at in 0..CALLS_MAX {
                 let fixture = Fixture::new(kind).await;
-                let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-                fixture.arm.gate.schedule_fault(at, fault);
-                let (executor, work) = (fixture.executor(), fixture.act());
-                let ended = fixture
-                    .arm
-                    .gate
-                    .run_until_fault(executor.execute_first(&work, &before))
-                    .await;
-                fixture.arm.gate.clear_fault();
-                if let Some(done) = ended {
-                    done.unwrap();
+                let before = fixture.snapshot().await;
+                let write = fixture.execute_action(&before);
+                if !fixture.arm.gate.crash_at(at, fault, write).await {
                     break;
                 }
                 crashes += 1;
                 let effects = fixture.changes().await;
                 for _ in 0..2 {
-                    let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
+                    let proof = fixture.prove_action(&before).await.unwrap();
                     let expected = if effects == 1 {
                         matches!(proof, ActionEffectStatus::Effect(_))
                     } else {
@@ -96,34 +77,14 @@ async fn stale_actuator_gets_conflict() {
         fixture.arm.gate.schedule_fault(0, Fault::Hold);
         let claim = signed_claim("act-1", &act, 7);
         let waking = tokio::spawn(async move { old.execute(&claim, &before, NOW).await });
-        assert!(
-            fixture
-                .arm
-                .gate
-                .run_until_fault(std::future::pending::<()>())
-                .await
-                .is_none()
-        );
-        fixture
-            .executor()
-            .fence(&fixture.act(), FencingToken(8))
-            .await
-            .unwrap();
-        let second = fixture.action_on_target(Remediation::Scale {
-            replicas: 7,
-            from: 3,
-        });
+        fixture.arm.gate.wait_for_fault().await;
+        fixture.fence_action(8).await.unwrap();
+        let second = cart_action(scale(3, 7));
         fixture.executor().apply("act-2", &second, 9).await;
         fixture.arm.gate.release_delayed_call().await;
         let woken = waking.await.unwrap();
-        assert!(
-            matches!(woken, Err(PortError::Conflict { .. })),
-            "{woken:?}"
-        );
-        assert_eq!(
-            (fixture.state().await, fixture.changes().await),
-            (json!(7), 1)
-        );
+        assert_matches!(woken, Err(PortError::Conflict { .. }));
+        assert_eq!(fixture.observe().await, (json!(7), 1));
         assert_eq!(fixture.tags()["picket.dev.action-id"], "act-2");
         assert_eq!(
             fixture.tags()["owner"],
@@ -137,27 +98,21 @@ async fn stale_actuator_gets_conflict() {
 async fn earlier_fence_shows_that_write_did_not_land() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
-        let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        fixture
-            .executor()
-            .fence(&fixture.act(), FencingToken(9))
-            .await
-            .unwrap();
+        let before = fixture.snapshot().await;
+        fixture.fence_action(9).await.unwrap();
         assert_eq!(
-            prove(&fixture.executor(), &fixture, &before).await.unwrap(),
+            fixture.prove_action(&before).await.unwrap(),
             ActionEffectStatus::Absence
         );
         // After a change by another client, it is unknown whether this action's write took effect
         // before that change.
-        let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
+        let before = fixture.snapshot().await;
         fixture.resize(4);
-        let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-        assert!(matches!(proof, ActionEffectStatus::Neither(_)), "{proof:?}");
+        let proof = fixture.prove_action(&before).await.unwrap();
+        assert_matches!(proof, ActionEffectStatus::Neither(_));
         fixture.arm.remove(&fixture.path());
-        assert!(matches!(
-            prove(&fixture.executor(), &fixture, &before).await,
-            Ok(ActionEffectStatus::Neither(_))
-        ));
+        let proof = fixture.prove_action(&before).await;
+        assert_matches!(proof, Ok(ActionEffectStatus::Neither(_)));
         fixture
             .executor()
             .fence_all(FencingToken(20))
@@ -179,28 +134,15 @@ async fn running_operation_blocks_further_writes() {
             .execute_first(&fixture.act(), &before)
             .await
             .expect("`execute` must succeed while the accepted operation is still running");
-        let answer = hasty
-            .prepare(&fixture.action_on_target(Remediation::Scale {
-                replicas: 9,
-                from: 5,
-            }))
-            .await;
-        assert!(
-            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("in progress")),
-            "{answer:?}"
-        );
+        let answer = hasty.prepare(&cart_action(scale(5, 9))).await;
+        assert_refused(&answer, "in progress");
         let fence = hasty.fence(&fixture.act(), FencingToken(9)).await;
-        assert!(
-            matches!(fence, Err(PortError::Unavailable { .. })),
-            "a fence must fail temporarily while an operation is running: {fence:?}"
+        assert_matches!(
+            fence,
+            Err(PortError::Unavailable { .. }),
+            "a fence must fail temporarily while an operation is running"
         );
-        match prove(&hasty, &fixture, &before).await.unwrap() {
-            ActionEffectStatus::Effect(proven) => assert_eq!(
-                (proven.before, proven.after),
-                (receipt.before, receipt.after)
-            ),
-            other => panic!("{other:?}"),
-        }
+        assert_landed(&hasty.prove_first(&fixture.act(), &before).await, &receipt);
     }
 }
 
@@ -209,20 +151,11 @@ async fn failed_operation_makes_write_outcome_unknown() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         fixture.arm.set_operation_outcome(2, true);
-        let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let done = fixture
-            .executor()
-            .execute_first(&fixture.act(), &before)
-            .await;
-        assert!(
-            matches!(&done, Err(PortError::Refused { why, .. }) if why.contains("QuotaExceeded")),
-            "{done:?}"
-        );
-        let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-        assert!(
-            matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("failed")),
-            "{proof:?}"
-        );
+        let before = fixture.snapshot().await;
+        let done = fixture.execute_action(&before).await;
+        assert_refused(&done, "QuotaExceeded");
+        let proof = fixture.prove_action(&before).await.unwrap();
+        assert_unknown(&proof, "failed");
     }
 }
 
@@ -230,62 +163,25 @@ async fn failed_operation_makes_write_outcome_unknown() {
 async fn prepare_rejects_impossible_actions() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
-        let refused = async |remediation: Remediation, word: &str| {
-            let answer = fixture
-                .executor()
-                .prepare(&fixture.action_on_target(remediation))
-                .await;
-            assert!(
-                matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(word)),
-                "{answer:?}"
-            );
-        };
-        refused(
-            Remediation::Scale {
-                replicas: 3,
-                from: 2,
-            },
-            "already",
-        )
-        .await;
-        refused(Remediation::RolloutRestart, "supported action: scale").await;
-        refused(Remediation::Quarantine, "supported action: scale").await;
+        for (remediation, word) in [
+            (scale(2, 3), "already"),
+            (Remediation::RolloutRestart, "supported action: scale"),
+            (Remediation::Quarantine, "supported action: scale"),
+        ] {
+            let work = cart_action(remediation);
+            assert_refused(&fixture.executor().prepare(&work).await, word);
+        }
         fixture.arm.set_write_permission(false);
-        refused(
-            Remediation::Scale {
-                replicas: 5,
-                from: 3,
-            },
-            "/write",
-        )
-        .await;
+        assert_refused(&fixture.prepare_action().await, "/write");
         fixture.arm.set_write_permission(true);
-        fixture.arm.modify_resource(&fixture.path(), |resource| {
-            let tags = json!({"picket.dev.managed": "false"});
-            if kind == ResourceKind::AksPool {
-                resource["properties"]["tags"] = tags
-            } else {
-                resource["tags"] = tags
-            }
-        });
-        refused(
-            Remediation::Scale {
-                replicas: 5,
-                from: 3,
-            },
-            "managed",
-        )
-        .await;
+        fixture.set_tag("picket.dev.managed", "false");
+        assert_refused(&fixture.prepare_action().await, "managed");
     }
     let fixture = Fixture::new(ResourceKind::AksPool).await;
     fixture.arm.modify_resource(&fixture.path(), |pool| {
         pool["properties"]["enableAutoScaling"] = json!(true)
     });
-    let answer = fixture.executor().prepare(&fixture.act()).await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("autoscaler")),
-        "{answer:?}"
-    );
+    assert_refused(&fixture.prepare_action().await, "autoscaler");
 }
 
 #[tokio::test]
@@ -293,17 +189,12 @@ async fn undo_requires_unchanged_resource() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let receipt = fixture.executor().apply("act-1", &fixture.act(), 7).await;
-        let undo = Work::Undo {
-            action: fixture.act().action().clone(),
-            receipt,
-        };
-        let before = fixture.executor().prepare(&undo).await.unwrap();
+        let undo = undo_of(&fixture.act(), &receipt);
+        let executor = fixture.executor();
+        let before = executor.prepare(&undo).await.unwrap();
         fixture.resize(6);
-        let late = fixture
-            .executor()
-            .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
-            .await;
-        assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
+        let late = executor.execute_as("act-2", &undo, 8, &before).await;
+        assert_matches!(late, Err(PortError::Conflict { .. }));
         assert_eq!(fixture.state().await, 6);
     }
 }
@@ -312,13 +203,9 @@ async fn undo_requires_unchanged_resource() {
 async fn recovered_receipt_omits_version_written_by_another_client() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
-        let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-        let receipt = fixture
-            .executor()
-            .execute_first(&fixture.act(), &before)
-            .await
-            .unwrap();
-        let proven = async || match prove(&fixture.executor(), &fixture, &before).await.unwrap() {
+        let before = fixture.snapshot().await;
+        let receipt = fixture.execute_action(&before).await.unwrap();
+        let proven = async || match fixture.prove_action(&before).await.unwrap() {
             ActionEffectStatus::Effect(proven) => proven,
             other => panic!("{other:?}"),
         };
@@ -327,14 +214,7 @@ async fn recovered_receipt_omits_version_written_by_another_client() {
             receipt,
             "{kind:?}: `prove` must return the same receipt as `execute`"
         );
-        let owner = if kind == ResourceKind::AksPool {
-            "/properties/tags/owner"
-        } else {
-            "/tags/owner"
-        };
-        fixture.arm.modify_resource(&fixture.path(), |resource| {
-            *resource.pointer_mut(owner).unwrap() = json!("platform")
-        });
+        fixture.set_tag("owner", "platform");
         let later = proven().await;
         assert_eq!(
             (&later.after, later.resource_version_after.as_str()),
@@ -354,29 +234,18 @@ async fn recovered_receipt_omits_version_written_by_another_client() {
 async fn maps_azure_errors() {
     let fixture = Fixture::new(ResourceKind::Vmss).await;
     fixture.arm.set_throttled(true);
-    assert!(matches!(
-        fixture.executor().prepare(&fixture.act()).await,
-        Err(PortError::Full {
-            retry_after_ms: 7000,
-            ..
-        })
-    ));
+    let error = fixture.prepare_action().await.unwrap_err();
+    assert_matches!(error, PortError::Full { retry_after_ms, .. } if retry_after_ms == 7000);
     fixture.arm.set_throttled(false);
-    let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
+    let before = fixture.snapshot().await;
     for (status, code, expected) in [
         (500, "InternalServerError", "deadline"),
         (409, "ScopeLocked", "refused"),
         (403, "AuthorizationFailed", "refused"),
     ] {
-        fixture
-            .arm
-            .gate
-            .schedule_fault(0, Fault::Answer(status, code));
-        let error = fixture
-            .executor()
-            .execute_first(&fixture.act(), &before)
-            .await
-            .unwrap_err();
+        let fault = Fault::Answer(status, code);
+        fixture.arm.gate.schedule_fault(0, fault);
+        let error = fixture.execute_action(&before).await.unwrap_err();
         assert!(
             error.to_string().contains(expected),
             "{status} {code}: {error:?}"
@@ -422,9 +291,6 @@ async fn tokens_are_cached_renewed_and_not_printed() {
         client: "client".into(),
         secret_file,
     };
-    fixture
-        .executor_with(&settings)
-        .prepare(&fixture.act())
-        .await
-        .unwrap();
+    let executor = fixture.executor_with(&settings);
+    executor.prepare(&fixture.act()).await.unwrap();
 }

@@ -2,7 +2,7 @@
 //! with each write, `If-Match`, long-running operations and conflicts with them,
 //! throttling, and a login endpoint.
 
-use crate::gate::{CallHandling, FaultInjector};
+use crate::gate::FaultInjector;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -77,13 +77,8 @@ impl MockAzureApi {
 
     /// Returns how often a request changed the size.
     pub fn size_change_count(&self, path: &str) -> u64 {
-        self.state
-            .lock()
-            .unwrap()
-            .changes
-            .get(path)
-            .copied()
-            .unwrap_or(0)
+        let inner = self.state.lock().unwrap();
+        inner.changes.get(path).copied().unwrap_or(0)
     }
 
     pub fn login_count(&self) -> u64 {
@@ -109,26 +104,15 @@ impl MockAzureApi {
         if let Some(tenant) = path.strip_suffix("/oauth2/v2.0/token") {
             return inner.handle_login(tenant, body);
         }
-        let known = |token: &str| {
-            token
-                .strip_prefix("Bearer token-")?
-                .parse()
-                .ok()
-                .filter(|n| (1..=inner.logins).contains(n))
-        };
-        if headers
-            .get("authorization")
-            .and_then(|token| known(token.to_str().ok()?))
-            .is_none()
-        {
+        let token = headers.get("authorization");
+        let is_issued =
+            |login| token.is_some_and(|token| *token == format!("Bearer token-{login}"));
+        if !(1..=inner.logins).any(is_issued) {
             return error_response(401, "InvalidAuthenticationToken");
         }
         if inner.throttled {
-            return (
-                [("retry-after", "7")],
-                error_response(429, "TooManyRequests"),
-            )
-                .into_response();
+            let error = error_response(429, "TooManyRequests");
+            return ([("retry-after", "7")], error).into_response();
         }
         if let Some(of) = path.strip_prefix("/operations") {
             return inner.poll_operation(of);
@@ -160,14 +144,9 @@ impl MockAzureApi {
                 Json(inner.resources[path].clone()).into_response()
             }
             Method::PUT | Method::PATCH => {
-                let condition = headers
-                    .get("if-match")
-                    .expect("every write is conditional")
-                    .to_str()
-                    .unwrap()
-                    .to_owned();
+                let condition = headers.get("if-match").expect("every write is conditional");
                 let body = serde_json::from_slice(body).unwrap();
-                inner.write(&self.url, path, method, &condition, &body)
+                inner.write(&self.url, path, method, condition.to_str().unwrap(), &body)
             }
             _ => error_response(405, "MethodNotAllowed"),
         }
@@ -176,20 +155,10 @@ impl MockAzureApi {
 
 impl MockState {
     fn handle_login(&mut self, tenant: &str, body: &Bytes) -> Response {
-        let url = reqwest::Url::parse(&format!(
-            "http://form/?{}",
-            std::str::from_utf8(body).unwrap()
-        ))
-        .unwrap();
-        let form: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
-        assert_eq!(
-            (
-                tenant,
-                form["client_id"].as_str(),
-                form["grant_type"].as_str()
-            ),
-            ("/tenant", "client", "client_credentials")
-        );
+        let form: BTreeMap<_, _> = form_urlencoded::parse(body).into_owned().collect();
+        assert_eq!(tenant, "/tenant");
+        assert_eq!(form["client_id"], "client");
+        assert_eq!(form["grant_type"], "client_credentials");
         assert!(form["scope"].ends_with("/.default"));
         let proven = match form.get("client_assertion") {
             Some(assertion) => {
@@ -347,31 +316,14 @@ async fn handle(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
+        let served = async { arm.serve(&method, &uri, &headers, &body) };
         // Logins get no faults and do not count as calls, because only an executor without a cached
         // token sends one.
-        let handling = if uri.path().ends_with("/token") {
-            CallHandling::Forward
-        } else {
-            arm.gate.next_handling().await
-        };
-        let response = match handling {
-            CallHandling::Lost => std::future::pending().await,
-            CallHandling::Reject(status, code) => error_response(status, code),
-            CallHandling::Forward | CallHandling::Unanswered | CallHandling::Late => {
-                arm.serve(&method, &uri, &headers, &body)
-            }
-        };
-        match handling {
-            CallHandling::Unanswered => {
-                arm.gate.report_fault_reached();
-                std::future::pending().await
-            }
-            CallHandling::Late => arm.gate.report_delayed_call_done(),
-            _ => {}
+        if uri.path().ends_with("/token") {
+            return served.await;
         }
-        response
+        arm.gate.handle(served, error_response).await
     });
     task.await.expect("the resource manager answers")
 }
