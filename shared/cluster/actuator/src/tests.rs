@@ -31,10 +31,19 @@ use picket_core::scope::{FencingToken, Scope};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_test_kit::{Ledger, ScriptedCoordinator, refusal};
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+/// The calls with which a permit is carried out under the outer lock.
+const LOCKED_RUN: [&str; 4] = [
+    "read, locked",
+    "claim, locked",
+    "write, locked",
+    "report, locked",
+];
+const NONE: [&str; 0] = [];
 const LOCK_TTL_MS: u64 = 30_000;
 const WRITE_TIMEOUT_MS: i64 = 3000;
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -135,13 +144,11 @@ fn actuator_epoch(ledger: &mut Ledger) -> &mut u64 {
 }
 
 fn record_call(calls: &Mutex<Vec<String>>, locks: &InMemoryLockServer, what: &str) {
-    let holder = locks.holder(&scope()).map_or("unlocked", |holder| {
-        if holder.starts_with("picket/") {
-            "locked"
-        } else {
-            "foreign"
-        }
-    });
+    let holder = match locks.holder(&scope()) {
+        None => "unlocked",
+        Some(holder) if holder.starts_with("picket/") => "locked",
+        Some(_) => "foreign",
+    };
     calls.lock().unwrap().push(format!("{what}, {holder}"));
 }
 
@@ -259,34 +266,51 @@ impl FakePorts {
             audit: self.audit.clone(),
             journal,
         };
-        Actuator::new(
-            settings,
-            ports,
-            Some(OuterLockConfig {
-                lock: self.locks.client(),
-                ttl_ms: LOCK_TTL_MS,
-            }),
-        )
+        let lock = OuterLockConfig {
+            lock: self.locks.client(),
+            ttl_ms: LOCK_TTL_MS,
+        };
+        Actuator::new(settings, ports, Some(lock))
     }
 
     async fn step(&self, actuator: &mut TestActuator) -> PortResult<()> {
         let now_ms = Arc::clone(&self.now_ms);
-        actuator
-            .step(
-                &move || Timestamp(now_ms.load(Ordering::SeqCst).cast_signed()),
-                0,
-            )
-            .await
+        let now = move || Timestamp(now_ms.load(Ordering::SeqCst).cast_signed());
+        actuator.step(&now, 0).await
+    }
+
+    /// Takes steps that must succeed.
+    async fn steps(&self, actuator: &mut TestActuator, count: usize) {
+        for _ in 0..count {
+            self.step(actuator).await.unwrap();
+        }
+    }
+
+    /// Lets the actuator claim `act-1` and loses the answer. Later claims are confirmed.
+    async fn lose_claim_answer(&self, actuator: &mut TestActuator, committed: bool) {
+        self.set_claim_response(ClaimResponse::Unanswered { committed });
+        self.add_permit("act-1", "shop");
+        self.step(actuator).await.unwrap_err();
+        self.take_calls();
+        self.set_claim_response(ClaimResponse::Confirmed);
     }
 
     async fn count_audit_records(&self, kind: &str) -> usize {
-        self.audit
-            .read(1, 1000)
-            .await
-            .unwrap()
-            .iter()
-            .filter(|record| record.entry.kind == kind)
-            .count()
+        let records = self.audit.read(1, 1000).await.unwrap();
+        records.iter().filter(|r| r.entry.kind == kind).count()
+    }
+}
+
+fn start() -> (FakePorts, TestActuator) {
+    let world = FakePorts::new();
+    let actuator = world.actuator();
+    (world, actuator)
+}
+
+fn unavailable(what: &str) -> PortError {
+    PortError::Unavailable {
+        what: what.into(),
+        why: "not yet".into(),
     }
 }
 
@@ -383,17 +407,10 @@ fn answer_claim(
 impl RemediationExecutor for FakePorts {
     async fn prepare(&self, _work: &Work) -> PortResult<TargetSnapshot> {
         self.record_call("read");
-        if self
-            .not_ready
-            .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| {
-                left.checked_sub(1)
-            })
-            .is_ok()
-        {
-            return Err(PortError::Unavailable {
-                what: "the merge".into(),
-                why: "its checks are not green yet".into(),
-            });
+        let waits = self.not_ready.load(Ordering::SeqCst);
+        if waits > 0 {
+            self.not_ready.store(waits - 1, Ordering::SeqCst);
+            return Err(unavailable("the merge"));
         }
         if self.refuses.load(Ordering::SeqCst) {
             return Err(PortError::refused(
@@ -458,10 +475,7 @@ impl RemediationExecutor for FakePorts {
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         self.record_call(&format!("fence all {token}"));
         if self.targets_unavailable.load(Ordering::SeqCst) {
-            return Err(PortError::Unavailable {
-                what: "cluster".into(),
-                why: "away".into(),
-            });
+            return Err(unavailable("cluster"));
         }
         Ok(vec!["kube-system".to_owned()])
     }
@@ -469,10 +483,7 @@ impl RemediationExecutor for FakePorts {
     async fn abandon(&self, _: &Work) -> PortResult<()> {
         self.record_call("abandon");
         if self.targets_unavailable.load(Ordering::SeqCst) {
-            return Err(PortError::Unavailable {
-                what: "forge".into(),
-                why: "away".into(),
-            });
+            return Err(unavailable("forge"));
         }
         Ok(())
     }

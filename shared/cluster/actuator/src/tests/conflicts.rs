@@ -9,10 +9,7 @@ fn conflict_errors(count: usize) -> Vec<PortError> {
 }
 
 /// Carries out one permit. Returns the number of writes and the state of the entry.
-async fn execute_permit_with_errors(
-    world: &FakePorts,
-    errors: Vec<PortError>,
-) -> (usize, EntryState) {
+async fn execute(world: &FakePorts, errors: Vec<PortError>) -> (usize, EntryState) {
     *world.write_errors.lock().unwrap() = errors;
     world.add_permit("act-1", "shop");
     world.step(&mut world.actuator()).await.unwrap();
@@ -24,10 +21,8 @@ async fn execute_permit_with_errors(
 #[tokio::test]
 async fn writes_on_the_newest_version_after_status_updates() {
     let world = FakePorts::new();
-    assert_eq!(
-        execute_permit_with_errors(&world, conflict_errors(2)).await,
-        (3, EntryState::Observing)
-    );
+    let result = execute(&world, conflict_errors(2)).await;
+    assert_eq!(result, (3, EntryState::Observing));
     let report = world.ledger.entry("act-1").report;
     let Some(Report::Applied { receipt }) = report else {
         panic!("{report:?}")
@@ -37,8 +32,7 @@ async fn writes_on_the_newest_version_after_status_updates() {
 
 #[tokio::test]
 async fn limits_the_number_of_writes() {
-    let result =
-        execute_permit_with_errors(&FakePorts::new(), conflict_errors(WRITE_ATTEMPTS_MAX)).await;
+    let result = execute(&FakePorts::new(), conflict_errors(WRITE_ATTEMPTS_MAX)).await;
     assert_eq!(result, (WRITE_ATTEMPTS_MAX, EntryState::Failed));
 }
 
@@ -47,10 +41,8 @@ async fn does_not_repeat_an_unanswered_write() {
     let timeout = PortError::Timeout {
         what: "write".into(),
     };
-    assert_eq!(
-        execute_permit_with_errors(&FakePorts::new(), vec![timeout]).await,
-        (1, EntryState::Failed)
-    );
+    let result = execute(&FakePorts::new(), vec![timeout]).await;
+    assert_eq!(result, (1, EntryState::Failed));
 }
 
 #[tokio::test]
@@ -59,10 +51,8 @@ async fn does_not_write_to_a_changed_target() {
         is_target_changed: true,
         ..FakePorts::new()
     };
-    assert_eq!(
-        execute_permit_with_errors(&world, conflict_errors(1)).await,
-        (1, EntryState::Failed)
-    );
+    let result = execute(&world, conflict_errors(1)).await;
+    assert_eq!(result, (1, EntryState::Failed));
 }
 
 #[tokio::test]
@@ -79,12 +69,7 @@ async fn does_not_write_again_after_failover_stop_or_deadline() {
             during_refresh,
             ..FakePorts::new()
         };
-        assert_eq!(
-            execute_permit_with_errors(&world, conflict_errors(1))
-                .await
-                .0,
-            1,
-            "event {index}"
-        );
+        let (writes, _) = execute(&world, conflict_errors(1)).await;
+        assert_eq!(writes, 1, "event {index}");
     }
 }

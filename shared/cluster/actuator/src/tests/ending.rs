@@ -5,8 +5,7 @@ use futures::FutureExt as _;
 
 #[tokio::test]
 async fn closed_gate_lets_an_action_finish_and_no_other_begin() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     let gate = actuator.write_gate();
     let is_busy = gate.pass(async { gate.close() }).now_or_never();
     assert_eq!((is_busy, gate.close()), (Some(Some(true)), false));
@@ -30,8 +29,7 @@ async fn notices_that_another_actuator_has_registered() {
 
 #[tokio::test]
 async fn refuses_the_lost_group_after_a_restore() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.ledger.lock().status.restore_epoch = 1;
     world.step(&mut actuator).await.unwrap();
     world.ledger.lock().status.restore_epoch = 0;

@@ -37,18 +37,11 @@ impl FakePorts {
 
 #[tokio::test]
 async fn stop_raises_and_reports_fences_once() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(
-        world.take_calls(),
-        Vec::<String>::new(),
-        "no fences before the first STOP"
-    );
+    assert_eq!(world.take_calls(), NONE, "no fences before the first STOP");
     world.set_stop(1, 9);
-    for _ in 0..3 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 3).await;
     assert_eq!(
         world.take_calls(),
         ["fence all 9, unlocked", "fences raised, unlocked"]
@@ -69,15 +62,12 @@ async fn stop_raises_and_reports_fences_once() {
 
 #[tokio::test]
 async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.targets_unavailable.store(true, Ordering::SeqCst);
     world.set_stop(1, 9);
     world.add_permit("act-1", "shop");
-    assert!(matches!(
-        world.step(&mut actuator).await,
-        Err(PortError::Unavailable { .. })
-    ));
+    let step = world.step(&mut actuator).await;
+    assert_matches!(step, Err(PortError::Unavailable { .. }));
     assert_eq!(world.take_calls()[0], "fence all 9, unlocked");
     assert_eq!(
         world.ledger.lock().status.stop.fences_missing.len(),
@@ -99,15 +89,10 @@ async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
 
 #[tokio::test]
 async fn restart_determines_claim_outcomes_and_raises_missing_fences() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
-    world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.add_permit("act-1", "shop");
-    world.step(&mut actuator).await.unwrap_err();
-    world.take_calls();
+    let (world, mut actuator) = start();
+    world.lose_claim_answer(&mut actuator, true).await;
     world.set_stop(1, 9);
     drop(actuator);
-    world.set_claim_response(ClaimResponse::Confirmed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
@@ -156,9 +141,7 @@ async fn fences_manually_resolved_entry() {
         let world = FakePorts::new();
         world.add_foreign_claim("act-1", state);
         let mut actuator = world.actuator();
-        for _ in 0..2 {
-            world.step(&mut actuator).await.unwrap();
-        }
+        world.steps(&mut actuator, 2).await;
         assert_eq!(
             world.take_calls(),
             ["fence 4, unlocked", "report, unlocked"],
@@ -175,8 +158,7 @@ async fn fences_manually_resolved_entry() {
 /// target.
 #[tokio::test]
 async fn claim_by_another_process_ends_indeterminate_despite_own_journal_record() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.set_claim_response(ClaimResponse::Unanswered { committed: false });
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();

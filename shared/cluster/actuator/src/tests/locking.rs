@@ -4,19 +4,10 @@ use super::*;
 
 #[tokio::test]
 async fn holds_lock_from_claim_until_resolution() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(
-        world.take_calls(),
-        [
-            "read, locked",
-            "claim, locked",
-            "write, locked",
-            "report, locked"
-        ]
-    );
+    assert_eq!(world.take_calls(), LOCKED_RUN);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.locks.holder(&scope()),
@@ -32,14 +23,11 @@ async fn holds_lock_from_claim_until_resolution() {
 
 #[tokio::test]
 async fn unavailable_lock_blocks_only_its_permit() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     let lock = lock_as_other_client(&world, "shop").await;
     world.add_permit("act-1", "shop");
     world.add_permit("act-2", "pay");
-    for _ in 0..3 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 3).await;
     assert_eq!(
         world.take_calls(),
         [
@@ -61,21 +49,12 @@ async fn unavailable_lock_blocks_only_its_permit() {
     );
     lock.release(&scope(), "deploy-17").await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(
-        world.take_calls(),
-        [
-            "read, locked",
-            "claim, locked",
-            "write, locked",
-            "report, locked"
-        ]
-    );
+    assert_eq!(world.take_calls(), LOCKED_RUN);
 }
 
 #[tokio::test]
 async fn drops_permit_that_expires_while_waiting() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     let lock = lock_as_other_client(&world, "shop").await;
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
@@ -83,22 +62,19 @@ async fn drops_permit_that_expires_while_waiting() {
     world.step(&mut actuator).await.unwrap();
     lock.release(&scope(), "deploy-17").await.unwrap();
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.take_calls(), Vec::<String>::new());
+    assert_eq!(world.take_calls(), NONE);
     assert_eq!(world.locks.holder(&scope()), None);
 }
 
 #[tokio::test]
 async fn lock_server_outage_delays_claim() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.locks.set_stopped(true);
     world.add_permit("act-1", "shop");
     world.add_permit("act-2", "pay");
-    assert!(matches!(
-        world.step(&mut actuator).await,
-        Err(PortError::Unavailable { .. })
-    ));
-    assert_eq!(world.take_calls(), Vec::<String>::new());
+    let step = world.step(&mut actuator).await;
+    assert_matches!(step, Err(PortError::Unavailable { .. }));
+    assert_eq!(world.take_calls(), NONE);
     world.locks.set_stopped(false);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
@@ -110,8 +86,7 @@ async fn lock_server_outage_delays_claim() {
 
 #[tokio::test]
 async fn withdraws_permit_if_target_refuses_action() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.refuses.store(true, Ordering::SeqCst);
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
@@ -130,13 +105,12 @@ async fn withdraws_permit_if_target_refuses_action() {
         (EntryState::Cancelled, 1)
     );
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.take_calls(), Vec::<String>::new());
+    assert_eq!(world.take_calls(), NONE);
 }
 
 #[tokio::test]
 async fn refused_claim_releases_lock() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.set_claim_response(ClaimResponse::Refused);
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
@@ -146,8 +120,7 @@ async fn refused_claim_releases_lock() {
 
 #[tokio::test]
 async fn retries_claim_only_under_original_lock() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.set_claim_response(ClaimResponse::Unanswered { committed: false });
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
@@ -167,51 +140,38 @@ async fn retries_claim_only_under_original_lock() {
     world.locks.revoke(&scope());
     let _lock = lock_as_other_client(&world, "shop").await;
     world.advance_time_ms(LOCK_TTL_MS * 2 / 3);
-    for _ in 0..3 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 3).await;
     assert_eq!(
         world.take_calls(),
-        Vec::<String>::new(),
+        NONE,
         "the claim must not be resent after the lock was lost"
     );
     world.set_claim_response(ClaimResponse::Confirmed);
     world.set_entry_state("act-1", EntryState::Expired);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.take_calls(), Vec::<String>::new());
+    assert_eq!(world.take_calls(), NONE);
     assert_eq!(world.count_audit_records("outer_lock_lost").await, 1);
 }
 
 #[tokio::test]
 async fn reports_claim_outcome_without_writing_after_lock_loss() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
-    world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.add_permit("act-1", "shop");
-    world.step(&mut actuator).await.unwrap_err();
-    world.take_calls();
+    let (world, mut actuator) = start();
+    world.lose_claim_answer(&mut actuator, true).await;
     world.locks.revoke(&scope());
     world.advance_time_ms(LOCK_TTL_MS * 2 / 3);
-    world.set_claim_response(ClaimResponse::Confirmed);
-    world.step(&mut actuator).await.unwrap();
-    world.step(&mut actuator).await.unwrap();
+    world.steps(&mut actuator, 2).await;
     assert_eq!(world.take_calls(), ["prove, unlocked", "report, unlocked"]);
     assert_eq!(world.entry_state("act-1"), EntryState::Failed);
 }
 
 #[tokio::test]
 async fn skips_write_that_may_outlast_lock() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
-    world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.add_permit("act-1", "shop");
-    world.step(&mut actuator).await.unwrap_err();
-    world.take_calls();
+    let (world, mut actuator) = start();
+    world.lose_claim_answer(&mut actuator, true).await;
     // The lock server is down, so renewal fails. The claim is confirmed with less than one write
     // timeout left.
     world.locks.set_stopped(true);
     world.advance_time_ms(LOCK_TTL_MS - WRITE_TIMEOUT_MS.unsigned_abs() + 1);
-    world.set_claim_response(ClaimResponse::Confirmed);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),
@@ -221,8 +181,7 @@ async fn skips_write_that_may_outlast_lock() {
 
 #[tokio::test]
 async fn indeterminate_claim_keeps_lock_until_resolved() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     // Only the ledger decides when the claim is resolved.
@@ -240,14 +199,9 @@ async fn indeterminate_claim_keeps_lock_until_resolved() {
 
 #[tokio::test]
 async fn crash_recovery_reports_claim_outcome_and_waits_for_lock_ttl() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
-    world.set_claim_response(ClaimResponse::Unanswered { committed: true });
-    world.add_permit("act-1", "shop");
-    world.step(&mut actuator).await.unwrap_err();
+    let (world, mut actuator) = start();
+    world.lose_claim_answer(&mut actuator, true).await;
     drop(actuator);
-    world.take_calls();
-    world.set_claim_response(ClaimResponse::Confirmed);
     let mut actuator = world.actuator();
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
@@ -259,18 +213,10 @@ async fn crash_recovery_reports_claim_outcome_and_waits_for_lock_ttl() {
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),
-        Vec::<String>::new(),
+        NONE,
         "the restarted actuator must wait for the crashed process's lock to expire"
     );
     world.advance_time_ms(LOCK_TTL_MS);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(
-        world.take_calls(),
-        [
-            "read, locked",
-            "claim, locked",
-            "write, locked",
-            "report, locked"
-        ]
-    );
+    assert_eq!(world.take_calls(), LOCKED_RUN);
 }

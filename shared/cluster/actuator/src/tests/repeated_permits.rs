@@ -13,8 +13,7 @@ fn repeat_permit(world: &FakePorts) {
 async fn repeated_permit_changes_neither_target_nor_journal() {
     let what = "write".to_owned();
     for errors in [vec![], vec![PortError::Timeout { what }]] {
-        let world = FakePorts::new();
-        let mut actuator = world.actuator();
+        let (world, mut actuator) = start();
         *world.write_errors.lock().unwrap() = errors;
         world.add_permit("act-1", "shop");
         world.step(&mut actuator).await.unwrap();
@@ -31,8 +30,7 @@ async fn repeated_permit_changes_neither_target_nor_journal() {
 
 #[tokio::test]
 async fn repeated_permit_is_refused_after_its_claim_has_left_the_journal() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.set_entry_state("act-1", EntryState::Settled);

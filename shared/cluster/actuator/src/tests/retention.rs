@@ -5,19 +5,13 @@ use picket_core::ports::{Journal as _, JournalEntry};
 
 impl FakePorts {
     async fn journal_entries(&self) -> Vec<JournalEntry> {
-        FileJournal::open(self.journal.path())
-            .unwrap()
-            .open_entries()
-            .await
-            .unwrap()
+        let journal = FileJournal::open(self.journal.path()).unwrap();
+        journal.open_entries().await.unwrap()
     }
 
     async fn journal_entry_ids(&self) -> Vec<String> {
-        self.journal_entries()
-            .await
-            .iter()
-            .map(|journal| journal.entry().to_string())
-            .collect()
+        let entries = self.journal_entries().await;
+        entries.iter().map(|it| it.entry().to_string()).collect()
     }
 
     fn set_backup_revision(&self, revision: u64) {
@@ -57,8 +51,7 @@ impl FakePorts {
 
 #[tokio::test]
 async fn retains_action_until_backup() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(world.entry_state("act-1"), EntryState::Observing);
@@ -80,34 +73,30 @@ async fn retains_action_until_backup() {
     }
     world.set_backup_revision(reported);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.journal_entry_ids().await, Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, NONE);
 }
 
 #[tokio::test]
 async fn restart_retains_entries_without_reporting_again() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.take_calls();
     let mut actuator = world.actuator();
-    world.step(&mut actuator).await.unwrap();
-    world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.take_calls(), Vec::<String>::new());
+    world.steps(&mut actuator, 2).await;
+    assert_eq!(world.take_calls(), NONE);
     assert_eq!(world.journal_entry_ids().await, ["act-1"]);
     world.set_backup_revision(world.revision());
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.journal_entry_ids().await, Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, NONE);
 }
 
 #[tokio::test]
 async fn the_journal_is_bounded_in_length_and_age() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     for n in 1..=5 {
         world.add_permit(&format!("act-{n}"), "shop");
-        world.step(&mut actuator).await.unwrap();
-        world.step(&mut actuator).await.unwrap();
+        world.steps(&mut actuator, 2).await;
     }
     assert_eq!(
         world.journal_entry_ids().await,
@@ -116,13 +105,12 @@ async fn the_journal_is_bounded_in_length_and_age() {
     );
     world.advance_time_ms(DAY_MS.unsigned_abs());
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(world.journal_entry_ids().await, Vec::<String>::new());
+    assert_eq!(world.journal_entry_ids().await, NONE);
 }
 
 #[tokio::test]
 async fn reports_outcomes_raises_fences_and_uploads_journal_once_after_restore() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
@@ -132,9 +120,7 @@ async fn reports_outcomes_raises_fences_and_uploads_journal_once_after_restore()
     world.set_claim_response(ClaimResponse::Confirmed);
     world.restore_from_backup();
     let before = *actuator_epoch(&mut world.ledger.lock());
-    for _ in 0..3 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 3).await;
     let mut uploaded = Vec::new();
     for (.., command) in world.ledger.commands() {
         if let Command::UploadJournal { acts, .. } = command {

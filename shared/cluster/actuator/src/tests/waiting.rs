@@ -4,8 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn unready_target_does_not_block_others() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.not_ready.store(2, Ordering::SeqCst);
     world.add_permit("act-1", "shop");
     world.add_permit("act-2", "pay");
@@ -42,8 +41,7 @@ async fn waits_long_only_with_nothing_to_do() {
 
 #[tokio::test]
 async fn quarantine_leaves_the_observer_time_to_inspect_the_pod() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     let mut body = permit("act-1", "shop").body;
     let action = Action {
         remediation: Remediation::QuarantinePod { pod: "a".into() },
@@ -61,19 +59,16 @@ async fn quarantine_leaves_the_observer_time_to_inspect_the_pod() {
 
 #[tokio::test]
 async fn cleans_up_after_cancelled_action() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.not_ready.store(9, Ordering::SeqCst);
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set_entry_state("act-1", EntryState::Expired);
     world.take_calls();
-    for _ in 0..2 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 2).await;
     assert_eq!(
         world.take_calls(),
-        Vec::<String>::new(),
+        NONE,
         "an expired action must not be cleaned up, because it will be proposed again"
     );
     // The work is proposed again and cancelled before the actuator sees a permit.
@@ -83,12 +78,10 @@ async fn cleans_up_after_cancelled_action() {
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),
-        Vec::<String>::new(),
+        NONE,
         "cleanup must wait one step, in case a STOP needs its fences raised first"
     );
-    for _ in 0..2 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 2).await;
     assert_eq!(
         world.take_calls(),
         ["abandon, unlocked"],
@@ -98,17 +91,14 @@ async fn cleans_up_after_cancelled_action() {
 
 #[tokio::test]
 async fn retries_failed_cleanup_after_pause() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.not_ready.store(1, Ordering::SeqCst);
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set_entry_state("act-1", EntryState::Cancelled);
     world.targets_unavailable.store(true, Ordering::SeqCst);
     world.take_calls();
-    for _ in 0..5 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 5).await;
     assert_eq!(
         world.take_calls(),
         ["abandon, unlocked"],
@@ -116,24 +106,20 @@ async fn retries_failed_cleanup_after_pause() {
     );
     world.targets_unavailable.store(false, Ordering::SeqCst);
     world.advance_time_ms(30_000);
-    for _ in 0..2 {
-        world.step(&mut actuator).await.unwrap();
-    }
+    world.steps(&mut actuator, 2).await;
     assert_eq!(world.take_calls(), ["abandon, unlocked"]);
 }
 
 #[tokio::test]
 async fn skips_cleanup_of_action_permitted_again() {
-    let world = FakePorts::new();
-    let mut actuator = world.actuator();
+    let (world, mut actuator) = start();
     world.not_ready.store(2, Ordering::SeqCst);
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap_err();
     world.set_entry_state("act-1", EntryState::Cancelled);
     world.add_permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap_err();
-    world.step(&mut actuator).await.unwrap();
-    world.step(&mut actuator).await.unwrap();
+    world.steps(&mut actuator, 2).await;
     assert!(
         !world
             .take_calls()
