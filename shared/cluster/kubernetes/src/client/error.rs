@@ -120,6 +120,7 @@ fn was_sent(error: &kube::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn only_the_authorizer_reports_a_missing_permission() {
@@ -153,43 +154,18 @@ mod tests {
 
     #[test]
     fn unknown_write_result_is_a_timeout() {
+        let write = |code| status_error("x", CallKind::Write, code, "");
         for code in [500, 503, 504] {
-            assert!(
-                matches!(
-                    status_error("x", CallKind::Write, code, ""),
-                    PortError::Timeout { .. }
-                ),
-                "{code}"
-            );
-            assert!(
-                matches!(
-                    status_error("x", CallKind::Read, code, ""),
-                    PortError::Unavailable { .. }
-                ),
-                "{code}"
-            );
+            assert_matches!(write(code), PortError::Timeout { .. }, "{code}");
+            let read = status_error("x", CallKind::Read, code, "");
+            assert_matches!(read, PortError::Unavailable { .. }, "{code}");
         }
-        assert!(matches!(
-            status_error("x", CallKind::Write, 409, ""),
-            PortError::Conflict { .. }
-        ));
+        assert_matches!(write(409), PortError::Conflict { .. });
         for code in [401, 429] {
-            assert!(
-                matches!(
-                    status_error("x", CallKind::Write, code, ""),
-                    PortError::Unavailable { .. }
-                ),
-                "{code}"
-            );
+            assert_matches!(write(code), PortError::Unavailable { .. }, "{code}");
         }
         for code in [400, 403, 422] {
-            assert!(
-                matches!(
-                    status_error("x", CallKind::Write, code, ""),
-                    PortError::Refused { .. }
-                ),
-                "{code}"
-            );
+            assert_matches!(write(code), PortError::Refused { .. }, "{code}");
         }
     }
 }

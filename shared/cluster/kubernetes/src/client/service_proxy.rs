@@ -168,6 +168,7 @@ mod tests {
     use super::*;
     use axum::Router;
     use axum::http::{StatusCode, Uri};
+    use std::assert_matches;
 
     #[test]
     fn addresses_round_trip() {
@@ -226,9 +227,6 @@ mod tests {
         assert!(
             matches!(ask("shut", 1_000).await, Err(PortError::Refused { why, .. }) if why.contains("forbidden"))
         );
-        assert!(matches!(
-            ask("open", 10).await,
-            Err(PortError::Unavailable { .. })
-        ));
+        assert_matches!(ask("open", 10).await, Err(PortError::Unavailable { .. }));
     }
 }

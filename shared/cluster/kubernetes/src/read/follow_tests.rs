@@ -3,10 +3,11 @@
 
 use super::*;
 use crate::client_from_router;
+use crate::tests::server_tests::tokens;
 use picket_core::time::Timestamp;
 use picket_inventory::{Inventory, LiveInventory};
 use picket_loadtest::SimCluster;
-use picket_loadtest::kubernetes_api::{ApiFaults, ApiTokens, router_with_faults};
+use picket_loadtest::kubernetes_api::{ApiFaults, router_with_faults};
 use picket_loadtest::parameters::SimParameters;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
@@ -31,17 +32,11 @@ impl WatcherFixture {
         watch_duration: Duration,
         prepare: impl FnOnce(&mut SimCluster, &ApiFaults),
     ) -> Self {
-        let (mut cluster, trouble) = (
-            SimCluster::new("east", 1, Timestamp(0), SimParameters::default()),
-            ApiFaults::default(),
-        );
+        let mut cluster = SimCluster::new("east", 1, Timestamp(0), SimParameters::default());
+        let trouble = ApiFaults::default();
         prepare(&mut cluster, &trouble);
         let cluster = Arc::new(Mutex::new(cluster));
-        let tokens = ApiTokens {
-            read: "reads".into(),
-            write: "writes".into(),
-        };
-        let router = router_with_faults(cluster.clone(), tokens, "admin".into(), trouble.clone());
+        let router = router_with_faults(cluster.clone(), tokens(), "admin".into(), trouble.clone());
         let follower = ClusterWatcher {
             watch_duration,
             end_grace: Duration::from_millis(500),
@@ -77,12 +72,8 @@ impl WatcherFixture {
     }
 
     fn create_pod(&self, name: &str) {
-        self.cluster
-            .lock()
-            .unwrap()
-            .store
-            .create(pod(name))
-            .unwrap();
+        let mut cluster = self.cluster.lock().unwrap();
+        cluster.store.create(pod(name)).unwrap();
     }
 }
 
@@ -95,6 +86,10 @@ fn pod_count(view: &LiveInventory) -> usize {
         .count()
 }
 
+fn is_complete(view: &LiveInventory) -> bool {
+    view.is_complete(&Inventory::KINDS, 0)
+}
+
 fn create_pods(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
     move |cluster, _| {
         (0..count).for_each(|index| drop(cluster.store.create(pod(&format!("pod-{index}")))))
@@ -104,10 +99,7 @@ fn create_pods(count: usize) -> impl FnOnce(&mut SimCluster, &ApiFaults) {
 #[tokio::test]
 async fn lists_all_pages_then_watches() {
     let mut lab = WatcherFixture::new("admin", WATCH_DURATION, create_pods(1100));
-    lab.wait_until("everything is read", |view| {
-        view.is_complete(&Inventory::KINDS, 0)
-    })
-    .await;
+    lab.wait_until("everything is read", is_complete).await;
     assert_eq!(pod_count(&lab.view), 1100);
     lab.create_pod("new");
     lab.wait_until("the new pod is seen", |view| pod_count(view) == 1101)
@@ -126,10 +118,7 @@ async fn lists_all_pages_then_watches() {
 #[tokio::test]
 async fn replaces_stalled_watch_and_relists_expired_one() {
     let mut lab = WatcherFixture::new("admin", Duration::from_secs(1), create_pods(3));
-    lab.wait_until("everything is read", |view| {
-        view.is_complete(&Inventory::KINDS, 0)
-    })
-    .await;
+    lab.wait_until("everything is read", is_complete).await;
     lab.trouble.stall_watches(true);
     for index in 0..=picket_loadtest::store::EVENTS_MAX {
         lab.create_pod(&format!("missed-{index}"));
@@ -147,13 +136,9 @@ async fn reads_only_metadata_of_config_maps_unless_the_namespace_opted_in() {
     let mut cluster = SimCluster::new("east", 1, Timestamp(0), SimParameters::default());
     cluster.store.create(map("old")).unwrap();
     let cluster = Arc::new(Mutex::new(cluster));
-    let tokens = ApiTokens {
-        read: "reads".into(),
-        write: "writes".into(),
-    };
     let router = router_with_faults(
         cluster.clone(),
-        tokens,
+        tokens(),
         "admin".into(),
         ApiFaults::default(),
     );

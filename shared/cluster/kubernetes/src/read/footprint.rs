@@ -66,13 +66,6 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn container_with_memory(name: &str, mebibytes: u32, rest: &Value) -> Value {
-        let mut container = rest.clone();
-        container["name"] = json!(name);
-        container["resources"] = json!({"limits": {"memory": format!("{mebibytes}Mi")}});
-        container
-    }
-
     #[test]
     fn amounts_of_the_pod_replace_those_of_its_containers() {
         let spec = json!({
@@ -86,41 +79,29 @@ mod tests {
 
     #[test]
     fn counts_sidecars_and_init_containers() {
-        let (init, sidecar) = (json!({}), json!({"restartPolicy": "Always"}));
-        let of = |init_containers: Vec<Value>| {
-            let spec = json!({"initContainers": init_containers, "containers": [container_with_memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
-            pod_resources(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"]
-                / f64::from(1 << 20)
-        };
-        assert_eq!(of(vec![]), 310.0);
-        assert_eq!(
-            of(vec![container_with_memory("migrate", 200, &init)]),
-            310.0,
-            "a small init container must add nothing, because it ends before the others start"
-        );
-        assert_eq!(
-            of(vec![container_with_memory("migrate", 700, &init)]),
-            710.0
-        );
-        assert_eq!(
-            of(vec![container_with_memory("proxy", 200, &sidecar)]),
-            510.0
-        );
-        // A real server returned this value for the same pod without the overhead: 900Mi.
-        assert_eq!(
-            of(vec![
-                container_with_memory("proxy", 200, &sidecar),
-                container_with_memory("migrate", 700, &init)
-            ]),
-            910.0
-        );
-        assert_eq!(
-            of(vec![
-                container_with_memory("migrate", 700, &init),
-                container_with_memory("proxy", 200, &sidecar)
-            ]),
-            710.0,
-            "an init container must not be added to a sidecar that starts after it"
-        );
+        let container = |name: &str, memory: &str| json!({"name": name, "resources": {"limits": {"memory": memory}}});
+        let small = container("migrate", "200Mi");
+        let large = container("migrate", "700Mi");
+        let mut sidecar = container("proxy", "200Mi");
+        sidecar["restartPolicy"] = json!("Always");
+        for (init_containers, mebibytes) in [
+            (json!([]), 310),
+            // A small init container adds nothing, because it ends before the others start.
+            (json!([small]), 310),
+            (json!([large]), 710),
+            (json!([sidecar]), 510),
+            // A real server returned this value for the same pod without the overhead: 900Mi.
+            (json!([sidecar, large]), 910),
+            // An init container is not added to a sidecar that starts after it.
+            (json!([large, sidecar]), 710),
+        ] {
+            let spec = json!({"initContainers": init_containers, "containers": [container("cart", "300Mi")], "overhead": {"memory": "10Mi"}});
+            let amounts = pod_resources(&json!({"spec": {"template": {"spec": spec}}}));
+            assert_eq!(
+                amounts["limits.memory"],
+                f64::from(mebibytes << 20),
+                "{spec}"
+            );
+        }
     }
 }

@@ -308,43 +308,22 @@ mod tests {
     #[tokio::test]
     async fn guards_by_workload_properties() {
         let objects = InMemoryObjects::default();
-        let with = |pointer: &str, value: Value| {
+        let with = |part: &str, key: &str, value: Value| {
             let mut deployment = deployment("shop", "edge");
-            let (parent, key) = pointer.rsplit_once('/').unwrap();
-            deployment.pointer_mut(parent).unwrap()[key.replace("~1", "/").as_str()] = value;
+            deployment["spec"]["template"][part][key] = value;
             deployment
         };
+        let priority = |class: &str| with("spec", "priorityClassName", json!(class));
+        let picket = json!([{"image": "ghcr.io/x/picket:1.0@sha256:ab"}]);
+        let traefik = json!({"app": "edge", "tier": "back", "app.kubernetes.io/name": "traefik"});
+        let resolver = deployment("kube-system", "resolver");
         for (deployment, guarded) in [
-            (
-                deployment("kube-system", "resolver"),
-                Guard::SystemNamespace,
-            ),
+            (resolver, Guard::SystemNamespace),
             (deployment("picket", "nats"), Guard::Picket),
-            (
-                with(
-                    "/spec/template/spec/containers",
-                    json!([{"image": "ghcr.io/x/picket:1.0@sha256:ab"}]),
-                ),
-                Guard::Picket,
-            ),
-            (
-                with(
-                    "/spec/template/spec/priorityClassName",
-                    json!("system-node-critical"),
-                ),
-                Guard::PriorityClass,
-            ),
-            (
-                with("/spec/template/spec/priorityClassName", json!("high")),
-                Guard::Free,
-            ),
-            (
-                with(
-                    "/spec/template/metadata/labels/app.kubernetes.io~1name",
-                    json!("traefik"),
-                ),
-                Guard::Component,
-            ),
+            (with("spec", "containers", picket), Guard::Picket),
+            (priority("system-node-critical"), Guard::PriorityClass),
+            (priority("high"), Guard::Free),
+            (with("metadata", "labels", traefik), Guard::Component),
             (deployment("shop", "edge"), Guard::Free),
         ] {
             assert_eq!(

@@ -228,22 +228,10 @@ mod tests {
     #[test]
     fn pod_bounds_apply_to_whole_pod() {
         let ranges = limit_range(&json!({"type": "Pod", "max": {"memory": "1Gi"}}));
-        assert_eq!(
-            find_limit_range_violation(&ranges, &workload(&json!({"limits": {"memory": "1Gi"}}))),
-            None
-        );
-        assert!(
-            find_limit_range_violation(
-                &ranges,
-                &workload(&json!({"limits": {"memory": "1025Mi"}}))
-            )
-            .unwrap()
-            .starts_with("one pod")
-        );
-        assert!(
-            find_limit_range_violation(&ranges, &workload(&json!({})))
-                .unwrap()
-                .contains("no value is set")
-        );
+        let violation = |given: Value| find_limit_range_violation(&ranges, &workload(&given));
+        assert_eq!(violation(json!({"limits": {"memory": "1Gi"}})), None);
+        let above = violation(json!({"limits": {"memory": "1025Mi"}})).unwrap();
+        assert!(above.starts_with("one pod"), "{above}");
+        assert!(violation(json!({})).unwrap().contains("no value is set"));
     }
 }

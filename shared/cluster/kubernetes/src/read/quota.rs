@@ -181,20 +181,18 @@ mod tests {
                 .map(|bytes| bytes / f64::from(1 << 20))
         };
         let rolling = |most: Value| json!({"type": "RollingUpdate", "rollingUpdate": { "maxUnavailable": most }});
-        assert_eq!(
-            (of(3, Value::Null), of(4, Value::Null)),
-            (Some(520.0), Some(32.0)),
-            "three replicas must need an extra pod, because 25 % of 3 rounds down to 0"
-        );
-        assert_eq!(
-            (
-                of(3, rolling(json!("50%"))),
-                of(3, rolling(json!(0))),
-                of(3, rolling(json!(1)))
-            ),
-            (Some(24.0), Some(520.0), Some(24.0))
-        );
-        assert_eq!(of(3, json!({"type": "Recreate"})), Some(24.0));
+        for (replicas, strategy, mebibytes) in [
+            // Three replicas need an extra pod, because 25 % of 3 rounds down to 0.
+            (3, Value::Null, 520.0),
+            (4, Value::Null, 32.0),
+            (3, rolling(json!("50%")), 24.0),
+            (3, rolling(json!(0)), 520.0),
+            (3, rolling(json!(1)), 24.0),
+            (3, json!({"type": "Recreate"}), 24.0),
+        ] {
+            let more = of(replicas, strategy.clone());
+            assert_eq!(more, Some(mebibytes), "{replicas} replicas, {strategy}");
+        }
     }
 
     #[test]

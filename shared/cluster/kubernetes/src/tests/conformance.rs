@@ -13,9 +13,9 @@ mod status_updates;
 use self::kinds::prepare_and_execute;
 use crate::client::objects::{Kind, VersionedStore, WriteMode};
 use crate::write::patch::{FieldsByPointer, with_fields};
-use crate::write::stamp;
+use crate::write::stamp::{self, annotation_value as annotation};
 use crate::{ACTION_ID, FENCING_TOKEN, ObjectExecutor, STAMPED_GENERATION};
-use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::action::{Remediation, RemediationKind};
 use picket_core::hardening::HardeningChange;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
@@ -24,10 +24,14 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_policy_spec;
-use picket_core::requests::{RequestChange, Requested};
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{ExecutorFixture, ExecutorSteps as _, NOW, signed_claim};
+use picket_executor_conformance::{
+    ExecutorFixture, ExecutorSteps as _, NOW, action_on, assert_landed, assert_refused,
+    assert_unknown, cart_action, cpu_request, expand_volume, memory_limit, renew_certificate,
+    scale, shop_action, signed_claim, undo_of,
+};
 use serde_json::{Value, json};
+use std::assert_matches;
 
 /// A cluster that the tests can also access without the executor.
 pub(crate) trait TestCluster {
@@ -42,6 +46,12 @@ pub(crate) trait TestCluster {
     fn read(&self, at: &ObjectRef) -> Option<Value>;
     /// Returns the number of changes of the object's spec so far.
     fn spec_changes(&self, at: &ObjectRef) -> u64;
+}
+
+/// Sets a field of an object as another client.
+fn set_field(world: &impl TestCluster, at: &ObjectRef, pointer: &str, value: Value) {
+    let fields = FieldsByPointer::from([(pointer.to_owned(), value)]);
+    world.put_external(with_fields(&world.read(at).unwrap(), &fields).unwrap());
 }
 
 /// A test cluster with one action for the shared executor test suite to apply to it.
@@ -93,51 +103,37 @@ pub(crate) async fn run_suite<
 >(
     make: impl Fn() -> F,
 ) {
+    let seeded = async || seed_cluster(make().await);
     for remediation in sample_remediations()
         .into_iter()
         .chain(containment::steps())
     {
         // The shared suite runs only for actions on the Deployment. The tests below cover the other
         // actions too.
-        if crate::write::plan::target_object(work(remediation.clone()).action()) == deployment_ref()
-        {
+        let work = cart_action(remediation.clone());
+        if crate::write::plan::target_object(work.action()) == deployment_ref() {
             picket_executor_conformance::run_suite(|| {
-                let (world, remediation) = (make(), remediation.clone());
+                let (world, work) = (make(), work.clone());
                 async move {
-                    ActionFixture {
-                        world: seed_cluster(world.await),
-                        work: work(remediation),
-                    }
+                    let world = seed_cluster(world.await);
+                    ActionFixture { world, work }
                 }
             })
             .await;
         }
-        action_applies_once_and_records_its_id(
-            &seed_for_remediation(make().await, &remediation),
-            &remediation,
-        )
-        .await;
-        proofs::detects_landed_write_after_lost_response(
-            &seed_for_remediation(make().await, &remediation),
-            &remediation,
-        )
-        .await;
-        proofs::reports_unsent_write_as_not_landed(
-            &seed_for_remediation(make().await, &remediation),
-            &remediation,
-        )
-        .await;
-        undo_reverts_action_or_is_refused(
-            &seed_for_remediation(make().await, &remediation),
-            &remediation,
-        )
-        .await;
+        let world = async || seed_for_remediation(make().await, &remediation);
+        action_applies_once_and_records_its_id(&world().await, &remediation).await;
+        proofs::detects_landed_write_after_lost_response(&world().await, &remediation).await;
+        proofs::reports_unsent_write_as_not_landed(&world().await, &remediation).await;
+        undo_reverts_action_or_is_refused(&world().await, &remediation).await;
+        fences::target_fence_rejects_earlier_writes(&world().await, &remediation).await;
+        fences::cluster_fence_rejects_only_lower_tokens(&world().await, &remediation).await;
     }
     fences::a_stale_version_conflicts(&make).await;
-    an_undo_is_refused_after_a_foreign_change(&seed_cluster(make().await)).await;
-    proofs::reports_write_as_not_landed_unless_spec_changed(&seed_cluster(make().await)).await;
-    fences::store_refuses_lower_token(&seed_cluster(make().await)).await;
-    refuses_impossible_actions_before_claim(&seed_cluster(make().await)).await;
+    an_undo_is_refused_after_a_foreign_change(&seeded().await).await;
+    proofs::reports_write_as_not_landed_unless_spec_changed(&seeded().await).await;
+    fences::store_refuses_lower_token(&seeded().await).await;
+    refuses_impossible_actions_before_claim(&seeded().await).await;
     kinds::run_suite(&make).await;
     certificates::run_suite(&make).await;
     status_updates::run_suite(&make).await;
@@ -147,82 +143,53 @@ pub(crate) async fn run_suite<
     conditions::refuses_externally_managed_fields(&make).await;
     quarantine::run_suite(&make).await;
     containment::run_suite(&make).await;
-    restores_replicas_after_scale_to_zero(&seed_cluster(make().await)).await;
-    for remediation in sample_remediations()
-        .into_iter()
-        .chain(containment::steps())
-    {
-        fences::target_fence_rejects_earlier_writes(
-            &seed_for_remediation(make().await, &remediation),
-            &remediation,
-        )
-        .await;
-        fences::cluster_fence_rejects_only_lower_tokens(
-            &seed_for_remediation(make().await, &remediation),
-            &remediation,
-        )
-        .await;
-    }
+    restores_replicas_after_scale_to_zero(&seeded().await).await;
     for forged in ["9", "999999999999", "999999999999999999", "none"] {
-        fences::forged_token_blocks_and_proves_nothing(&seed_cluster(make().await), forged).await;
+        fences::forged_token_blocks_and_proves_nothing(&seeded().await, forged).await;
     }
-    fences::fencing_missing_target_succeeds(&seed_cluster(make().await)).await;
+    fences::fencing_missing_target_succeeds(&seeded().await).await;
 }
 
 fn sample_remediations() -> Vec<Remediation> {
-    let container = || "cart".to_owned();
     vec![
         Remediation::RolloutRestart,
         Remediation::Rollback { to_revision: 1 },
-        Remediation::Scale {
-            replicas: 5,
-            from: 3,
-        },
-        Remediation::Scale {
-            replicas: 0,
-            from: 3,
-        },
-        Remediation::SetMemoryLimit {
-            container: container(),
-            limit_bytes: 1 << 30,
-        },
-        Remediation::SetResources {
-            container: container(),
-            cpu_request_millicores: 900,
-            memory_bytes: 768 << 20,
-        },
-        Remediation::SetRequests {
-            changes: vec![RequestChange {
-                container: container(),
-                resource: Requested::Cpu,
-                from: 250,
-                to: 125,
-            }],
-        },
-        Remediation::ExpandVolume {
-            claim: "data-cart".into(),
-            size_bytes: 20 << 30,
-        },
-        Remediation::RenewCertificate {
-            secret: "cart-tls".into(),
-        },
+        scale(3, 5),
+        scale(3, 0),
+        memory_limit("cart", 1024),
+        resources(900, 768),
+        cpu_request("cart", 250, 125),
+        expand_volume("data-cart", 20),
+        renew_certificate("cart-tls"),
         Remediation::Harden {
             changes: vec![
                 HardeningChange::NoTokenMount,
                 HardeningChange::DefaultSeccomp { container: None },
                 HardeningChange::DropAllCapabilities {
-                    container: container(),
+                    container: "cart".into(),
                 },
             ],
         },
         Remediation::Quarantine,
-        Remediation::SetReplicaBounds {
-            autoscaler: "cart-scaler".into(),
-            min: 2,
-            max: 12,
-            from_max: 9,
-        },
+        raise_bounds(),
     ]
+}
+
+fn resources(cpu_request_millicores: u64, mebibytes: u64) -> Remediation {
+    Remediation::SetResources {
+        container: "cart".into(),
+        cpu_request_millicores,
+        memory_bytes: mebibytes << 20,
+    }
+}
+
+fn raise_bounds() -> Remediation {
+    Remediation::SetReplicaBounds {
+        autoscaler: "cart-scaler".into(),
+        min: 2,
+        max: 12,
+        from_max: 9,
+    }
 }
 
 /// Returns a HorizontalPodAutoscaler for this workload. The suite adds one only for the action that
@@ -297,28 +264,26 @@ fn seed_cluster<W: TestCluster>(world: W) -> W {
     world
 }
 
-fn work(remediation: Remediation) -> Work {
-    Work::Do {
-        action: Action {
-            service: ServiceId::new("east", "shop", "cart"),
-            remediation,
-        },
-    }
-}
-
-fn undo_of_action(remediation: Remediation, receipt: Receipt) -> Work {
-    let Work::Do { action } = work(remediation) else {
-        unreachable!("`work` returns `Work::Do`")
-    };
-    Work::Undo { action, receipt }
-}
-
 fn executor<W: TestCluster>(world: &W) -> ObjectExecutor<W::Objects> {
     ObjectExecutor::new(world.objects())
 }
 
-fn annotation(object: &Value, key: &str) -> Option<String> {
-    stamp::annotation_value(object, key).map(ToOwned::to_owned)
+/// Returns the reason for a refusal, or `None` if the action is possible.
+async fn refusal_reason<W: TestCluster>(world: &W, remediation: &Remediation) -> Option<String> {
+    match executor(world)
+        .prepare(&cart_action(remediation.clone()))
+        .await
+    {
+        Ok(_) => None,
+        Err(PortError::Refused { why, .. }) => Some(why),
+        Err(other) => panic!("{remediation:?}: {other}"),
+    }
+}
+
+async fn assert_refuses<W: TestCluster>(world: &W, remediation: Remediation, words: &str) {
+    let why = refusal_reason(world, &remediation).await;
+    let has_words = why.as_ref().is_some_and(|why| why.contains(words));
+    assert!(has_words, "{remediation:?}, `{words}`: {why:?}");
 }
 
 fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>) -> bool {
@@ -332,7 +297,7 @@ async fn action_applies_once_and_records_its_id<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
-    let (executor, work) = (executor(world), work(remediation.clone()));
+    let (executor, work) = (executor(world), cart_action(remediation.clone()));
     let untouched = world.read(&match remediation {
         Remediation::RenewCertificate { .. } => certificates::certificate_ref(),
         _ => crate::write::plan::target_object(work.action()),
@@ -352,15 +317,15 @@ async fn action_applies_once_and_records_its_id<W: TestCluster>(
     let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
     let made = world.read(&before.object).unwrap();
     assert_eq!(
-        annotation(&made, ACTION_ID).as_deref(),
+        annotation(&made, ACTION_ID),
         Some("act-1"),
         "{remediation:?}"
     );
-    assert_eq!(annotation(&made, FENCING_TOKEN).as_deref(), Some("7"));
+    assert_eq!(annotation(&made, FENCING_TOKEN), Some("7"));
     if crate::write::generation::increments_on_spec_change(&before.object) {
         assert_eq!(
             annotation(&made, STAMPED_GENERATION),
-            Some(made["metadata"]["generation"].to_string()),
+            Some(made["metadata"]["generation"].to_string().as_str()),
             "{remediation:?}"
         );
     }
@@ -395,10 +360,7 @@ async fn action_applies_once_and_records_its_id<W: TestCluster>(
         assert_eq!(made["spec"]["template"], pod_template("v1"));
     }
     let again = executor.execute(&claim, &before, NOW).await;
-    assert!(
-        matches!(again, Err(PortError::Conflict { .. })),
-        "{remediation:?}: {again:?}"
-    );
+    assert_matches!(again, Err(PortError::Conflict { .. }), "{remediation:?}");
     assert_eq!(
         world.read(&before.object).unwrap(),
         made,
@@ -406,35 +368,28 @@ async fn action_applies_once_and_records_its_id<W: TestCluster>(
     );
 }
 
-fn target_in_snapshot(before: &TargetSnapshot) -> &Value {
-    &before.content
-}
-
 async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediation: &Remediation) {
-    let (executor, work) = (executor(world), work(remediation.clone()));
+    let (executor, work) = (executor(world), cart_action(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let receipt = executor.execute_first(&work, &before).await.unwrap();
-    let undo = undo_of_action(remediation.clone(), receipt.clone());
+    let undo = undo_of(&work, &receipt);
     let prepared = executor.prepare(&undo).await;
     if remediation.kind().reversibility() == picket_core::action::Reversibility::None {
-        assert!(
-            matches!(prepared, Err(PortError::Refused { .. })),
-            "{remediation:?}: {prepared:?}"
-        );
+        assert_matches!(prepared, Err(PortError::Refused { .. }), "{remediation:?}");
         return;
     }
     let second = prepared.unwrap();
     let undone = executor
-        .execute(&signed_claim("act-2", &undo, 8), &second, NOW)
+        .execute_as("act-2", &undo, 8, &second)
         .await
         .unwrap();
     let made = world.read(&second.object).unwrap();
     assert_eq!(
-        annotation(&made, ACTION_ID).as_deref(),
+        annotation(&made, ACTION_ID),
         Some("act-2"),
         "an undo must annotate the object with its own action id"
     );
-    match &target_in_snapshot(&before)["target"] {
+    match &before.content["target"] {
         Value::Null => assert_eq!(
             made["spec"],
             lifted_policy_spec(),
@@ -442,104 +397,48 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
         ),
         target => assert_eq!(made["spec"], target["spec"], "{remediation:?}"),
     }
-    let proof = executor
-        .prove(&"act-2".into(), FencingToken(8), &undo, &second, NOW)
-        .await
-        .unwrap();
+    let proof = executor.prove_as("act-2", &undo, 8, &second).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Effect(undone));
     let twice = executor.prepare(&undo).await;
-    assert!(
-        matches!(twice, Err(PortError::Refused { .. })),
-        "a second undo of the same action must be refused: {twice:?}"
+    assert_matches!(
+        twice,
+        Err(PortError::Refused { .. }),
+        "a second undo of the same action must be refused"
     );
 }
 
 async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
-    let remediation = Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 1 << 30,
-    };
-    let (executor, work) = (executor(world), work(remediation.clone()));
-    let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor.execute_first(&work, &before).await.unwrap();
-    let undo = undo_of_action(remediation, receipt);
-    let mut theirs = world.read(&before.object).unwrap();
-    theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =
-        json!("2Gi");
-    world.put_external(theirs.clone());
-    let answer = executor.prepare(&undo).await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("another client")),
-        "{answer:?}"
-    );
+    let limit = "/spec/template/spec/containers/1/resources/limits/memory";
+    let (executor, at) = (executor(world), deployment_ref());
+    let work = cart_action(memory_limit("cart", 1024));
+    let undo = undo_of(&work, &executor.apply("act-1", &work, 7).await);
+    set_field(world, &at, limit, json!("2Gi"));
+    assert_refused(&executor.prepare(&undo).await, "another client");
     // The undo keeps the other client's change of another field.
-    theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =
-        json!("1Gi");
-    theirs["spec"]["replicas"] = json!(4);
-    theirs["metadata"]
-        .as_object_mut()
-        .unwrap()
-        .remove("resourceVersion");
-    world.put_external(theirs.clone());
-    let second = executor.prepare(&undo).await.unwrap();
-    executor
-        .execute(&signed_claim("act-2", &undo, 8), &second, NOW)
-        .await
-        .unwrap();
-    let made = world.read(&second.object).unwrap();
+    set_field(world, &at, limit, json!("1Gi"));
+    set_field(world, &at, "/spec/replicas", json!(4));
+    executor.apply("act-2", &undo, 8).await;
+    let made = world.read(&at).unwrap();
     assert_eq!(made["spec"]["replicas"], 4);
-    assert_eq!(
-        made["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"],
-        "512Mi"
-    );
+    assert_eq!(made.pointer(limit).unwrap(), "512Mi");
 }
 
 async fn refuses_impossible_actions_before_claim<W: TestCluster>(world: &W) {
-    let executor = executor(world);
     for remediation in [
-        Remediation::Scale {
-            replicas: 3,
-            from: 2,
-        },
+        scale(2, 3),
         Remediation::Rollback { to_revision: 9 },
         Remediation::Rollback { to_revision: 2 },
-        Remediation::SetMemoryLimit {
-            container: "nobody".into(),
-            limit_bytes: 1 << 30,
-        },
-        Remediation::SetMemoryLimit {
-            container: "cart".into(),
-            limit_bytes: 512 << 20,
-        },
-        Remediation::ExpandVolume {
-            claim: "data-cart".into(),
-            size_bytes: 5 << 30,
-        },
+        memory_limit("nobody", 1024),
+        memory_limit("cart", 512),
+        expand_volume("data-cart", 5),
     ] {
-        let answer = executor.prepare(&work(remediation.clone())).await;
-        assert!(
-            matches!(answer, Err(PortError::Refused { .. })),
-            "{remediation:?}: {answer:?}"
-        );
+        assert_refuses(world, remediation, "").await;
     }
-    let answer = executor
-        .prepare(&work(Remediation::RenewCertificate {
-            secret: "nothing".into(),
-        }))
-        .await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("manually")),
-        "{answer:?}"
-    );
-    let mut theirs = world.read(&deployment_ref()).unwrap();
-    theirs["metadata"]["labels"]["picket.dev/managed"] = json!("false");
-    world.put_external(theirs);
+    assert_refuses(world, renew_certificate("nothing"), "manually").await;
+    let managed = "/metadata/labels/picket.dev~1managed";
+    set_field(world, &deployment_ref(), managed, json!("false"));
     for remediation in [Remediation::RolloutRestart, Remediation::Quarantine] {
-        let answer = executor.prepare(&work(remediation.clone())).await;
-        assert!(
-            matches!(answer, Err(PortError::Refused { .. })),
-            "{remediation:?}: {answer:?}"
-        );
+        assert_refuses(world, remediation, "").await;
     }
 }
 
@@ -548,17 +447,10 @@ async fn restores_replicas_after_scale_to_zero<W: TestCluster>(world: &W) {
     for (entry, token, replicas, from, noted) in
         [("act-1", 7, 0, 3, Some("3")), ("act-2", 8, 3, 0, None)]
     {
-        let work = work(Remediation::Scale { replicas, from });
-        let before = executor.prepare(&work).await.unwrap();
-        executor
-            .execute(&signed_claim(entry, &work, token), &before, NOW)
-            .await
-            .unwrap();
-        let made = world.read(&before.object).unwrap();
+        let work = cart_action(scale(from, replicas));
+        executor.apply(entry, &work, token).await;
+        let made = world.read(&deployment_ref()).unwrap();
         assert_eq!(made["spec"]["replicas"], replicas);
-        assert_eq!(
-            annotation(&made, stamp::REPLICAS_BEFORE_ZERO).as_deref(),
-            noted
-        );
+        assert_eq!(annotation(&made, stamp::REPLICAS_BEFORE_ZERO), noted);
     }
 }

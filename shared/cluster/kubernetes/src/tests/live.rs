@@ -18,7 +18,7 @@ use crate::write::stamp;
 use crate::{ApiObjects, ObjectExecutor};
 use axum::http::Request;
 use futures::StreamExt as _;
-use picket_core::action::{Action, Remediation};
+use picket_core::action::Remediation;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::Receipt;
@@ -27,15 +27,19 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, signed_claim};
+use picket_executor_conformance::{
+    ExecutorSteps as _, NOW, action_on, assert_refused, memory_limit, scale, signed_claim, undo_of,
+};
 use picket_loadtest::SimCluster;
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const KUBECONFIG_ENV_VAR: &str = "PICKET_TEST_KUBECONFIG";
 const APPLY_CONTENT_TYPE: &str = "application/apply-patch+yaml";
 const JSON_CONTENT_TYPE: &str = "application/json";
+const MEMORY_LIMIT_POINTER: &str = "/spec/template/spec/containers/0/resources/limits/memory";
 const TIMEOUT_MS: u64 = 5000;
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -116,6 +120,29 @@ impl Fixture {
         send_request(&self.admin, "PATCH", &path, APPLY_CONTENT_TYPE, &manifest).await
     }
 
+    /// Sends a request without a body, as an administrator.
+    async fn request(&self, method: &str, path: &str) -> (u16, Value) {
+        send_request(&self.admin, method, path, JSON_CONTENT_TYPE, &Value::Null).await
+    }
+
+    async fn create(&self, path: &str, object: &Value) {
+        let (code, answer) =
+            send_request(&self.admin, "POST", path, JSON_CONTENT_TYPE, object).await;
+        assert_eq!(code, 201, "{answer}");
+    }
+
+    /// Changes the workload as an administrator.
+    async fn patch(&self, patch: Value) {
+        let admin = self.admin_objects();
+        let at = workload::ref_for_service(&self.service);
+        admin.patch(&at, &patch, WriteMode::Commit).await.unwrap();
+    }
+
+    async fn pods(&self) -> Vec<Value> {
+        let namespace = Some(self.service.namespace.as_str());
+        self.actuator.list(Kind::Pod, namespace).await.unwrap()
+    }
+
     fn kind(&self) -> Kind {
         Kind::from_name(&workload::ref_for_service(&self.service).kind).unwrap()
     }
@@ -125,14 +152,8 @@ impl Fixture {
     }
 
     async fn assert_refused(&self, remediation: Remediation, reason: &str) {
-        let answer = self
-            .executor()
-            .prepare(&self.action_on_workload(remediation))
-            .await;
-        assert!(
-            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(reason)),
-            "{reason}: {answer:?}"
-        );
+        let work = self.action(remediation);
+        assert_refused(&self.executor().prepare(&work).await, reason);
     }
 
     async fn workload(&self) -> Value {
@@ -190,13 +211,8 @@ impl Fixture {
         ObjectExecutor::new(self.actuator.clone())
     }
 
-    fn action_on_workload(&self, remediation: Remediation) -> Work {
-        Work::Do {
-            action: Action {
-                service: self.service.clone(),
-                remediation,
-            },
-        }
+    fn action(&self, remediation: Remediation) -> Work {
+        action_on(self.service.clone(), remediation)
     }
 
     async fn execute_action(&self, entry: &str, token: u64, work: &Work) -> Receipt {
@@ -204,6 +220,11 @@ impl Fixture {
         self.write(&signed_claim(entry, work, token), &before)
             .await
             .unwrap()
+    }
+
+    async fn act(&self, entry: &str, token: u64, remediation: Remediation) {
+        let work = self.action(remediation);
+        self.execute_action(entry, token, &work).await;
     }
 
     /// Executes the write as the actuator does, with a retry after each status update.
@@ -224,14 +245,8 @@ impl Fixture {
 
     async fn clean_up(self) {
         if self.simulated.is_none() {
-            send_request(
-                &self.admin,
-                "DELETE",
-                &format!("/api/v1/namespaces/{}", self.service.namespace),
-                JSON_CONTENT_TYPE,
-                &Value::Null,
-            )
-            .await;
+            let path = format!("/api/v1/namespaces/{}", self.service.namespace);
+            self.request("DELETE", &path).await;
         }
     }
 }
@@ -286,22 +301,13 @@ async fn send_request(
     )
 }
 
-fn memory_limit_remediation(mebibytes: u64) -> Remediation {
-    Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: mebibytes << 20,
-    }
-}
-
 async fn fence_allows_later_actions(scene: &Fixture) {
-    let (executor, restart) = (
-        scene.executor(),
-        scene.action_on_workload(Remediation::RolloutRestart),
-    );
+    let executor = scene.executor();
+    let restart = scene.action(Remediation::RolloutRestart);
     let before = executor.prepare(&restart).await.unwrap();
     executor.fence(&restart, FencingToken(5)).await.unwrap();
     let proof = executor
-        .prove(&"act-1".into(), FencingToken(4), &restart, &before, NOW)
+        .prove_as("act-1", &restart, 4, &before)
         .await
         .unwrap();
     assert_eq!(
@@ -316,28 +322,13 @@ async fn fence_allows_later_actions(scene: &Fixture) {
         "after a fence, the rollout must still be attributed to Picket"
     );
     let rolled_out = scene.wait_for_rollout().await;
-    assert!(
-        stamp::annotation_value(&rolled_out, "kubernetes.io/change-cause")
-            .unwrap()
-            .ends_with("(act-2)"),
-        "{rolled_out}"
-    );
+    let cause = stamp::annotation_value(&rolled_out, "kubernetes.io/change-cause");
+    assert!(cause.unwrap().ends_with("(act-2)"), "{rolled_out}");
 }
 
 async fn helm_and_kubectl_still_work(scene: &Fixture) {
-    let limit = |deployment: &Value| {
-        deployment
-            .pointer("/spec/template/spec/containers/0/resources/limits/memory")
-            .cloned()
-            .unwrap()
-    };
-    scene
-        .execute_action(
-            "act-1",
-            11,
-            &scene.action_on_workload(memory_limit_remediation(768)),
-        )
-        .await;
+    let limit = |deployment: &Value| deployment.pointer(MEMORY_LIMIT_POINTER).cloned().unwrap();
+    scene.act("act-1", 11, memory_limit("cart", 768)).await;
     let made = scene.wait_for_rollout().await;
     assert_eq!(limit(&made), "768Mi");
     let (code, applied) = scene.apply("512Mi", false).await;
@@ -348,13 +339,10 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     );
     scene.wait_for_rollout().await;
 
-    let raise = scene.action_on_workload(memory_limit_remediation(640));
+    let raise = scene.action(memory_limit("cart", 640));
     let receipt = scene.execute_action("act-2", 12, &raise).await;
     scene.wait_for_rollout().await;
-    let undo = Work::Undo {
-        action: raise.action().clone(),
-        receipt,
-    };
+    let undo = undo_of(&raise, &receipt);
     scene.execute_action("act-3", 13, &undo).await;
     assert_eq!(limit(&scene.wait_for_rollout().await), "512Mi");
     assert_eq!(
@@ -367,21 +355,12 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     // This is the request of `kubectl rollout undo`: it restores the template and the annotations
     // of the previous revision, including the token.
     let sets = scene.namespaced_api_path("/apis/apps/v1", "replicasets");
-    let (_, sets) = send_request(&scene.admin, "GET", &sets, JSON_CONTENT_TYPE, &Value::Null).await;
-    let older = |set: &&Value| {
-        set.pointer("/spec/template/spec/containers/0/resources/limits/memory")
-            == Some(&json!("768Mi"))
-    };
-    let older = sets["items"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .find(older)
-        .unwrap();
-    let (mut template, annotations) = (
-        older["spec"]["template"].clone(),
-        &older["metadata"]["annotations"],
-    );
+    let (_, sets) = scene.request("GET", &sets).await;
+    let is_older = |set: &&Value| set.pointer(MEMORY_LIMIT_POINTER) == Some(&json!("768Mi"));
+    let mut sets = sets["items"].as_array().unwrap().iter();
+    let older = sets.find(is_older).unwrap();
+    let mut template = older["spec"]["template"].clone();
+    let annotations = &older["metadata"]["annotations"];
     template["metadata"]["labels"]
         .as_object_mut()
         .unwrap()
@@ -392,60 +371,29 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
         "/apis/apps/v1",
         &format!("deployments/{}", scene.service.name),
     );
-    let (code, undone) = send_request(
-        &scene.admin,
-        "PATCH",
-        &path,
-        "application/json-patch+json",
-        &undo,
-    )
-    .await;
+    let json_patch = "application/json-patch+json";
+    let (code, undone) = send_request(&scene.admin, "PATCH", &path, json_patch, &undo).await;
     assert_eq!(code, 200, "{undone}");
     assert!(
         !rollout::is_started_by_picket(&undone),
         "`kubectl rollout undo` must not be attributed to Picket"
     );
     scene.wait_for_rollout().await;
-    scene
-        .execute_action(
-            "act-4",
-            14,
-            &scene.action_on_workload(Remediation::RolloutRestart),
-        )
-        .await;
+    scene.act("act-4", 14, Remediation::RolloutRestart).await;
 }
 
 async fn action_creates_event(scene: &Fixture) {
-    scene
-        .execute_action(
-            "act-1",
-            21,
-            &scene.action_on_workload(Remediation::Scale {
-                replicas: 5,
-                from: 4,
-            }),
-        )
-        .await;
-    let (_, events) = send_request(
-        &scene.admin,
-        "GET",
-        &scene.namespaced_api_path("/api/v1", "events"),
-        JSON_CONTENT_TYPE,
-        &Value::Null,
-    )
-    .await;
-    let recorded = events["items"]
-        .as_array()
-        .unwrap()
-        .iter()
+    scene.act("act-1", 21, scale(4, 5)).await;
+    let path = scene.namespaced_api_path("/api/v1", "events");
+    let (_, events) = scene.request("GET", &path).await;
+    let mut events = events["items"].as_array().unwrap().iter();
+    let recorded = events
         .find(|event| event["reason"] == "PicketActed")
         .unwrap();
+    let message = recorded["message"].as_str().unwrap();
     assert!(
-        recorded["message"]
-            .as_str()
-            .unwrap()
-            .ends_with("from 4 to 5 replicas (act-1)"),
-        "{recorded}"
+        message.ends_with("from 4 to 5 replicas (act-1)"),
+        "{message}"
     );
     assert_eq!(recorded["involvedObject"]["name"], "cart");
 }
@@ -454,57 +402,24 @@ async fn action_creates_event(scene: &Fixture) {
 async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
     let refused = async |remediation, reason| scene.assert_refused(remediation, reason).await;
     let range = json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "team"}, "spec": {"limits": [{"type": "Container", "max": {"memory": "600Mi"}}]}});
-    assert_eq!(
-        send_request(
-            &scene.admin,
-            "POST",
-            &scene.namespaced_api_path("/api/v1", "limitranges"),
-            JSON_CONTENT_TYPE,
-            &range
-        )
-        .await
-        .0,
-        201
-    );
-    refused(memory_limit_remediation(700), "at most 600Mi").await;
-    let at = Kind::Deployment.object_ref(&scene.service.namespace, &scene.service.name);
-    let admin = scene.admin_objects();
+    let path = scene.namespaced_api_path("/api/v1", "limitranges");
+    scene.create(&path, &range).await;
+    refused(memory_limit("cart", 700), "at most 600Mi").await;
+    let with_notes = |length| json!({"metadata": {"annotations": {"notes": "x".repeat(length)}}});
     let full = 262_144 - 1500;
-    admin
-        .patch(
-            &at,
-            &json!({"metadata": {"annotations": {"notes": "x".repeat(full)}}}),
-            WriteMode::Commit,
-        )
-        .await
-        .unwrap();
+    scene.patch(with_notes(full)).await;
     scene.wait_for_rollout().await;
-    let answer = scene
-        .executor()
-        .prepare(&scene.action_on_workload(Remediation::RolloutRestart))
-        .await;
+    let restart = scene.action(Remediation::RolloutRestart);
+    let answer = scene.executor().prepare(&restart).await;
     assert!(
         answer.is_ok(),
         "the restart must be allowed while the namespace has room: {answer:?}"
     );
-    admin
-        .patch(
-            &at,
-            &json!({"metadata": {"annotations": {"notes": "x".repeat(full + 1000)}}}),
-            WriteMode::Commit,
-        )
-        .await
-        .unwrap();
+    scene.patch(with_notes(full + 1000)).await;
     scene.wait_for_rollout().await;
     refused(Remediation::RolloutRestart, "Too long").await;
-    admin
-        .patch(
-            &at,
-            &json!({"metadata": {"annotations": {"notes": null}}, "spec": {"paused": true}}),
-            WriteMode::Commit,
-        )
-        .await
-        .unwrap();
+    let paused = json!({"metadata": {"annotations": {"notes": null}}, "spec": {"paused": true}});
+    scene.patch(paused).await;
     refused(Remediation::RolloutRestart, "it is paused").await;
 }
 

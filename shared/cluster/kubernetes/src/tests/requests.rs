@@ -3,7 +3,7 @@
 
 use super::conformance::{self, TestCluster as _};
 use super::server_tests::SimulatedServer;
-use crate::{KubernetesReader, WatchingReader};
+use crate::WatchingReader;
 use axum::extract::Request;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::middleware::{Next, from_fn};
@@ -11,6 +11,7 @@ use picket_core::ids::ServiceId;
 use picket_core::ports::ClusterReader as _;
 use picket_core::time::Timestamp;
 use picket_inventory::Kind;
+use picket_test_kit::eventually;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -59,15 +60,8 @@ impl ApiRequest {
         } else {
             header(CONTENT_TYPE)
         };
-        let watch = if request
-            .uri()
-            .query()
-            .is_some_and(|query| query.contains("watch=true"))
-        {
-            WATCH_QUERY
-        } else {
-            ""
-        };
+        let is_watch = request.uri().to_string().contains("watch=true");
+        let watch = if is_watch { WATCH_QUERY } else { "" };
         Self {
             who: who.into(),
             method: method.into(),
@@ -166,43 +160,26 @@ fn documented_requests() -> BTreeSet<ApiRequest> {
 /// Returns the permissions in the shipped roles by service account.
 fn granted_permissions() -> BTreeSet<(String, String)> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(RBAC_MANIFEST).unwrap();
-    let texts = |value: &Value| {
-        value
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(|text| text.as_str().unwrap().to_owned())
-            .collect::<Vec<_>>()
-    };
+    let texts = |value: &Value| serde_json::from_value::<Vec<String>>(value.clone()).unwrap();
     let mut granted = BTreeSet::new();
-    for binding in documents
-        .iter()
-        .filter(|document| document["roleRef"].is_object())
-    {
-        let role = documents
-            .iter()
-            .find(|d| {
-                d["kind"] == "ClusterRole" && d["metadata"]["name"] == binding["roleRef"]["name"]
-            })
-            .unwrap();
+    for binding in documents.iter().filter(|it| it["roleRef"].is_object()) {
+        let name = &binding["roleRef"]["name"];
+        let is_bound = |it: &&Value| it["kind"] == "ClusterRole" && it["metadata"]["name"] == *name;
+        let role = documents.iter().find(is_bound).unwrap();
         let who = binding["subjects"][0]["name"].as_str().unwrap();
         for rule in role["rules"].as_array().unwrap() {
-            for (group, resource) in texts(&rule["apiGroups"]).iter().flat_map(|g| {
-                texts(&rule["resources"])
-                    .into_iter()
-                    .map(move |r| (g.clone(), r))
-            }) {
-                granted.extend(
-                    texts(&rule["verbs"])
-                        .iter()
-                        .map(|verb| (who.to_owned(), format!("{verb} {resource}.{group}"))),
-                );
+            for group in texts(&rule["apiGroups"]) {
+                for resource in texts(&rule["resources"]) {
+                    let permission = |verb| (who.to_owned(), format!("{verb} {resource}.{group}"));
+                    granted.extend(texts(&rule["verbs"]).into_iter().map(permission));
+                }
             }
         }
     }
     granted
 }
 
+/// This is also the run of the conformance suite against an API server.
 #[tokio::test]
 async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     let seen = RequestLog::default();
@@ -230,11 +207,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
             json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata}),
         );
     }
-    let reader = WatchingReader::new(KubernetesReader::new(
-        "east".into(),
-        cluster.objects("reads"),
-    ))
-    .with_problem_finders(vec![|_, _| {
+    let reader = WatchingReader::new(cluster.reader()).with_problem_finders(vec![|_, _| {
         vec![crate::read::last_lines::crash_of_pod("broken")]
     }]);
     let target = ServiceId::new("east", "shop", "cart");
@@ -255,32 +228,20 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     for kind in Kind::FOR_CHECKS {
         _ = reader.object_source().objects(kind);
     }
-    let watches = || {
-        seen.lock()
-            .unwrap()
-            .iter()
-            .filter(|asked| asked.path.ends_with(WATCH_QUERY))
+    let count = |end: &str| {
+        let seen = seen.lock().unwrap();
+        seen.iter()
+            .filter(|asked| asked.path.ends_with(end))
             .count()
     };
-    let all_watched = async {
-        let has_read_log = || {
-            seen.lock()
-                .unwrap()
-                .iter()
-                .any(|asked| asked.path.ends_with("/log"))
-        };
-        let is_read = |kind: &Kind| reader.object_source().objects(*kind).is_ok();
-        while watches() < 49
-            || !Kind::FOR_CHECKS.iter().all(is_read)
-            || reader.problems(Timestamp(0)).await.is_none()
-            || !has_read_log()
-        {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(std::time::Duration::from_secs(30), all_watched)
-        .await
-        .unwrap();
+    let is_read = |kind: &Kind| reader.object_source().objects(*kind).is_ok();
+    eventually("everything is watched, and a log is read", async || {
+        count(WATCH_QUERY) >= 49
+            && Kind::FOR_CHECKS.iter().all(is_read)
+            && reader.problems(Timestamp(0)).await.is_some()
+            && count("/log") > 0
+    })
+    .await;
     let seen = seen.lock().unwrap().clone();
     let rows = |asked: &BTreeSet<ApiRequest>| {
         asked

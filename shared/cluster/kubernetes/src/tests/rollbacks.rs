@@ -11,10 +11,9 @@ use picket_core::action::{Action, Remediation};
 use picket_core::ids::ServiceId;
 use picket_core::masking::TEMPLATE;
 use picket_core::outcome::{GIT_KIND_PREFIX, ObjectRef, Receipt};
-use picket_core::ports::{ActionEffectStatus, RemediationExecutor as _};
+use picket_core::ports::RemediationExecutor as _;
 use picket_core::proposal::Work;
-use picket_core::scope::FencingToken;
-use picket_executor_conformance::{NOW, signed_claim};
+use picket_executor_conformance::{ExecutorSteps as _, assert_landed};
 use serde_json::{Value, json};
 
 const KINDS: [Kind; 3] = [Kind::Deployment, Kind::StatefulSet, Kind::DaemonSet];
@@ -88,16 +87,11 @@ impl Scene {
     async fn execute(&self, work: &Work, token: u64) -> Result<Receipt, String> {
         let executor = ObjectExecutor::new(self.server.objects("writes"));
         let before = executor.prepare(work).await.map_err(|e| e.to_string())?;
-        let claim = signed_claim(&format!("act-{token}"), work, token);
-        let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
-        let proof = executor.prove(claim.entry(), FencingToken(token), work, &before, NOW);
-        let Ok(ActionEffectStatus::Effect(proven)) = proof.await else {
-            panic!("the write has landed")
-        };
-        assert_eq!(
-            (&proven.before, &proven.after),
-            (&receipt.before, &receipt.after)
-        );
+        let entry = format!("act-{token}");
+        let receipt = executor.execute_as(&entry, work, token, &before).await;
+        let receipt = receipt.unwrap();
+        let proof = executor.prove_as(&entry, work, token, &before).await;
+        assert_landed(&proof, &receipt);
         assert!(!json!(receipt).to_string().contains(PLANTED), "{receipt:?}");
         Ok(receipt)
     }

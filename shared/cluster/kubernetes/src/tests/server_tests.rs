@@ -1,8 +1,8 @@
-//! Runs the conformance suite, and tests that need a server, against the API server of a simulated
-//! cluster.
+//! Tests that need a server, against the API server of a simulated cluster.
 
-use super::conformance::{self, TestCluster};
+use super::conformance::TestCluster;
 use crate::client::objects::{Kind, VersionedStore as _, WriteMode};
+use crate::write::stamp::fencing_token;
 use crate::{
     ApiObjects, ClusterAccess, KubernetesExecutor, KubernetesReader, WatchingReader, build_client,
     client_from_router,
@@ -10,23 +10,25 @@ use crate::{
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};
-use axum::response::IntoResponse as _;
-use picket_core::action::{Action, Remediation};
+use axum::response::{IntoResponse as _, Response};
+use picket_core::action::Remediation;
 use picket_core::facts::ServiceFacts;
 use picket_core::guard::Guard;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{ClusterReader, PortError, Readings, RemediationExecutor as _};
-use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
+use picket_executor_conformance::{action_on, assert_refused, expand_volume, renew_certificate};
 use picket_loadtest::SimCluster;
 use picket_loadtest::cluster::dependence::ClusterDependency;
 use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::kubernetes_api::{ApiTokens, router, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
 use picket_loadtest::store::{ObjectKey, StoreError};
+use picket_test_kit::eventually;
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -34,11 +36,20 @@ use std::time::{Duration, SystemTime};
 const START_TIME: Timestamp = Timestamp(1_700_000_000_000);
 const TIMEOUT_MS: u64 = 2000;
 
-fn tokens() -> ApiTokens {
+pub(crate) fn tokens() -> ApiTokens {
     ApiTokens {
         read: "reads".into(),
         write: "writes".into(),
     }
+}
+
+/// Returns the authorizer's answer to a request for a kind that the role does not mention.
+pub(crate) fn forbidden(plural: &str) -> Response {
+    let status = json!({
+        "kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403,
+        "message": format!("{plural} is forbidden: User \"a\" cannot list resource \"{plural}\""),
+    });
+    (StatusCode::FORBIDDEN, axum::Json(status)).into_response()
 }
 
 type RouterLayer = Arc<dyn Fn(axum::Router) -> axum::Router + Send + Sync>;
@@ -78,6 +89,39 @@ impl SimulatedServer {
         Self {
             layer: Some(Arc::new(layer)),
             ..self
+        }
+    }
+
+    /// Answers the requests for which `answer` returns a response, in place of the API.
+    pub fn intercepting(
+        self,
+        answer: impl Fn(&Request) -> Option<Response> + Clone + Send + Sync + 'static,
+    ) -> Self {
+        let intercept = move |request: Request, next: Next| {
+            let response = answer(&request);
+            async move {
+                match response {
+                    Some(response) => response,
+                    None => next.run(request).await,
+                }
+            }
+        };
+        self.with_layer(move |router| router.layer(from_fn(intercept.clone())))
+    }
+
+    pub fn reader(&self) -> KubernetesReader {
+        KubernetesReader::new("east".into(), self.objects("reads"))
+    }
+
+    /// Serves the API on a port until the test ends.
+    async fn serve(&self, token: &str) -> ClusterAccess {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, router(self.cluster(), tokens())).into_future());
+        ClusterAccess {
+            url,
+            token: token.into(),
+            ca_pem: None,
         }
     }
 
@@ -173,40 +217,30 @@ impl TestCluster for SimulatedServer {
 }
 
 #[tokio::test]
-async fn passes_conformance_suite() {
-    conformance::run_suite(|| async { SimulatedServer::empty() }).await;
-}
-
-#[tokio::test]
 async fn watches_and_lists_agree() {
     let world = SimulatedServer::new();
     let service = first_service(&world).await;
-    let lists = || KubernetesReader::new("east".into(), world.objects("reads"));
-    let (listed, followed) = (lists(), WatchingReader::new(lists()));
+    let (listed, followed) = (world.reader(), WatchingReader::new(world.reader()));
     let key = ObjectKey::new("apps/v1", "Deployment", &service.namespace, &service.name);
     for replicas in [7, 2] {
-        world
-            .cluster
-            .lock()
-            .unwrap()
-            .store
-            .update(&key, |deployment| {
-                deployment["spec"]["replicas"] = json!(replicas)
-            });
+        let resize = |deployment: &mut Value| deployment["spec"]["replicas"] = json!(replicas);
+        world.cluster.lock().unwrap().store.update(&key, resize);
         let expected = read(&listed, &BTreeSet::new()).await;
         let at_once = read(&followed, &BTreeSet::from([service.clone()])).await;
         assert_eq!(
             at_once[&service], expected[&service],
             "the target of an open action is read directly"
         );
-        let follows = async { while read(&followed, &BTreeSet::new()).await != expected {} };
-        tokio::time::timeout(std::time::Duration::from_secs(30), follows)
-            .await
-            .unwrap();
+        let follows = async || read(&followed, &BTreeSet::new()).await == expected;
+        eventually("the watches follow", follows).await;
     }
-    let (reserved, targets) = (BTreeMap::new(), BTreeSet::new());
-    let all = followed.read(&reserved, &targets).await.unwrap();
+    let all = read_all(&followed).await;
     assert!(all.iter().all(|(.., readings)| readings.wiring.is_some()));
+}
+
+async fn read_all(reader: &impl ClusterReader) -> Vec<(ServiceId, ServiceFacts, Readings)> {
+    let (reserved, targets) = (BTreeMap::new(), BTreeSet::new());
+    reader.read(&reserved, &targets).await.unwrap()
 }
 
 async fn read(
@@ -228,40 +262,23 @@ async fn read(
 async fn read_credentials_cannot_prepare_or_write() {
     let world = SimulatedServer::new();
     let service = first_service(&world).await;
-    let work = Work::Do {
-        action: Action {
-            service: service.clone(),
-            remediation: Remediation::RolloutRestart,
-        },
-    };
+    let work = action_on(service.clone(), Remediation::RolloutRestart);
     let answer = KubernetesExecutor::new(world.objects("reads"))
         .prepare(&work)
         .await;
-    assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("cannot get")),
-        "{answer:?}"
-    );
+    assert_refused(&answer, "cannot get");
     let at = Kind::Deployment.object_ref(&service.namespace, &service.name);
     let answer = world
         .objects("reads")
         .patch(&at, &json!({"spec": {"replicas": 1}}), WriteMode::Commit)
         .await;
-    assert!(
-        matches!(answer, Err(PortError::Refused { .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(PortError::Refused { .. }));
     let answer = world.objects("nobody's").get(&at).await;
-    assert!(
-        matches!(answer, Err(PortError::Unavailable { .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(PortError::Unavailable { .. }));
 }
 
 async fn first_service(world: &SimulatedServer) -> ServiceId {
-    let services = KubernetesReader::new("east".into(), world.objects("reads"))
-        .read(&Default::default(), &Default::default())
-        .await
-        .unwrap();
+    let services = read_all(&world.reader()).await;
     services
         .into_iter()
         .find(|(_, facts, _)| !facts.protected)
@@ -272,10 +289,7 @@ async fn first_service(world: &SimulatedServer) -> ServiceId {
 #[tokio::test]
 async fn reads_healthy_cluster() {
     let world = SimulatedServer::new();
-    let services = KubernetesReader::new("east".into(), world.objects("reads"))
-        .read(&Default::default(), &Default::default())
-        .await
-        .unwrap();
+    let services = read_all(&world.reader()).await;
     assert!(services.len() > 5);
     for (service, facts, readings) in &services {
         assert_eq!(
@@ -311,23 +325,16 @@ async fn detects_cluster_dependencies_regardless_of_name() {
         ("blob", ClusterDependency::Api, Guard::ApiService),
     ];
     for (name, how, _) in depended {
-        world
-            .cluster
-            .lock()
-            .unwrap()
-            .add_cluster_dependency(name, how);
+        let mut cluster = world.cluster.lock().unwrap();
+        cluster.add_cluster_dependency(name, how);
     }
     world.cluster.lock().unwrap().reduce_to_single_pod("fraud");
-    let reader = KubernetesReader::new("east".into(), world.objects("reads"));
+    let reader = world.reader();
     assert_eq!(
         reader.missing_permissions().await.unwrap(),
         Vec::<String>::new()
     );
-    for (service, facts, _) in reader
-        .read(&Default::default(), &Default::default())
-        .await
-        .unwrap()
-    {
+    for (service, facts, _) in read_all(&reader).await {
         let guard = depended
             .iter()
             .find(|(name, ..)| *name == service.name)
@@ -344,24 +351,16 @@ async fn detects_cluster_dependencies_regardless_of_name() {
 /// The roles of an older release do not let the observer list all kinds.
 #[tokio::test]
 async fn guard_is_unknown_without_list_permission() {
-    let world = SimulatedServer::new().with_layer(|router| {
-        router.layer(from_fn(|request: Request, next: Next| async move {
-            if request.uri().path().ends_with("/apiservices") {
-                StatusCode::FORBIDDEN.into_response()
-            } else {
-                next.run(request).await
-            }
-        }))
+    let world = SimulatedServer::new().intercepting(|request| {
+        let is_hidden = request.uri().path().ends_with("/apiservices");
+        is_hidden.then(|| StatusCode::FORBIDDEN.into_response())
     });
-    let reader = KubernetesReader::new("east".into(), world.objects("reads"));
+    let reader = world.reader();
     assert_eq!(
         reader.missing_permissions().await.unwrap(),
         ["list apiservices"]
     );
-    let services = reader
-        .read(&Default::default(), &Default::default())
-        .await
-        .unwrap();
+    let services = read_all(&reader).await;
     assert!(
         !services.is_empty()
             && services
@@ -373,53 +372,27 @@ async fn guard_is_unknown_without_list_permission() {
 #[tokio::test]
 async fn sends_token_over_tcp() {
     let world = SimulatedServer::new();
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let server =
-        tokio::spawn(axum::serve(listener, router(world.cluster.clone(), tokens())).into_future());
-    let access = ClusterAccess {
-        url,
-        token: "reads".into(),
-        ca_pem: None,
+    let list_pods = async |token| {
+        let client = build_client(&world.serve(token).await).unwrap();
+        ApiObjects::new(client, TIMEOUT_MS)
+            .list(Kind::Pod, None)
+            .await
     };
-    let objects = ApiObjects::new(build_client(&access).unwrap(), TIMEOUT_MS);
-    assert!(!objects.list(Kind::Pod, None).await.unwrap().is_empty());
-    let stranger = ApiObjects::new(
-        build_client(&ClusterAccess {
-            token: "no".into(),
-            ..access
-        })
-        .unwrap(),
-        TIMEOUT_MS,
-    );
-    assert!(matches!(
-        stranger.list(Kind::Pod, None).await,
-        Err(PortError::Unavailable { .. })
-    ));
-    server.abort();
+    assert!(!list_pods("reads").await.unwrap().is_empty());
+    assert_matches!(list_pods("no").await, Err(PortError::Unavailable { .. }));
 }
 
 #[tokio::test]
 async fn write_succeeds_with_a_renewed_token_without_a_restart() {
     let world = SimulatedServer::new();
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let access = ClusterAccess {
-        url: format!("http://{}", listener.local_addr().unwrap()),
-        token: "".into(),
-        ca_pem: None,
-    };
-    let server =
-        tokio::spawn(axum::serve(listener, router(world.cluster(), tokens())).into_future());
+    let access = world.serve("").await;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, "expired\n").unwrap();
     let token = picket_files::TokenFile::open(file.path()).unwrap();
     let objects = ApiObjects::new(build_client(&access).unwrap(), TIMEOUT_MS).with_token(token);
     let executor = KubernetesExecutor::new(objects);
     let answer = executor.fence_all(FencingToken(9)).await;
-    assert!(
-        matches!(answer, Err(PortError::Unavailable { .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(PortError::Unavailable { .. }));
 
     std::fs::write(&file, "writes\n").unwrap();
     // Backdate the token file, because the client does not read a file that has just changed and
@@ -430,61 +403,36 @@ async fn write_succeeds_with_a_renewed_token_without_a_restart() {
     let fence = world
         .read(&crate::write::fences::default_fence_ref())
         .unwrap();
-    assert_eq!(
-        crate::write::stamp::fencing_token(&fence),
-        Some(FencingToken(9))
-    );
-    server.abort();
+    assert_eq!(fencing_token(&fence), Some(FencingToken(9)));
 }
 
 #[tokio::test]
 async fn roles_for_deployments_alone_keep_working() {
-    let world = SimulatedServer::with_mixed_workloads().with_layer(|router| {
-        router.layer(from_fn(|request: Request, next: Next| async move {
-            let newer = [
-                "statefulsets",
-                "daemonsets",
-                "rollouts",
-                "controllerrevisions",
-                "certificates",
-            ];
-            let Some(kind) = newer
-                .iter()
-                .find(|kind| request.uri().path().contains(*kind))
-            else {
-                return next.run(request).await;
-            };
-            let status = json!({
-                "kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403,
-                "message": format!("{kind} is forbidden: User \"a\" cannot list resource \"b\""),
-            });
-            (StatusCode::FORBIDDEN, axum::Json(status)).into_response()
-        }))
+    let world = SimulatedServer::with_mixed_workloads().intercepting(|request| {
+        let newer = [
+            "statefulsets",
+            "daemonsets",
+            "rollouts",
+            "controllerrevisions",
+            "certificates",
+        ];
+        let is_asked = |kind: &&str| request.uri().path().contains(kind);
+        newer.into_iter().find(is_asked).map(forbidden)
     });
     let ids = world.cluster.lock().unwrap().service_ids();
     let named = |name| ids.iter().find(|id| id.workload_name() == name).unwrap();
-    let reader = WatchingReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
+    let reader = WatchingReader::new(world.reader());
     let services = read(&reader, &BTreeSet::from([named("cart").clone()])).await;
     assert!(services.contains_key(named("cart")) && !services.contains_key(named("stock")));
 
     let executor = KubernetesExecutor::new(world.objects("writes"));
-    let work = |name, remediation| Work::Do {
-        action: Action {
-            service: named(name).clone(),
-            remediation,
-        },
-    };
+    let work = |name, remediation| action_on(named(name).clone(), remediation);
     executor
         .prepare(&work("cart", Remediation::RolloutRestart))
         .await
         .unwrap();
-    let expand = Remediation::ExpandVolume {
-        claim: "data".into(),
-        size_bytes: 1 << 36,
-    };
-    let renew = Remediation::RenewCertificate {
-        secret: "tls".into(),
-    };
+    let expand = expand_volume("data", 64);
+    let renew = renew_certificate("tls");
     for work in [work("stock", expand), work("cart", renew)] {
         let error = executor.prepare(&work).await.unwrap_err();
         assert!(error.is_missing_permission(), "{error}");
@@ -506,15 +454,8 @@ async fn reports_drain_to_the_workloads_that_it_evicts() {
         "apiVersion": "v1", "kind": "Node", "metadata": {"name": pod["spec"]["nodeName"]},
         "spec": {"unschedulable": true, "taints": [taint]},
     }));
-    let reader = WatchingReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
-    let synced = async {
-        while reader.names().is_none() {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(std::time::Duration::from_secs(30), synced)
-        .await
-        .unwrap();
+    let reader = WatchingReader::new(world.reader());
+    eventually("the lists are read", async || reader.names().is_some()).await;
     let services = read(&reader, &BTreeSet::new()).await;
     let drain = |prefix: &str| {
         let (_, (_, readings)) = services
@@ -536,35 +477,17 @@ async fn reports_drain_to_the_workloads_that_it_evicts() {
 #[tokio::test]
 async fn fence_outlasts_a_burst_of_status_updates() {
     let first_write = Arc::new(std::sync::OnceLock::new());
-    let world = SimulatedServer::new().with_layer(move |router| {
-        let first_write = first_write.clone();
-        router.layer(from_fn(move |request: Request, next: Next| {
-            let conflicts = request.method() == "PATCH"
-                && first_write
-                    .get_or_init(std::time::Instant::now)
-                    .elapsed()
-                    .as_millis()
-                    < 300;
-            async move {
-                if conflicts {
-                    StatusCode::CONFLICT.into_response()
-                } else {
-                    next.run(request).await
-                }
-            }
-        }))
+    let world = SimulatedServer::new().intercepting(move |request| {
+        let elapsed = || first_write.get_or_init(std::time::Instant::now).elapsed();
+        let conflicts = request.method() == "PATCH" && elapsed().as_millis() < 300;
+        conflicts.then(|| StatusCode::CONFLICT.into_response())
     });
-    let action = Action {
-        service: first_service(&world).await,
-        remediation: Remediation::RolloutRestart,
-    };
-    let at = crate::write::plan::target_object(&action);
-    KubernetesExecutor::new(world.objects("writes"))
-        .fence(&Work::Do { action }, FencingToken(9))
-        .await
-        .unwrap();
+    let work = action_on(first_service(&world).await, Remediation::RolloutRestart);
+    let at = crate::write::plan::target_object(work.action());
+    let executor = KubernetesExecutor::new(world.objects("writes"));
+    executor.fence(&work, FencingToken(9)).await.unwrap();
     assert_eq!(
-        crate::write::stamp::fencing_token(&world.read(&at).unwrap()),
+        fencing_token(&world.read(&at).unwrap()),
         Some(FencingToken(9))
     );
 }

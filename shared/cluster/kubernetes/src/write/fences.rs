@@ -347,6 +347,11 @@ mod tests {
     }
 
     impl MockApiServer {
+        fn authorize(&self, at: &ObjectRef) -> PortResult<()> {
+            let forbidden = || PortError::missing_permission(&at.kind, "is forbidden");
+            self.allows(at).then_some(()).ok_or_else(forbidden)
+        }
+
         fn allows(&self, at: &ObjectRef) -> bool {
             self.only.is_none_or(|(kind, name)| {
                 kind.as_str() == at.kind && name.is_none_or(|name| name == at.name)
@@ -365,12 +370,7 @@ mod tests {
             self.objects.list(kind, namespace).await
         }
         async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
-            if !self.allows(at) {
-                return Err(PortError::missing_permission(
-                    at.kind.clone(),
-                    "is forbidden",
-                ));
-            }
+            self.authorize(at)?;
             let has_token = !patch["metadata"]["annotations"][stamp::FENCING_TOKEN].is_null();
             let is_stale = mode == WriteMode::DryRun
                 && has_token
@@ -398,12 +398,7 @@ mod tests {
             object: &Value,
             mode: WriteMode,
         ) -> PortResult<Value> {
-            if !self.allows(at) {
-                return Err(PortError::missing_permission(
-                    at.kind.clone(),
-                    "is forbidden",
-                ));
-            }
+            self.authorize(at)?;
             self.objects.create(at, object, mode).await
         }
         async fn serves(&self, kind: Kind) -> PortResult<bool> {

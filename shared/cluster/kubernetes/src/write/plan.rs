@@ -340,6 +340,7 @@ pub(super) fn comparable_content(object: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_executor_conformance::{memory_limit, scale};
 
     fn deployment() -> Value {
         json!({"metadata": {"name": "cart", "uid": "u", "generation": 4, "resourceVersion": "9"},
@@ -362,42 +363,26 @@ mod tests {
 
     #[test]
     fn containers_are_found_by_name() {
-        let fields = planned_fields(&Remediation::SetMemoryLimit {
-            container: "cart".into(),
-            limit_bytes: 1 << 30,
-        })
-        .unwrap();
+        let fields = planned_fields(&memory_limit("cart", 1024)).unwrap();
         assert_eq!(
             fields["/spec/template/spec/containers/1/resources/limits/memory"],
             json!("1Gi")
         );
-        let fields = planned_fields(&Remediation::SetMemoryLimit {
-            container: "mesh".into(),
-            limit_bytes: 1 << 30,
-        })
-        .unwrap();
+        let fields = planned_fields(&memory_limit("mesh", 1024)).unwrap();
         assert_eq!(
             fields["/spec/template/spec/initContainers/0/resources/limits/memory"],
             json!("1Gi"),
             "a native sidecar must be found among the init containers"
         );
         for limit_bytes in [0, 500, 1 << 20] {
-            assert!(
-                planned_fields(&Remediation::SetMemoryLimit {
-                    container: "cart".into(),
-                    limit_bytes
-                })
-                .unwrap_err()
-                .contains("too little memory")
-            );
+            let tiny = Remediation::SetMemoryLimit {
+                container: "cart".into(),
+                limit_bytes,
+            };
+            let why = planned_fields(&tiny).unwrap_err();
+            assert!(why.contains("too little memory"), "{why}");
         }
-        assert!(
-            planned_fields(&Remediation::SetMemoryLimit {
-                container: "missing".into(),
-                limit_bytes: 1 << 30
-            })
-            .is_err()
-        );
+        assert!(planned_fields(&memory_limit("missing", 1024)).is_err());
     }
 
     #[test]
@@ -446,19 +431,9 @@ mod tests {
 
     #[test]
     fn rejects_reversed_scaling_direction() {
+        assert!(planned_fields(&scale(3, 5)).is_ok());
         assert!(
-            planned_fields(&Remediation::Scale {
-                replicas: 5,
-                from: 3
-            })
-            .is_ok()
-        );
-        assert!(
-            planned_fields(&Remediation::Scale {
-                replicas: 2,
-                from: 1
-            })
-            .is_err(),
+            planned_fields(&scale(1, 2)).is_err(),
             "a scale-up must not become a scale-down"
         );
     }

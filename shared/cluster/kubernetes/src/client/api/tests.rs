@@ -1,4 +1,5 @@
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn rejects_names_that_escape_the_path() {
@@ -41,10 +42,7 @@ async fn unanswered_write_times_out_without_retry() {
     let objects = ApiObjects::new(crate::client_from_router(router, "t"), 50);
     let at = Kind::Deployment.object_ref("shop", "cart");
     let answer = objects.patch(&at, &json!({}), WriteMode::Commit).await;
-    assert!(
-        matches!(answer, Err(PortError::Timeout { .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(PortError::Timeout { .. }));
     assert_eq!(sent.load(Ordering::SeqCst), 1);
 }
 
@@ -56,17 +54,9 @@ async fn refused_connection_is_unavailable() {
         ca_pem: None,
     };
     let objects = ApiObjects::new(crate::build_client(&access).unwrap(), 2000);
-    let answer = objects
-        .patch(
-            &Kind::Deployment.object_ref("shop", "cart"),
-            &json!({}),
-            WriteMode::Commit,
-        )
-        .await;
-    assert!(
-        matches!(answer, Err(PortError::Unavailable { .. })),
-        "{answer:?}"
-    );
+    let at = Kind::Deployment.object_ref("shop", "cart");
+    let answer = objects.patch(&at, &json!({}), WriteMode::Commit).await;
+    assert_matches!(answer, Err(PortError::Unavailable { .. }));
 }
 
 #[tokio::test]

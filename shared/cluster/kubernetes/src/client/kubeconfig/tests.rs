@@ -2,6 +2,13 @@ use super::*;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
+fn at(file: &Path) -> Kubeconfig {
+    Kubeconfig {
+        file: Some(file.to_owned()),
+        context: None,
+    }
+}
+
 #[test]
 fn unknown_context_error_lists_available_contexts() {
     let folder = tempfile::tempdir().unwrap();
@@ -23,23 +30,16 @@ fn unknown_context_error_lists_available_contexts() {
     let contexts = "apiVersion: v1\nkind: Config\nclusters:\n- name: a\n  cluster: {server: 'https://a:6443', certificate-authority: ca.pem}\nusers:\n\
         - name: me\n  user: {token: mine}\ncontexts:\n- name: staging\n  context: {cluster: a, user: me}\ncurrent-context: staging\n";
     std::fs::write(&file, contexts).unwrap();
-    let other = Kubeconfig {
-        file: Some(file.clone()),
-        context: None,
-    }
-    .with_token_file(Path::new("/t/observer.token"))
-    .unwrap();
+    let other = at(&file)
+        .with_token_file(Path::new("/t/observer.token"))
+        .unwrap();
     assert!(
         other.contains("/t/observer.token") && !other.contains("mine"),
         "{other}"
     );
     std::fs::write(&file, &other).unwrap();
     assert_eq!(named(None).unwrap(), "staging");
-    let missing = Kubeconfig {
-        file: Some(folder.path().join("none")),
-        context: None,
-    }
-    .context_name();
+    let missing = at(&folder.path().join("none")).context_name();
     assert!(matches!(missing, Err(ClientError::Kubeconfig { .. })));
 }
 
@@ -75,13 +75,7 @@ fn kubeconfig_error_names_line_and_omits_credentials() {
         (&" ".repeat(17 << 20), "16 MiB"),
     ] {
         std::fs::write(&file, text).unwrap();
-        let error = Kubeconfig {
-            file: Some(file.clone()),
-            context: None,
-        }
-        .context_name()
-        .unwrap_err()
-        .to_string();
+        let error = at(&file).context_name().unwrap_err().to_string();
         assert!(
             error.contains(why)
                 && error.contains(&*file.display().to_string())
@@ -92,11 +86,7 @@ fn kubeconfig_error_names_line_and_omits_credentials() {
 }
 
 async fn ask(file: &Path) -> Result<String, String> {
-    let access = Kubeconfig {
-        file: Some(file.to_owned()),
-        context: None,
-    };
-    let client = access.client().await.map_err(|error| error.to_string())?;
+    let client = at(file).client().await.map_err(|error| error.to_string())?;
     let request = axum::http::Request::get("/version").body(Vec::new());
     let answer = client.request_text(request.unwrap()).await;
     answer.map_err(|error| format!("{error:?}"))

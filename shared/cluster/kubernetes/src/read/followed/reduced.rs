@@ -239,15 +239,14 @@ impl std::fmt::Debug for WatchedObjects {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::WatchingReader;
     use crate::tests::conformance::TestCluster as _;
-    use crate::tests::server_tests::SimulatedServer;
-    use crate::{KubernetesReader, WatchingReader};
-    use axum::extract::Request;
+    use crate::tests::server_tests::{SimulatedServer, forbidden};
     use axum::http::StatusCode;
-    use axum::middleware::{Next, from_fn};
     use axum::response::IntoResponse as _;
     use picket_core::ports::ClusterReader as _;
     use picket_core::time::Timestamp;
+    use picket_test_kit::eventually;
     use serde_json::json;
 
     #[test]
@@ -295,45 +294,30 @@ mod tests {
 
     #[tokio::test]
     async fn follows_kinds_on_request_and_a_forbidden_one_affects_nothing_else() {
-        let server = SimulatedServer::new().with_layer(|router| {
-            router.layer(from_fn(|request: Request, next: Next| async move {
-                let path = request.uri().path().to_owned();
-                // Argo Rollouts is not installed, and the role does not mention it.
-                if path == "/apis/argoproj.io/v1alpha1" {
-                    return StatusCode::NOT_FOUND.into_response();
-                }
-                if !path.ends_with("/roles") && !path.ends_with("/rollouts") {
-                    return next.run(request).await;
-                }
-                let status = json!({
-                    "kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403,
-                    "message": "roles is forbidden: User \"a\" cannot list resource \"roles\"",
-                });
-                (StatusCode::FORBIDDEN, axum::Json(status)).into_response()
-            }))
+        let server = SimulatedServer::new().intercepting(|request| {
+            let path = request.uri().path();
+            // Argo Rollouts is not installed, and the role does not mention it.
+            if path == "/apis/argoproj.io/v1alpha1" {
+                return Some(StatusCode::NOT_FOUND.into_response());
+            }
+            (path.ends_with("/roles") || path.ends_with("/rollouts")).then(|| forbidden("roles"))
         });
-        let lists = KubernetesReader::new("east".into(), server.objects("reads"));
-        let reader = WatchingReader::new(lists).with_problem_finders(vec![|_, _| Vec::new()]);
+        let reader =
+            WatchingReader::new(server.reader()).with_problem_finders(vec![|_, _| Vec::new()]);
         let source = reader.object_source();
         let count = |kind| source.objects(kind).map(|objects| objects.len());
-        let scenario = async {
-            while count(Kind::ServiceAccount) != Ok(0)
-                || count(Kind::Rollout) != Ok(0)
-                || !count(Kind::Role).unwrap_err().contains("may not list")
-                || reader.problems(Timestamp(0)).await.is_none()
-            {
-                tokio::task::yield_now().await;
-            }
-            let metadata = json!({"namespace": "shop", "name": "cart"});
-            server.put_external(
-                json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
-            );
-            while count(Kind::ServiceAccount) != Ok(1) {
-                tokio::task::yield_now().await;
-            }
-        };
-        let deadline = std::time::Duration::from_secs(30);
-        tokio::time::timeout(deadline, scenario).await.unwrap();
+        eventually("every kind is known", async || {
+            count(Kind::ServiceAccount) == Ok(0)
+                && count(Kind::Rollout) == Ok(0)
+                && count(Kind::Role).unwrap_err().contains("may not list")
+                && reader.problems(Timestamp(0)).await.is_some()
+        })
+        .await;
+        let metadata = json!({"namespace": "shop", "name": "cart"});
+        let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata});
+        server.put_external(account);
+        let is_seen = async || count(Kind::ServiceAccount) == Ok(1);
+        eventually("the account is seen", is_seen).await;
         let services = reader.read(&BTreeMap::new(), &[].into()).await.unwrap();
         assert!(!services.is_empty() && count(Kind::Deployment).unwrap() > 0);
     }

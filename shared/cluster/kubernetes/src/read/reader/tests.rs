@@ -64,16 +64,8 @@ async fn reads_pods_and_resources() {
     objects.put(other);
     let (service, facts, readings) = read(&objects).await;
     assert_eq!(service.to_string(), "east/shop/cart");
-    assert_eq!(
-        (
-            facts.ready,
-            facts.total,
-            facts.desired,
-            facts.disrupted_by_others,
-            facts.tier
-        ),
-        (2, 3, 3, 1, 1)
-    );
+    assert_eq!((facts.ready, facts.total, facts.desired), (2, 3, 3));
+    assert_eq!((facts.disrupted_by_others, facts.tier), (1, 1));
     assert!(!facts.foreign_rollout && !facts.protected);
     assert_eq!((facts.guard, facts.kept_ready), (Guard::Free, Some(3)));
     assert_eq!((facts.revision, readings.revision), (Some(5), Some((5, 4))));

@@ -1,7 +1,6 @@
 //! Tests when certificates are renewed, and what `prove` reports after each of a renewal's two
 //! writes.
 
-use super::conditions::refusal_reason;
 use super::*;
 use crate::write::certificate::request_issuance;
 
@@ -15,18 +14,11 @@ pub(super) fn certificate_ref() -> ObjectRef {
     Kind::Certificate.object_ref("shop", "cart")
 }
 
-fn renew_remediation() -> Remediation {
-    Remediation::RenewCertificate {
-        secret: "cart-tls".into(),
-    }
-}
-
 async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world: &W) {
     let mut certificate = world.read(&certificate_ref()).unwrap();
     certificate["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
     world.put_external(certificate.clone());
-    let why = refusal_reason(world, &renew_remediation()).await.unwrap();
-    assert!(why.contains("issuing it already"), "{why}");
+    assert_refuses(world, renew_certificate("cart-tls"), "issuing it already").await;
 
     certificate["status"] = json!({
         "lastFailureTime": "2026-01-05T08:00:00Z",
@@ -43,7 +35,7 @@ async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world:
                 "metadata": {"name": "ca", "namespace": namespace},
                 "status": {"conditions": [ready]},
             }));
-            let why = refusal_reason(world, &renew_remediation()).await;
+            let why = refusal_reason(world, &renew_certificate("cart-tls")).await;
             assert_eq!(why.is_none(), renews, "{kind} {ready}: {why:?}");
             assert!(why.is_none_or(|why| why.contains("rateLimited")));
         }
@@ -51,39 +43,25 @@ async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world:
 }
 
 async fn outcome_check_blocks_delayed_status_write<W: TestCluster>(world: &W) {
-    let (executor, work, objects) = (executor(world), work(renew_remediation()), world.objects());
+    let (executor, objects) = (executor(world), world.objects());
+    let work = cart_action(renew_certificate("cart-tls"));
     let before = executor.prepare(&work).await.unwrap();
     let first = json!({"metadata": {"annotations": {ACTION_ID: "act-1", FENCING_TOKEN: "7"}}});
-    let stamped = objects
-        .patch(&certificate_ref(), &first, WriteMode::Commit)
-        .await
-        .unwrap();
+    let at = certificate_ref();
+    let stamped = objects.patch(&at, &first, WriteMode::Commit).await.unwrap();
     let proof = executor.prove_first(&work, &before).await;
-    assert!(
-        matches!(proof, Ok(ActionEffectStatus::Neither(_))),
-        "{proof:?}"
-    );
-    let late = request_issuance(
-        &objects,
-        &certificate_ref(),
-        &stamped,
-        NOW,
-        WriteMode::Commit,
-    )
-    .await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
+    assert_matches!(proof, Ok(ActionEffectStatus::Neither(_)));
+    let late = request_issuance(&objects, &at, &stamped, NOW, WriteMode::Commit).await;
+    assert_matches!(late, Err(PortError::Conflict { .. }));
 }
 
 async fn detects_renewal_after_issuance_has_ended<W: TestCluster>(world: &W) {
-    let (executor, work) = (executor(world), work(renew_remediation()));
+    let (executor, work) = (executor(world), cart_action(renew_certificate("cart-tls")));
     let before = executor.prepare(&work).await.unwrap();
     executor.execute_first(&work, &before).await.unwrap();
     let mut issued = world.read(&certificate_ref()).unwrap();
     issued["status"] = json!({"revision": 2});
     world.put_external(issued);
     let proof = executor.prove_first(&work, &before).await;
-    assert!(
-        matches!(proof, Ok(ActionEffectStatus::Effect(_))),
-        "{proof:?}"
-    );
+    assert_matches!(proof, Ok(ActionEffectStatus::Effect(_)));
 }

@@ -1,6 +1,5 @@
 //! Tests the two steps of a containment: the policies, and the labels of the pod.
 
-use super::conditions::refusal_reason;
 use super::*;
 use crate::write::quarantine::{is_lifted, label_pointer};
 use picket_core::quarantine::{
@@ -62,7 +61,7 @@ async fn pod_loses_and_regains_its_labels<W: TestCluster>(world: &W) {
     let allowing = json!({"podSelector": {"matchLabels": {"zone": "dmz"}}, "ingress": [{}]});
     put_policy(world, "dmz", &allowing);
     let original = world.read(&pod_ref()).unwrap();
-    let receipt = prepare_and_execute(world, &work(quarantine_pod()), 1).await;
+    let receipt = prepare_and_execute(world, &cart_action(quarantine_pod()), 1).await;
     let pod = world.read(&pod_ref()).unwrap();
     assert_eq!(
         pod["metadata"]["labels"],
@@ -72,12 +71,11 @@ async fn pod_loses_and_regains_its_labels<W: TestCluster>(world: &W) {
         annotation(&pod, REMOVED_LABELS_ANNOTATION).unwrap(),
         r#"{"app":"cart","pod-template-hash":"v2","role":"web","zone":"dmz"}"#
     );
-    let why = refusal_reason(world, &quarantine_pod()).await;
-    assert!(why.unwrap().contains("already"));
+    assert_refuses(world, quarantine_pod(), "already").await;
 
     let by_user = FieldsByPointer::from([(label_pointer("role"), json!("web"))]);
     world.put_external(with_fields(&pod, &by_user).unwrap());
-    let lift = undo_of_action(quarantine_pod(), receipt.unwrap());
+    let lift = undo_of(&cart_action(quarantine_pod()), &receipt.unwrap());
     prepare_and_execute(world, &lift, 2).await.unwrap();
     let pod = world.read(&pod_ref()).unwrap();
     assert_eq!(pod["metadata"]["labels"], original["metadata"]["labels"]);
@@ -88,8 +86,8 @@ async fn lifting_succeeds_after_the_pod_was_deleted<W: TestCluster, F: Future<Ou
     make: &impl Fn() -> F,
 ) {
     let earlier = seed_for_remediation(make().await, &quarantine_pod());
-    let receipt = prepare_and_execute(&earlier, &work(quarantine_pod()), 1).await;
-    let lift = undo_of_action(quarantine_pod(), receipt.unwrap());
+    let receipt = prepare_and_execute(&earlier, &cart_action(quarantine_pod()), 1).await;
+    let lift = undo_of(&cart_action(quarantine_pod()), &receipt.unwrap());
     let world = seed_cluster(make().await);
     prepare_and_execute(&world, &lift, 2).await.unwrap();
     assert_eq!(world.read(&pod_ref()), None);
@@ -97,29 +95,27 @@ async fn lifting_succeeds_after_the_pod_was_deleted<W: TestCluster, F: Future<Ou
 
 async fn refuses_pod_without_policy_or_of_another_workload<W: TestCluster>(world: &W) {
     put_pod(world);
-    let why = refusal_reason(world, &quarantine_pod()).await;
-    assert!(why.unwrap().contains("`deny_traffic` comes first"));
+    assert_refuses(world, quarantine_pod(), "`deny_traffic` comes first").await;
     let mut pod = world.read(&pod_ref()).unwrap();
     pod["metadata"]["ownerReferences"][0]["name"] = json!("pay-v1");
     world.put_external(pod);
-    let why = refusal_reason(world, &quarantine_pod()).await;
-    assert!(why.unwrap().contains("does not belong to"));
+    assert_refuses(world, quarantine_pod(), "does not belong to").await;
 }
 
 async fn cluster_policy_is_fenced_written_and_lifted<W: TestCluster>(world: &W) {
     let deny = Remediation::DenyTraffic { cluster_wide: true };
-    let (executor, work) = (executor(world), work(deny.clone()));
+    let (executor, work) = (executor(world), cart_action(deny));
     let before = executor.prepare(&work).await.unwrap();
     let spec = || world.read(&before.object).unwrap()["spec"].take();
     executor.fence(&work, FencingToken(9)).await.unwrap();
     let claim = signed_claim("act-7", &work, 7);
     let late = executor.execute(&claim, &before, NOW).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
+    assert_matches!(late, Err(PortError::Conflict { .. }));
     assert!(is_lifted(&spec()));
 
     let receipt = prepare_and_execute(world, &work, 10).await.unwrap();
     assert_eq!(spec(), cluster_deny_policy_spec("shop", "cart"));
-    let lift = undo_of_action(deny, receipt);
+    let lift = undo_of(&work, &receipt);
     prepare_and_execute(world, &lift, 11).await.unwrap();
     assert!(is_lifted(&spec()));
 }

@@ -12,38 +12,18 @@ pub(super) async fn a_stale_version_conflicts<W: TestCluster, F: Future<Output =
         ("/metadata/annotations/team", json!("shop")),
     ] {
         let world = seed_cluster(make().await);
-        let (executor, work) = (
-            executor(&world),
-            work(Remediation::Scale {
-                replicas: 5,
-                from: 3,
-            }),
-        );
+        let (executor, work) = (executor(&world), cart_action(scale(3, 5)));
         let before = executor.prepare(&work).await.unwrap();
-        let theirs = with_fields(
-            &world.read(&before.object).unwrap(),
-            &FieldsByPointer::from([(field.to_owned(), value)]),
-        )
-        .unwrap();
-        world.put_external(theirs);
+        set_field(&world, &before.object, field, value);
         let stands = world.read(&before.object);
         let answer = executor.execute_first(&work, &before).await;
-        assert!(
-            matches!(answer, Err(PortError::Conflict { .. })),
-            "{field}: {answer:?}"
-        );
+        assert_matches!(answer, Err(PortError::Conflict { .. }), "{field}");
         assert_eq!(world.read(&before.object), stands);
     }
 }
 
 pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
-    let (executor, first) = (
-        executor(world),
-        work(Remediation::Scale {
-            replicas: 5,
-            from: 3,
-        }),
-    );
+    let (executor, first) = (executor(world), cart_action(scale(3, 5)));
     let before = executor.prepare(&first).await.unwrap();
     executor.execute_first(&first, &before).await.unwrap();
     let stands = world.read(&before.object);
@@ -56,38 +36,19 @@ pub(super) async fn store_refuses_lower_token<W: TestCluster>(world: &W) {
         let answer = objects
             .patch(&before.object, &patch, WriteMode::Commit)
             .await;
-        assert!(
-            matches!(answer, Err(PortError::Refused { .. })),
-            "{answer:?}"
-        );
+        assert_matches!(answer, Err(PortError::Refused { .. }));
     }
     let bare = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
         "metadata": {"name": "new", "namespace": "shop"},
         "spec": {"podSelector": {}}});
-    let answer = objects
-        .create(
-            &Kind::NetworkPolicy.object_ref("shop", "new"),
-            &bare,
-            WriteMode::Commit,
-        )
-        .await;
-    assert!(
-        matches!(answer, Err(PortError::Refused { .. })),
-        "{answer:?}"
-    );
-    let second = work(Remediation::Scale {
-        replicas: 6,
-        from: 5,
-    });
+    let at = Kind::NetworkPolicy.object_ref("shop", "new");
+    let answer = objects.create(&at, &bare, WriteMode::Commit).await;
+    assert_matches!(answer, Err(PortError::Refused { .. }));
+    let second = cart_action(scale(5, 6));
     let before = executor.prepare(&second).await.unwrap();
     assert_eq!(before.token, Some(FencingToken(7)));
-    let answer = executor
-        .execute(&signed_claim("act-0", &second, 6), &before, NOW)
-        .await;
-    assert!(
-        matches!(answer, Err(PortError::Refused { .. })),
-        "{answer:?}"
-    );
+    let answer = executor.execute_as("act-0", &second, 6, &before).await;
+    assert_matches!(answer, Err(PortError::Refused { .. }));
     assert_eq!(world.read(&before.object), stands);
 }
 
@@ -96,19 +57,13 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
-    let (executor, work) = (executor(world), work(remediation.clone()));
+    let (executor, work) = (executor(world), cart_action(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let untouched = world.read(&before.object);
     executor.fence(&work, FencingToken(9)).await.unwrap();
     let fenced = world.read(&before.object).unwrap();
-    assert_eq!(
-        (
-            annotation(&fenced, FENCING_TOKEN).as_deref(),
-            annotation(&fenced, ACTION_ID)
-        ),
-        (Some("9"), None),
-        "{remediation:?}"
-    );
+    let stamps = [FENCING_TOKEN, ACTION_ID].map(|key| annotation(&fenced, key));
+    assert_eq!(stamps, [Some("9"), None], "{remediation:?}");
     assert_eq!(
         fenced["spec"],
         untouched.map_or_else(lifted_policy_spec, |object| object["spec"].clone()),
@@ -122,10 +77,7 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
         "{remediation:?}: an existing fence is not written again"
     );
     let late = executor.execute_first(&work, &before).await;
-    assert!(
-        matches!(late, Err(PortError::Conflict { .. })),
-        "{remediation:?}: {late:?}"
-    );
+    assert_matches!(late, Err(PortError::Conflict { .. }), "{remediation:?}");
     let proof = executor.prove_first(&work, &before).await.unwrap();
     assert_eq!(
         proof,
@@ -139,36 +91,20 @@ pub(super) async fn cluster_fence_rejects_only_lower_tokens<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
-    let (executor, work) = (executor(world), work(remediation.clone()));
+    let (executor, work) = (executor(world), cart_action(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     for _ in 0..2 {
         executor.fence_all(FencingToken(9)).await.unwrap();
     }
-    assert_eq!(
-        annotation(
-            &world
-                .read(&crate::write::fences::default_fence_ref())
-                .unwrap(),
-            FENCING_TOKEN
-        )
-        .as_deref(),
-        Some("9")
-    );
+    let fence = world.read(&crate::write::fences::default_fence_ref());
+    assert_eq!(annotation(&fence.unwrap(), FENCING_TOKEN), Some("9"));
     let stands = world.read(&before.object);
-    let late = executor
-        .execute(&signed_claim("act-1", &work, 8), &before, NOW)
-        .await;
-    assert!(
-        matches!(late, Err(PortError::Refused { .. })),
-        "{remediation:?}: {late:?}"
-    );
+    let late = executor.execute_as("act-1", &work, 8, &before).await;
+    assert_matches!(late, Err(PortError::Refused { .. }), "{remediation:?}");
     assert_eq!(world.read(&before.object), stands);
     // After the fencing token was raised, the executor can still show that the earlier action had
     // no effect. An action with a higher token can run.
-    let proof = executor
-        .prove(&"act-1".into(), FencingToken(8), &work, &before, NOW)
-        .await
-        .unwrap();
+    let proof = executor.prove_as("act-1", &work, 8, &before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Absence, "{remediation:?}");
     executor.apply("act-2", &work, 10).await;
 }
@@ -178,13 +114,8 @@ pub(super) async fn forged_token_blocks_and_proves_nothing<W: TestCluster>(
     world: &W,
     forged: &str,
 ) {
-    let scale = |from| {
-        work(Remediation::Scale {
-            replicas: from + 1,
-            from,
-        })
-    };
-    let (executor, first, second) = (executor(world), scale(3), scale(4));
+    let executor = executor(world);
+    let (first, second) = (cart_action(scale(3, 4)), cart_action(scale(4, 5)));
     let at = executor.prepare(&first).await.unwrap().object;
     let read_forged = async |work| {
         let mut object = world.read(&at).unwrap();
@@ -200,22 +131,14 @@ pub(super) async fn forged_token_blocks_and_proves_nothing<W: TestCluster>(
     let before = read_forged(&second).await;
     executor.fence(&second, FencingToken(9)).await.unwrap();
     let late = write(&second, 7, before).await;
-    assert!(
-        matches!(late, Err(PortError::Conflict { .. })),
-        "{forged}: {late:?}"
-    );
+    assert_matches!(late, Err(PortError::Conflict { .. }), "{forged}");
     write(&second, 10, read_forged(&second).await)
         .await
         .unwrap();
 }
 
 pub(super) async fn fencing_missing_target_succeeds<W: TestCluster>(world: &W) {
-    let gone = Work::Do {
-        action: Action {
-            service: ServiceId::new("east", "shop", "gone"),
-            remediation: Remediation::RolloutRestart,
-        },
-    };
+    let gone = shop_action("gone", Remediation::RolloutRestart);
     executor(world).fence(&gone, FencingToken(9)).await.unwrap();
     assert_eq!(
         world.read(&Kind::Deployment.object_ref("shop", "gone")),

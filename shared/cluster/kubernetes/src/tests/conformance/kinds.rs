@@ -3,11 +3,6 @@
 use super::*;
 use picket_core::action::Reversibility;
 
-const SCALE_UP: Remediation = Remediation::Scale {
-    replicas: 5,
-    from: 3,
-};
-
 pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W> + Send>(
     make: &impl Fn() -> F,
 ) {
@@ -15,7 +10,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
     for (kind, remediation) in [
         (Kind::StatefulSet, rollback.clone()),
         (Kind::DaemonSet, rollback),
-        (Kind::Rollout, SCALE_UP),
+        (Kind::Rollout, scale(3, 5)),
     ] {
         picket_executor_conformance::run_suite(|| {
             let (world, work) = (make(), action_on_workload_kind(kind, remediation.clone()));
@@ -27,37 +22,20 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
             }
         })
         .await;
-        leaves_deployment_of_same_name_alone(
-            &with_workload(seed_cluster(make().await), kind),
-            kind,
-        )
-        .await;
+        let world = with_workload(seed_cluster(make().await), kind);
+        leaves_deployment_of_same_name_alone(&world, kind).await;
         quarantine_selects_its_pods(&with_workload(make().await, kind), kind).await;
     }
     unready_pods_block_a_rollouts_restart(&with_workload(make().await, Kind::Rollout)).await;
     undo_does_not_delete_volumes(&with_workload(make().await, Kind::StatefulSet)).await;
-    detects_rewritten_pods(
-        &with_workload(make().await, Kind::StatefulSet),
-        Kind::StatefulSet,
-        "cart-r2",
-    )
-    .await;
-    detects_rewritten_pods(
-        &with_workload(make().await, Kind::DaemonSet),
-        Kind::DaemonSet,
-        "r2",
-    )
-    .await;
+    for (kind, hash) in [(Kind::StatefulSet, "cart-r2"), (Kind::DaemonSet, "r2")] {
+        detects_rewritten_pods(&with_workload(make().await, kind), kind, hash).await;
+    }
 }
 
 fn action_on_workload_kind(kind: Kind, remediation: Remediation) -> Work {
     let service = ServiceId::of_workload("east", "shop", kind.as_str(), "cart");
-    Work::Do {
-        action: Action {
-            service,
-            remediation,
-        },
-    }
+    action_on(service, remediation)
 }
 
 fn owned_metadata<W: TestCluster>(world: &W, kind: Kind, name: &str, hash: &str) -> Value {
@@ -106,13 +84,8 @@ pub(super) async fn prepare_and_execute<W: TestCluster>(
     token: u64,
 ) -> Result<Receipt, PortError> {
     let before = executor(world).prepare(work).await?;
-    executor(world)
-        .execute(
-            &signed_claim(&format!("act-{token}"), work, token),
-            &before,
-            NOW,
-        )
-        .await
+    let claim = signed_claim(&format!("act-{token}"), work, token);
+    executor(world).execute(&claim, &before, NOW).await
 }
 
 async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: Kind) {
@@ -134,12 +107,11 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
         let (work, before) = (action_on_workload_kind(kind, remediation), spec());
         let answer = prepare_and_execute(world, &work, token).await;
         assert_eq!(answer.is_err(), is_refused, "{work:?}: {answer:?}");
-        let action = work.action().clone();
         if let Ok(receipt) = answer
-            && action.kind().reversibility() != Reversibility::None
+            && work.action().kind().reversibility() != Reversibility::None
         {
             assert_ne!(spec(), before, "{work:?}");
-            prepare_and_execute(world, &Work::Undo { action, receipt }, token + 1)
+            prepare_and_execute(world, &undo_of(&work, &receipt), token + 1)
                 .await
                 .unwrap();
             assert_eq!(spec(), before, "{work:?}");
@@ -150,14 +122,11 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
 
 async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
     let work = action_on_workload_kind(kind, Remediation::Quarantine);
-    let (action, receipt) = (
-        work.action().clone(),
-        prepare_and_execute(world, &work, 1).await.unwrap(),
-    );
+    let receipt = prepare_and_execute(world, &work, 1).await.unwrap();
     let policy = receipt.object.clone();
     let spec = || world.read(&policy).unwrap()["spec"].take();
     assert_eq!(spec()["podSelector"]["matchLabels"], json!({"app": "cart"}));
-    prepare_and_execute(world, &Work::Undo { action, receipt }, 2)
+    prepare_and_execute(world, &undo_of(&work, &receipt), 2)
         .await
         .unwrap();
     assert_eq!(spec(), lifted_policy_spec());
@@ -188,17 +157,12 @@ async fn unready_pods_block_a_rollouts_restart<W: TestCluster>(world: &W) {
 }
 
 async fn undo_does_not_delete_volumes<W: TestCluster>(world: &W) {
-    let mut set = world
-        .read(&Kind::StatefulSet.object_ref("shop", "cart"))
-        .unwrap();
-    set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
-    world.put_external(set);
-    let work = action_on_workload_kind(Kind::StatefulSet, SCALE_UP);
-    let (action, receipt) = (
-        work.action().clone(),
-        prepare_and_execute(world, &work, 1).await.unwrap(),
-    );
-    let error = prepare_and_execute(world, &Work::Undo { action, receipt }, 2)
+    let set = Kind::StatefulSet.object_ref("shop", "cart");
+    let retention = "/spec/persistentVolumeClaimRetentionPolicy";
+    set_field(world, &set, retention, json!({"whenScaled": "Delete"}));
+    let work = action_on_workload_kind(Kind::StatefulSet, scale(3, 5));
+    let receipt = prepare_and_execute(world, &work, 1).await.unwrap();
+    let error = prepare_and_execute(world, &undo_of(&work, &receipt), 2)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("delete volumes"), "{error}");
@@ -209,10 +173,7 @@ async fn detects_rewritten_pods<W: TestCluster>(world: &W, kind: Kind, hash: &st
         "apiVersion": "v1", "kind": "Pod", "metadata": owned_metadata(world, kind, "cart-0", hash),
         "spec": {"containers": [{"name": "cart", "resources": {"limits": {"memory": "16Mi"}}}]},
     }));
-    let raise = Remediation::SetMemoryLimit {
-        container: "cart".into(),
-        limit_bytes: 1 << 30,
-    };
+    let raise = memory_limit("cart", 1024);
     let error = prepare_and_execute(world, &action_on_workload_kind(kind, raise), 1)
         .await
         .unwrap_err();

@@ -6,7 +6,7 @@ pub(super) async fn detects_landed_write_after_lost_response<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
-    let (executor, work) = (executor(world), work(remediation.clone()));
+    let (executor, work) = (executor(world), cart_action(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
     let answer = executor.execute_first(&work, &before).await.unwrap();
     let made = world.read(&before.object).unwrap();
@@ -27,23 +27,22 @@ pub(super) async fn reports_unsent_write_as_not_landed<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
-    let (executor, work) = (executor(world), work(remediation.clone()));
+    let (executor, work) = (executor(world), cart_action(remediation.clone()));
     let before = executor.prepare(&work).await.unwrap();
-    let entry = "act-1".into();
-    let prove = || executor.prove(&entry, FencingToken(7), &work, &before, NOW);
+    let prove = || executor.prove_first(&work, &before);
     assert_eq!(
         prove().await.unwrap(),
         ActionEffectStatus::Absence,
         "{remediation:?}"
     );
     let fenced = world.read(&before.object).unwrap();
-    assert_eq!(annotation(&fenced, FENCING_TOKEN).as_deref(), Some("8"));
+    assert_eq!(annotation(&fenced, FENCING_TOKEN), Some("8"));
     assert_eq!(
         annotation(&fenced, ACTION_ID),
         None,
         "a fence must not set an action id"
     );
-    match &target_in_snapshot(&before)["target"] {
+    match &before.content["target"] {
         Value::Null => assert_eq!(fenced["spec"], lifted_policy_spec()),
         target => assert_eq!(fenced["spec"], target["spec"]),
     }
@@ -53,10 +52,7 @@ pub(super) async fn reports_unsent_write_as_not_landed<W: TestCluster>(
         "{remediation:?}: a second call of `prove` must return the same result"
     );
     let late = executor.execute_first(&work, &before).await;
-    assert!(
-        matches!(late, Err(PortError::Conflict { .. })),
-        "{remediation:?}: {late:?}"
-    );
+    assert_matches!(late, Err(PortError::Conflict { .. }), "{remediation:?}");
     let after = world.read(&before.object).unwrap();
     assert_eq!(
         (annotation(&after, ACTION_ID), &after["spec"]),
@@ -64,34 +60,23 @@ pub(super) async fn reports_unsent_write_as_not_landed<W: TestCluster>(
         "the delayed write must not change the object"
     );
     // The fence must not block the next claim, which has a higher token.
-    let before = executor.prepare(&work).await.unwrap();
-    executor
-        .execute(&signed_claim("act-2", &work, 8), &before, NOW)
-        .await
-        .unwrap();
-    assert_eq!(
-        annotation(&world.read(&before.object).unwrap(), ACTION_ID).as_deref(),
-        Some("act-2")
-    );
+    executor.apply("act-2", &work, 8).await;
+    let made = world.read(&before.object).unwrap();
+    assert_eq!(annotation(&made, ACTION_ID), Some("act-2"));
 }
 
 pub(super) async fn reports_write_as_not_landed_unless_spec_changed<W: TestCluster>(world: &W) {
-    let (executor, work) = (executor(world), work(Remediation::RolloutRestart));
+    let (executor, work) = (executor(world), cart_action(Remediation::RolloutRestart));
     let before = executor.prepare(&work).await.unwrap();
     let mut theirs = world.read(&before.object).unwrap();
     theirs["status"]["readyReplicas"] = json!(2);
     world.put_external(theirs.clone());
     let answer = executor.execute_first(&work, &before).await;
-    assert!(
-        matches!(answer, Err(PortError::Conflict { .. })),
-        "{answer:?}"
-    );
+    assert_matches!(answer, Err(PortError::Conflict { .. }));
     let proof = executor.prove_first(&work, &before).await.unwrap();
     assert_eq!(proof, ActionEffectStatus::Absence);
-    assert_eq!(
-        annotation(&world.read(&before.object).unwrap(), FENCING_TOKEN).as_deref(),
-        Some("8")
-    );
+    let fenced = world.read(&before.object).unwrap();
+    assert_eq!(annotation(&fenced, FENCING_TOKEN), Some("8"));
     let before = executor.prepare(&work).await.unwrap();
     theirs["spec"]["replicas"] = json!(4);
     theirs["metadata"]
@@ -99,19 +84,16 @@ pub(super) async fn reports_write_as_not_landed_unless_spec_changed<W: TestClust
         .unwrap()
         .remove("resourceVersion");
     world.put_external(theirs);
-    let proof = executor
-        .prove(&"act-2".into(), FencingToken(8), &work, &before, NOW)
-        .await
-        .unwrap();
-    assert!(
-        matches!(proof, ActionEffectStatus::Neither(_)),
-        "the outcome must be unknown after another client changed the spec: {proof:?}"
+    let proof = executor.prove_as("act-2", &work, 8, &before).await.unwrap();
+    assert_matches!(
+        proof,
+        ActionEffectStatus::Neither(_),
+        "the outcome must be unknown after another client changed the spec"
     );
-    let late = executor
-        .execute(&signed_claim("act-2", &work, 8), &before, NOW)
-        .await;
-    assert!(
-        matches!(late, Err(PortError::Conflict { .. })),
-        "a delayed write must conflict even if the outcome is unknown: {late:?}"
+    let late = executor.execute_as("act-2", &work, 8, &before).await;
+    assert_matches!(
+        late,
+        Err(PortError::Conflict { .. }),
+        "a delayed write must conflict even if the outcome is unknown"
     );
 }

@@ -1,6 +1,5 @@
 //! Tests which pods a quarantine isolates.
 
-use super::conditions::refusal_reason;
 use super::*;
 
 pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
@@ -10,17 +9,12 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
 }
 
 async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
-    let (executor, work) = (executor(world), work(Remediation::Quarantine));
-    let before = executor.prepare(&work).await.unwrap();
-    let receipt = executor.execute_first(&work, &before).await.unwrap();
-    let lift = undo_of_action(Remediation::Quarantine, receipt);
+    let (executor, work) = (executor(world), cart_action(Remediation::Quarantine));
+    let receipt = executor.apply("act-1", &work, 7).await;
+    let lift = undo_of(&work, &receipt);
     executor.apply("act-2", &lift, 8).await;
-    let third = executor.prepare(&work).await.unwrap();
-    let receipt = executor
-        .execute(&signed_claim("act-3", &work, 9), &third, NOW)
-        .await
-        .unwrap();
-    let made = world.read(&third.object).unwrap();
+    let receipt = executor.apply("act-3", &work, 9).await;
+    let made = world.read(&receipt.object).unwrap();
     assert_eq!(
         made["spec"]["podSelector"]["matchLabels"],
         json!({"app": "cart"})
@@ -39,14 +33,13 @@ async fn excludes_canary_pods_or_is_refused<W: TestCluster>(world: &W) {
         "metadata": {"name": "cart-canary", "namespace": "shop"},
         "spec": {"replicas": 1, "selector": {"matchLabels": labels}, "template": pod},
     }));
-    let why = refusal_reason(world, &Remediation::Quarantine).await;
-    assert!(why.unwrap().contains("Deployment cart-canary"));
+    assert_refuses(world, Remediation::Quarantine, "Deployment cart-canary").await;
 
     let stable = json!({"key": "track", "operator": "NotIn", "values": ["canary"]});
     let mut cart = world.read(&deployment_ref()).unwrap();
     cart["spec"]["selector"]["matchExpressions"] = json!([stable]);
     world.put_external(cart.clone());
-    let (executor, work) = (executor(world), work(Remediation::Quarantine));
+    let (executor, work) = (executor(world), cart_action(Remediation::Quarantine));
     let before = executor.prepare(&work).await.unwrap();
     executor.execute_first(&work, &before).await.unwrap();
     let policy = world.read(&before.object).unwrap();
@@ -59,6 +52,5 @@ async fn leaves_a_foreign_policy_alone<W: TestCluster>(world: &W) {
         "metadata": {"name": "picket-quarantine-cart", "namespace": "shop"},
         "spec": {"podSelector": {}},
     }));
-    let why = refusal_reason(world, &Remediation::Quarantine).await;
-    assert!(why.unwrap().contains("not created by Picket"));
+    assert_refuses(world, Remediation::Quarantine, "not created by Picket").await;
 }

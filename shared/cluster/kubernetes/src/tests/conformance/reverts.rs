@@ -84,7 +84,7 @@ impl<W: TestCluster> RevertFixture<W> {
         let world = seed_cluster(world);
         world.put_external(sample(kind, "shop", 9));
         let stored = world.read(&kind.object_ref("shop", "edited")).unwrap();
-        let work = work(revert_of(kind, &stored));
+        let work = cart_action(revert_of(kind, &stored));
         Self { world, kind, work }
     }
 
@@ -98,11 +98,7 @@ impl<W: TestCluster> RevertFixture<W> {
     }
 
     async fn assert_refused(&self, work: &Work, reason: &str) {
-        let answer = executor(&self.world).prepare(work).await;
-        assert!(
-            matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(reason)),
-            "{reason}: {answer:?}"
-        );
+        assert_refused(&executor(&self.world).prepare(work).await, reason);
     }
 }
 
@@ -159,7 +155,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
             let mut theirs = made;
             theirs["data"]["port"] = json!("hunter2");
             fixture.world.put_external(theirs);
-            let undo = undo_of_action(fixture.work.action().remediation.clone(), receipt);
+            let undo = undo_of(&fixture.work, &receipt);
             fixture
                 .assert_refused(&undo, "it is \"another value\"")
                 .await;
@@ -195,7 +191,7 @@ async fn journal_has_only_the_reverted_keys<W: TestCluster>(
     let prove = || executor.prove(claim.entry(), claim.token(), work, &before, NOW);
     // The second proof finds another version, and has to compare the content.
     for _ in 0..2 {
-        assert!(matches!(prove().await, Ok(ActionEffectStatus::Absence)));
+        assert_matches!(prove().await, Ok(ActionEffectStatus::Absence));
     }
     let set_mode = |mode: &str| {
         let mut theirs = fixture.object();
@@ -203,7 +199,7 @@ async fn journal_has_only_the_reverted_keys<W: TestCluster>(
         fixture.world.put_external(theirs);
     };
     set_mode("slow");
-    assert!(matches!(prove().await, Ok(ActionEffectStatus::Neither(_))));
+    assert_matches!(prove().await, Ok(ActionEffectStatus::Neither(_)));
     set_mode("fast");
 
     let (before, claim) = (prepare().await, signed_claim("act-2", work, 9));
@@ -216,7 +212,7 @@ async fn journal_has_only_the_reverted_keys<W: TestCluster>(
     let Ok(ActionEffectStatus::Effect(receipt)) = proof.await else {
         panic!("the proof has missed the write");
     };
-    let undo = undo_of_action(work.action().remediation.clone(), receipt);
+    let undo = undo_of(work, &receipt);
     let before = executor.prepare(&undo).await.unwrap();
     assert!(!json!([undo, before]).to_string().contains("fast"));
     let claim = signed_claim("act-3", &undo, 11);
@@ -230,7 +226,7 @@ async fn journal_has_only_the_reverted_keys<W: TestCluster>(
 async fn refuses_another_object_or_state<W: TestCluster>(fixture: &RevertFixture<W>) {
     let mut revert = fixture.work.action().remediation.revert().unwrap().clone();
     revert.object.uid = "earlier".into();
-    let earlier = work(Remediation::RevertChange { revert });
+    let earlier = cart_action(Remediation::RevertChange { revert });
     fixture.assert_refused(&earlier, "created again").await;
     let mut theirs = fixture.object();
     theirs["spec"]["selector"] = json!({"app": "other"});
@@ -250,19 +246,11 @@ async fn needs_the_restart<W: TestCluster>(fixture: &RevertFixture<W>) {
     pause(false);
     let before = executor.prepare(work).await.unwrap();
     pause(true);
-    let claim = signed_claim("act-1", work, 7);
-    let answer = executor.execute(&claim, &before, NOW).await;
-    assert!(
-        matches!(answer, Err(PortError::Timeout { .. })),
-        "{answer:?}"
-    );
-    let proof = executor.prove(claim.entry(), claim.token(), work, &before, NOW);
-    let proof = proof.await.unwrap();
-    assert!(
-        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("no restart")),
-        "{proof:?}"
-    );
+    let answer = executor.execute_first(work, &before).await;
+    assert_matches!(answer, Err(PortError::Timeout { .. }));
+    let proof = executor.prove_first(work, &before).await.unwrap();
+    assert_unknown(&proof, "no restart");
     pause(false);
     let fenced = fixture.workload();
-    assert_eq!(annotation(&fenced, FENCING_TOKEN).as_deref(), Some("8"));
+    assert_eq!(annotation(&fenced, FENCING_TOKEN), Some("8"));
 }

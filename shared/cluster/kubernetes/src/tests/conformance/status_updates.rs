@@ -11,20 +11,14 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
         .chain([containment::quarantine_pod()])
     {
         let world = seed_for_remediation(make().await, &remediation);
-        let action = work(remediation.clone());
+        let action = cart_action(remediation.clone());
         outcome_check_blocks_retried_write(&world, &action).await;
         let receipt = assert_write_lands_once(&world, &action, "act-2", 8).await;
         if remediation.kind().reversibility() != Reversibility::None {
-            assert_write_lands_once(&world, &undo_of_action(remediation, receipt), "act-3", 9)
-                .await;
+            assert_write_lands_once(&world, &undo_of(&action, &receipt), "act-3", 9).await;
         }
     }
     other_changes_prevent_a_second_write(&seed_cluster(make().await)).await;
-}
-
-fn set_field_externally<W: TestCluster>(world: &W, at: &ObjectRef, pointer: &str, value: Value) {
-    let fields = FieldsByPointer::from([(pointer.to_owned(), value)]);
-    world.put_external(with_fields(&world.read(at).unwrap(), &fields).unwrap());
 }
 
 /// Returns the target as it is read before and after a status update.
@@ -33,7 +27,7 @@ async fn read_before_and_after_status_update<W: TestCluster>(
     work: &Work,
 ) -> [TargetSnapshot; 2] {
     let before = executor(world).prepare(work).await.unwrap();
-    set_field_externally(
+    set_field(
         world,
         &before.object,
         "/status/message",
@@ -58,41 +52,29 @@ async fn assert_write_lands_once<W: TestCluster>(
     ));
     for copy in [&before, &refreshed] {
         let late = executor.execute(&claim, copy, NOW).await;
-        assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
+        assert_matches!(late, Err(PortError::Conflict { .. }));
     }
     assert_eq!(executor.refresh(work, &before, 1).await, Ok(None));
     // After a crash, `prove` gets only the snapshot from before the claim, because the journal has
     // no later one.
-    let proof = executor
-        .prove(claim.entry(), claim.token(), work, &before, NOW)
-        .await;
-    let Ok(ActionEffectStatus::Effect(proven)) = proof else {
-        panic!("{work:?}: {proof:?}")
-    };
-    assert_eq!(
-        (&proven.before, &proven.after),
-        (&receipt.before, &receipt.after)
-    );
+    let proof = executor.prove_as(entry, work, token, &before).await;
+    assert_landed(&proof, &receipt);
     receipt
 }
 
 async fn outcome_check_blocks_retried_write<W: TestCluster>(world: &W, work: &Work) {
     let (executor, claim) = (executor(world), signed_claim("act-1", work, 7));
     let [before, refreshed] = read_before_and_after_status_update(world, work).await;
-    let proof = executor
-        .prove(claim.entry(), claim.token(), work, &before, NOW)
-        .await;
+    let proof = executor.prove_first(work, &before).await;
     assert_eq!(proof, Ok(ActionEffectStatus::Absence), "{work:?}");
     let late = executor.execute(&claim, &refreshed, NOW).await;
-    assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
+    assert_matches!(late, Err(PortError::Conflict { .. }));
     assert_eq!(executor.refresh(work, &before, 1).await, Ok(None));
 }
 
 async fn other_changes_prevent_a_second_write<W: TestCluster>(world: &W) {
-    let rollback = work(Remediation::Rollback { to_revision: 1 });
-    let renewal = work(Remediation::RenewCertificate {
-        secret: "cart-tls".into(),
-    });
+    let rollback = cart_action(Remediation::Rollback { to_revision: 1 });
+    let renewal = cart_action(renew_certificate("cart-tls"));
     for (work, pointer, values) in [
         (&renewal, "/status/revision", vec![json!(2)]),
         (&renewal, "/metadata/annotations/team", vec![json!("shop")]),
@@ -105,7 +87,7 @@ async fn other_changes_prevent_a_second_write<W: TestCluster>(world: &W) {
     ] {
         let before = executor(world).prepare(work).await.unwrap();
         for value in values {
-            set_field_externally(world, &before.object, pointer, value);
+            set_field(world, &before.object, pointer, value);
             let answer = executor(world).refresh(work, &before, 1).await;
             assert_eq!(answer, Ok(None), "{pointer}");
         }

@@ -74,17 +74,12 @@ pub(super) async fn renews_without_access_to_secrets(scene: &Fixture) {
         .actuator
         .patch_status(&at, &patch, WriteMode::Commit)
         .await;
-    assert!(
-        matches!(unstamped, Err(PortError::Refused { .. })),
-        "{unstamped:?}"
-    );
+    assert_matches!(unstamped, Err(PortError::Refused { .. }));
 
     let renew = Remediation::RenewCertificate {
         secret: secret.name,
     };
-    scene
-        .execute_action("act-1", 1, &scene.action_on_workload(renew.clone()))
-        .await;
+    scene.act("act-1", 1, renew.clone()).await;
     let certificate = scene.actuator.get(&at).await.unwrap();
     assert!(stamp::is_stamped_by(&certificate, &"act-1".into()));
     assert_eq!(certificate["status"]["conditions"][0]["type"], "Issuing");
@@ -102,12 +97,7 @@ pub(super) async fn restarts_rollout_without_a_release(scene: &Fixture) {
         .create_custom_resource(Kind::Rollout, spec, status)
         .await;
     let service = ServiceId::of_workload("any", &at.namespace, &at.kind, &at.name);
-    let work = Work::Do {
-        action: Action {
-            service,
-            remediation: Remediation::RolloutRestart,
-        },
-    };
+    let work = action_on(service, Remediation::RolloutRestart);
     let error = scene.executor().prepare(&work).await.unwrap_err();
     assert!(error.to_string().contains("is in progress"), "{error}");
 

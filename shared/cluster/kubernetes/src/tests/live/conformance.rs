@@ -40,14 +40,9 @@ impl LiveActionFixture {
     async fn create(mut scene: Fixture, number: u32, remediation: Remediation) -> Self {
         let (kind, namespace) = (scene.kind(), scene.service.namespace.clone());
         // The workload of the previous test is no longer needed.
-        send_request(
-            &scene.admin,
-            "DELETE",
-            &kind.collection_path(Some(&namespace)),
-            JSON_CONTENT_TYPE,
-            &Value::Null,
-        )
-        .await;
+        scene
+            .request("DELETE", &kind.collection_path(Some(&namespace)))
+            .await;
         let name = format!("case-{number}");
         scene.service = ServiceId::of_workload("real", &namespace, kind.as_str(), &name);
         let at = workload::ref_for_service(&scene.service);
@@ -67,7 +62,7 @@ impl LiveActionFixture {
             initial = scene.wait_until(is_status_stable).await;
         }
         Self {
-            work: scene.action_on_workload(remediation),
+            work: scene.action(remediation),
             scene,
             initial,
         }
@@ -181,14 +176,7 @@ async fn run_conformance_suite(name: &str, kind: Kind, remediation: Remediation)
     })
     .await;
     let fence = "/api/v1/namespaces/picket/serviceaccounts/actuator-fence";
-    super::send_request(
-        &scene.admin,
-        "DELETE",
-        fence,
-        super::JSON_CONTENT_TYPE,
-        &serde_json::Value::Null,
-    )
-    .await;
+    scene.request("DELETE", fence).await;
     scene.clean_up().await;
 }
 

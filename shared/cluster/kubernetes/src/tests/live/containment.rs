@@ -49,11 +49,6 @@ impl Fixture {
         panic!("{body} must be refused with `{reason}`: {answer:?}");
     }
 
-    async fn pods(&self) -> Vec<Value> {
-        let namespace = Some(self.service.namespace.as_str());
-        self.actuator.list(Kind::Pod, namespace).await.unwrap()
-    }
-
     async fn refuses_other_policies(&self) {
         let (namespace, name) = (self.service.namespace.as_str(), "picket-quarantine.other");
         let local = Kind::NetworkPolicy.object_ref(namespace, name);
@@ -82,33 +77,24 @@ impl Fixture {
 
     async fn refuses_other_pod_changes(&self, pod: &ObjectRef) {
         let record = json!({REMOVED_LABELS_ANNOTATION: r#"{"admin":"yes"}"#});
-        for (metadata, reason) in [
-            (json!({"labels": {"admin": "yes"}}), "only sets"),
-            (
-                json!({"labels": {"admin": "yes", LABEL: null}}),
-                "only sets",
-            ),
-            (
-                json!({"labels": {"app": null, LABEL: "other"}}),
-                "only sets",
-            ),
-            (
-                json!({"labels": {LABEL: "cart"}, "annotations": record}),
-                "only sets",
-            ),
-            (json!({"annotations": {"team": "a"}}), "its own annotations"),
-            (
-                json!({"finalizers": ["picket.dev/keep"]}),
-                "only labels and annotations",
-            ),
+        let only_metadata = "only labels and annotations";
+        for metadata in [
+            json!({"labels": {"admin": "yes"}}),
+            json!({"labels": {"admin": "yes", LABEL: null}}),
+            json!({"labels": {"app": null, LABEL: "other"}}),
+            json!({"labels": {LABEL: "cart"}, "annotations": record}),
         ] {
-            self.wait_for_refusal(pod, json!({"metadata": metadata}), reason)
-                .await;
+            let patch = json!({"metadata": metadata});
+            self.wait_for_refusal(pod, patch, "only sets").await;
         }
+        let patch = json!({"metadata": {"annotations": {"team": "a"}}});
+        self.wait_for_refusal(pod, patch, "its own annotations")
+            .await;
+        let patch = json!({"metadata": {"finalizers": ["picket.dev/keep"]}});
+        self.wait_for_refusal(pod, patch, only_metadata).await;
         let mut patch = json!({"spec": self.actuator.get(pod).await.unwrap()["spec"]});
         patch["spec"]["containers"][0]["image"] = json!("other");
-        self.wait_for_refusal(pod, patch, "only labels and annotations")
-            .await;
+        self.wait_for_refusal(pod, patch, only_metadata).await;
     }
 }
 
@@ -133,15 +119,14 @@ async fn in_a_real_cluster() {
             .into_iter()
             .chain([Remediation::QuarantinePod { pod }]),
     ) {
-        let work = scene.action_on_workload(step);
+        let work = scene.action(step);
         let receipt = scene.execute_action("act", token, &work).await;
         scene
             .executor()
             .fence(&work, FencingToken(token + 1))
             .await
             .unwrap();
-        let action = work.action().clone();
-        undos.push(Work::Undo { action, receipt });
+        undos.push(undo_of(&work, &receipt));
     }
     for attempt in 1.. {
         let is_released =

@@ -7,14 +7,7 @@ use picket_core::ports::{ClusterReader as _, Readings};
 
 impl Fixture {
     pub(super) async fn change_spec(&self, spec: Value) {
-        let (at, patch) = (
-            workload::ref_for_service(&self.service),
-            json!({"spec": spec}),
-        );
-        self.admin_objects()
-            .patch(&at, &patch, WriteMode::Commit)
-            .await
-            .unwrap();
+        self.patch(json!({"spec": spec})).await;
     }
 
     async fn read_service_facts(&self) -> (ServiceFacts, Readings) {
@@ -33,11 +26,7 @@ impl Fixture {
 
     async fn assert_pod_limits(&self, expected: &str) {
         let workload = self.wait_for_rollout().await;
-        let pods = self
-            .actuator
-            .list(Kind::Pod, Some(&self.service.namespace))
-            .await
-            .unwrap();
+        let pods = self.pods().await;
         let mut limits: Vec<_> = pods
             .iter()
             .filter(|pod| crate::read::reader::is_owned_by(pod, &workload))
@@ -61,16 +50,11 @@ pub(super) async fn changes_reach_pods_and_are_undone(scene: &Fixture) {
         (facts.ready, facts.kept_ready, facts.foreign_rollout),
         (facts.desired, Some(facts.desired - 1), false)
     );
-    let raise = scene.action_on_workload(Remediation::SetMemoryLimit {
-        container: readings.container.unwrap(),
-        limit_bytes: 768 << 20,
-    });
+    let raise = scene.action(memory_limit(&readings.container.unwrap(), 768));
     let receipt = scene.execute_action("act-1", 1, &raise).await;
     scene.assert_pod_limits("768Mi").await;
-    let action = raise.action().clone();
-    scene
-        .execute_action("act-2", 2, &Work::Undo { action, receipt })
-        .await;
+    let undo = undo_of(&raise, &receipt);
+    scene.execute_action("act-2", 2, &undo).await;
     scene.assert_pod_limits("512Mi").await;
     assert_eq!(
         scene.apply("600Mi", false).await.0,
@@ -102,35 +86,18 @@ pub(super) async fn rolls_back_stuck_release(scene: &Fixture) {
     let (facts, readings) = scene.read_service_facts().await;
     assert_eq!(facts.disrupted_by_others, 1);
     let (_, to_revision) = readings.revision.unwrap();
-    scene
-        .execute_action(
-            "act-1",
-            1,
-            &scene.action_on_workload(Remediation::Rollback { to_revision }),
-        )
-        .await;
+    let rollback = Remediation::Rollback { to_revision };
+    scene.act("act-1", 1, rollback).await;
     if scene.kind() == Kind::StatefulSet {
         scene.wait_until(|set| updated_pods(set) == Some(3)).await;
-        let pod = scene
-            .read_service_facts()
-            .await
-            .1
-            .circumstances
-            .blocking_pod
-            .unwrap();
+        let (_, readings) = scene.read_service_facts().await;
+        let pod = readings.circumstances.blocking_pod.unwrap();
         assert_eq!(pod, format!("{}-3", scene.service.workload_name()));
         scene
             .assert_refused(Remediation::RolloutRestart, &format!("delete pod {pod}"))
             .await;
         let path = scene.namespaced_api_path("/api/v1", &format!("pods/{pod}"));
-        send_request(
-            &scene.admin,
-            "DELETE",
-            &path,
-            JSON_CONTENT_TYPE,
-            &Value::Null,
-        )
-        .await;
+        scene.request("DELETE", &path).await;
     }
     assert_eq!(scene.wait_for_rollout().await["spec"]["template"], good);
 }
@@ -149,13 +116,8 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         )
         .await;
     let (_, to_revision) = scene.read_service_facts().await.1.revision.unwrap();
-    scene
-        .execute_action(
-            "act-1",
-            1,
-            &scene.action_on_workload(Remediation::Rollback { to_revision }),
-        )
-        .await;
+    let rollback = Remediation::Rollback { to_revision };
+    scene.act("act-1", 1, rollback).await;
     scene
         .wait_until(|set| updated_pods(set) == Some(4) && unready_pods(set) == 0)
         .await;
@@ -166,15 +128,6 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
     scene
         .assert_refused(Remediation::RolloutRestart, "OnDelete")
         .await;
-    scene
-        .execute_action(
-            "act-2",
-            2,
-            &scene.action_on_workload(Remediation::Scale {
-                replicas: 5,
-                from: 4,
-            }),
-        )
-        .await;
+    scene.act("act-2", 2, scale(4, 5)).await;
     assert_eq!(scene.wait_for_rollout().await["status"]["readyReplicas"], 5);
 }

@@ -12,30 +12,24 @@ pub(super) async fn spares_other_workloads_and_is_lifted(scene: &Fixture) {
     canary["spec"]["selector"] = selector.clone();
     canary["spec"]["template"]["metadata"]["labels"]["track"] = json!("canary");
     let path = scene.namespaced_api_path("/apis/apps/v1", "deployments");
-    let (code, answer) =
-        send_request(&scene.admin, "POST", &path, JSON_CONTENT_TYPE, &canary).await;
-    assert_eq!(code, 201, "{answer}");
+    scene.create(&path, &canary).await;
     scene
         .assert_refused(Remediation::Quarantine, "Deployment cart-canary")
         .await;
 
-    let mut action = scene
-        .action_on_workload(Remediation::Quarantine)
-        .action()
-        .clone();
-    action.service.name = "cart-canary".into();
-    let isolate = Work::Do {
-        action: action.clone(),
+    let service = ServiceId {
+        name: "cart-canary".into(),
+        ..scene.service.clone()
     };
+    let isolate = action_on(service, Remediation::Quarantine);
     let receipt = scene.execute_action("act-1", 1, &isolate).await;
     let policy = receipt.object.clone();
     let selected =
         async || scene.actuator.get(&policy).await.unwrap()["spec"]["podSelector"].take();
     assert_eq!(selected().await, selector);
 
-    scene
-        .execute_action("act-2", 2, &Work::Undo { action, receipt })
-        .await;
+    let lift = undo_of(&isolate, &receipt);
+    scene.execute_action("act-2", 2, &lift).await;
     assert_eq!(
         selected().await,
         json!({"matchLabels": {"picket.dev/quarantine": "lifted"}})

@@ -50,18 +50,7 @@ impl Fixture {
             _unfenced: None,
         };
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": scene.service.namespace}});
-        assert_eq!(
-            send_request(
-                &scene.admin,
-                "POST",
-                "/api/v1/namespaces",
-                JSON_CONTENT_TYPE,
-                &namespace
-            )
-            .await
-            .0,
-            201
-        );
+        scene.create("/api/v1/namespaces", &namespace).await;
         scene
     }
 }

@@ -12,10 +12,9 @@ async fn reverts_and_nothing_else(scene: &Fixture) {
         let (at, mode) = (kind.object_ref(namespace, "edited"), WriteMode::Commit);
         let broken = sample(kind, namespace, 9);
         let stored = admin.create(&at, &broken, mode).await.unwrap();
-        let work = scene.action_on_workload(revert_of(kind, &stored));
+        let work = scene.action(revert_of(kind, &stored));
         let receipt = scene.execute_action("act", token, &work).await;
-        let action = work.action().clone();
-        let undo = Work::Undo { action, receipt };
+        let undo = undo_of(&work, &receipt);
         scene.execute_action("undo", token + 1, &undo).await;
         let undone = admin.get(&at).await.unwrap();
         for part in ["spec", "data"] {

@@ -2,15 +2,9 @@
 
 use super::*;
 
-const MEMORY_LIMIT_POINTER: &str = "/spec/template/spec/containers/0/resources/limits/memory";
-
 impl Fixture {
     async fn delete_one_pod(&self) {
-        let pods = self
-            .actuator
-            .list(Kind::Pod, Some(&self.service.namespace))
-            .await
-            .unwrap();
+        let pods = self.pods().await;
         let pod = pods
             .iter()
             .map(|pod| &pod["metadata"])
@@ -21,14 +15,7 @@ impl Fixture {
             "/api/v1",
             &format!("pods/{}", pod["name"].as_str().unwrap()),
         );
-        let (code, answer) = send_request(
-            &self.admin,
-            "DELETE",
-            &path,
-            JSON_CONTENT_TYPE,
-            &Value::Null,
-        )
-        .await;
+        let (code, answer) = self.request("DELETE", &path).await;
         assert_eq!(code, 200, "{answer}");
     }
 
@@ -55,25 +42,16 @@ pub(super) async fn action_and_undo_land(scene: &Fixture) {
     let generation = scene.workload().await["metadata"]["generation"]
         .as_u64()
         .unwrap();
-    let raise = scene.action_on_workload(Remediation::SetMemoryLimit {
-        container: scene.service.workload_name().into(),
-        limit_bytes: 768 << 20,
-    });
+    let raise = scene.action(memory_limit(scene.service.workload_name(), 768));
     let receipt = scene
         .execute_while_a_pod_is_deleted("act-1", 1, &raise)
         .await;
-    assert_eq!(
-        scene
-            .wait_for_rollout()
-            .await
-            .pointer(MEMORY_LIMIT_POINTER)
-            .unwrap(),
-        "768Mi"
-    );
+    let raised = scene.wait_for_rollout().await;
+    assert_eq!(raised.pointer(MEMORY_LIMIT_POINTER).unwrap(), "768Mi");
 
-    let action = raise.action().clone();
+    let undo = undo_of(&raise, &receipt);
     scene
-        .execute_while_a_pod_is_deleted("act-2", 2, &Work::Undo { action, receipt })
+        .execute_while_a_pod_is_deleted("act-2", 2, &undo)
         .await;
     let undone = scene.workload().await;
     assert_eq!(undone.pointer(MEMORY_LIMIT_POINTER).unwrap(), "512Mi");

@@ -1,7 +1,6 @@
 use super::*;
 use crate::InMemoryObjects;
-use picket_core::ids::ServiceId;
-use picket_executor_conformance::{NOW, signed_claim};
+use picket_executor_conformance::{ExecutorSteps as _, cart_action, scale};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -70,19 +69,6 @@ fn recording_objects(busy: usize) -> RecordingObjects {
     recording
 }
 
-fn scale_action() -> Work {
-    let remediation = Remediation::Scale {
-        replicas: 5,
-        from: 3,
-    };
-    Work::Do {
-        action: Action {
-            service: ServiceId::new("east", "shop", "cart"),
-            remediation,
-        },
-    }
-}
-
 #[tokio::test]
 async fn prepare_retries_after_status_update() {
     for (busy, is_ready) in [
@@ -91,7 +77,7 @@ async fn prepare_retries_after_status_update() {
     ] {
         let recording = recording_objects(busy);
         let answer = ObjectExecutor::new(&recording)
-            .prepare(&scale_action())
+            .prepare(&cart_action(scale(3, 5)))
             .await;
         assert_eq!(answer.is_ok(), is_ready, "{busy}: {answer:?}");
     }
@@ -99,14 +85,10 @@ async fn prepare_retries_after_status_update() {
 
 #[tokio::test]
 async fn patch_includes_token_equal_to_fence() {
-    let (recording, work) = (recording_objects(0), scale_action());
+    let (recording, work) = (recording_objects(0), cart_action(scale(3, 5)));
     let executor = ObjectExecutor::new(&recording);
     executor.fence(&work, FencingToken(8)).await.unwrap();
-    let before = executor.prepare(&work).await.unwrap();
-    executor
-        .execute(&signed_claim("act-1", &work, 8), &before, NOW)
-        .await
-        .unwrap();
+    executor.apply("act-1", &work, 8).await;
     let patches = recording.patches.lock().unwrap();
     assert_eq!(
         patches.last().unwrap()["metadata"]["annotations"][stamp::FENCING_TOKEN],
