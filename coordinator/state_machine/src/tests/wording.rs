@@ -63,7 +63,7 @@ fn seventh_level_stores_codes_and_shows_sentences() {
         };
         assert_eq!(counts, expected);
 
-        let read: State = serde_json::from_str(&stored).unwrap();
+        let read = snapshot_round_trip(&w.state);
         let shown = serde_json::to_value(&read.entry(&id).unwrap().violations).unwrap();
         assert!(shown[0]["reason"].as_str().unwrap().starts_with(sentence));
         let reason = "confidence 0.50 is below 0.90, the minimum for rollout_restart \

@@ -1,4 +1,4 @@
-//! Plays random sequences of commands on the state machine.
+//! Plays random, recorded and very long sequences of commands on the state machine.
 
 mod acts;
 #[path = "../../src/tests/autonomy_samples.rs"]
@@ -6,6 +6,7 @@ mod autonomy_samples;
 #[path = "../../src/tests/commands.rs"]
 #[allow(dead_code, reason = "the crate's own tests use more of it")]
 mod commands;
+mod many_leases;
 mod moves;
 #[cfg(feature = "planted-faults")]
 mod planted;

@@ -418,7 +418,7 @@ fn replay_recording(path: &Path) -> (RuleLevel, BTreeSet<String>) {
     let mut commands = BTreeSet::new();
     let mut group = ReplayedGroup::new(demo_settings());
     for (number, written) in (1..).zip(text.lines()) {
-        let line: RecordingLine = serde_json::from_str(written).unwrap();
+        let line: RecordingLine = serde_json::from_slice(written.as_bytes()).unwrap();
         let place = format!("{}:{number}", path.display());
         assert!(
             serde_json::to_string(&line).unwrap() == written,

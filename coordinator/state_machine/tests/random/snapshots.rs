@@ -23,7 +23,7 @@ proptest! {
             watched.step(act);
         }
         let json = serde_json::to_string(&watched.w.state).unwrap();
-        let read: State = serde_json::from_str(&json).unwrap();
+        let read: State = serde_json::from_slice(json.as_bytes()).unwrap();
         prop_assert_eq!(&read, &watched.w.state);
         prop_assert_eq!(serde_json::to_string(&read).unwrap(), json);
         watched.w.twin = read;

@@ -5,7 +5,9 @@
     reason = "this test measures time; what is measured reads none"
 )]
 
-use picket_core::coordination::{AttributedRequest, Command, Request};
+use crate::commands::*;
+use crate::steps::leased_tokens;
+use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
@@ -33,47 +35,29 @@ impl Client {
         }
     }
 
+    fn apply(&mut self, id: String, command: Command) -> Reply {
+        let said = AttributedRequest::new(person("bench"), with_id(id, command));
+        apply(&mut self.state, &said, Timestamp(1_000)).answer
+    }
+
     /// Sends a command, and periodically acknowledges the answers received, as a real client does.
     fn send(&mut self, command: Command) -> Reply {
         self.said += 1;
-        let request = |id: String, command| {
-            AttributedRequest::new(
-                Principal::Human("bench".into()),
-                Request {
-                    request_id: RequestId(id),
-                    command,
-                },
-            )
-        };
         if self.said.is_multiple_of(512) {
             let requests = (self.said - 512..self.said)
                 .map(|n| RequestId(format!("r{n}")))
                 .collect();
-            let _ = apply(
-                &mut self.state,
-                &request(
-                    format!("f{}", self.said),
-                    Command::ForgetAnswers { requests },
-                ),
-                Timestamp(1_000),
+            self.apply(
+                format!("f{}", self.said),
+                Command::ForgetAnswers { requests },
             );
         }
-        apply(
-            &mut self.state,
-            &request(format!("r{}", self.said), command),
-            Timestamp(1_000),
-        )
-        .answer
+        self.apply(format!("r{}", self.said), command)
     }
 
     fn acquire(&mut self, n: usize) -> FencingToken {
-        match self.send(Command::AcquireLease {
-            scopes: vec![numbered_scope(n)],
-            ttl_ms: 3_600_000,
-        }) {
-            Reply::Leased { tokens, .. } => tokens[&numbered_scope(n)],
-            other => panic!("{other:?}"),
-        }
+        let reply = self.send(acquire_command(vec![numbered_scope(n)], 3_600_000));
+        leased_tokens(reply)[&numbered_scope(n)]
     }
 
     /// Acquires and releases leases. Returns the shortest of several measurements, because other
@@ -83,13 +67,8 @@ impl Client {
             let begun = Instant::now();
             for n in 0..CYCLES_PER_MEASUREMENT {
                 let token = client.acquire(LEASE_COUNT + n);
-                assert_eq!(
-                    client.send(Command::ReleaseLease {
-                        scope: numbered_scope(LEASE_COUNT + n),
-                        token
-                    }),
-                    Reply::Done
-                );
+                let release = release_command(numbered_scope(LEASE_COUNT + n), token);
+                assert_eq!(client.send(release), Reply::Done);
             }
             begun.elapsed()
         };
@@ -134,10 +113,7 @@ fn scales_to_a_hundred_thousand_leases() {
         "{memory:?} bytes"
     );
     // After the TTL all leases expire.
-    let tick = Request {
-        request_id: "t".into(),
-        command: Command::Tick,
-    };
+    let tick = with_id("t", Command::Tick);
     let _ = apply(
         &mut client.state,
         &AttributedRequest::new(Principal::Node(1), tick),
