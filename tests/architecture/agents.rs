@@ -1,20 +1,15 @@
 //! Checks that the agents' knowledge stays in their crates.
 
-use super::{cargo_metadata, rust_files, workspace_root};
-use std::path::Path;
+use super::{is_in, list, packages, rust_files, workspace_root};
 
 /// Their tests may not do so either.
 #[test]
 fn shared_crates_and_the_coordinator_import_nothing_from_agents() {
-    let metadata = cargo_metadata();
-    let is_in = |path: &serde_json::Value, folder: &str| {
-        Path::new(path.as_str().unwrap_or_default()).starts_with(workspace_root().join(folder))
-    };
     let mut checked = 0;
-    for package in metadata["packages"].as_array().expect("a list") {
+    for package in packages() {
         let manifest = &package["manifest_path"];
         if is_in(manifest, "shared") || is_in(manifest, "coordinator") {
-            for dependency in package["dependencies"].as_array().expect("a list") {
+            for dependency in list(&package["dependencies"]) {
                 let (user, used) = (&package["name"], &dependency["name"]);
                 assert!(
                     !is_in(&dependency["path"], "agents"),

@@ -7,9 +7,11 @@ mod links;
 mod modules;
 
 use allowed::{ALLOWED_DEPENDENCIES, PURE_CRATES, PURE_EXTERNAL_DEPENDENCIES};
+use picket_test_kit::{Run as _, command};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::sync::LazyLock;
 
 const FILE_LINES_MAX: usize = 600;
 const BANNED_NAMES: &[&str] = &["utils", "util", "common", "helpers", "helper", "misc"];
@@ -18,36 +20,44 @@ fn workspace_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn cargo_metadata() -> serde_json::Value {
-    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    let out = Command::new(cargo)
-        .args(["metadata", "--no-deps", "--format-version", "1"])
-        .current_dir(workspace_root())
-        .output()
-        .expect("cargo runs");
-    assert!(
-        out.status.success(),
-        "{}",
-        String::from_utf8_lossy(&out.stderr)
-    );
-    serde_json::from_slice(&out.stdout).expect("cargo metadata is JSON")
+/// Returns what `cargo metadata` says about each crate of the workspace.
+fn packages() -> &'static [Value] {
+    static METADATA: LazyLock<Value> = LazyLock::new(|| {
+        let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
+        let mut command = command(cargo, "metadata --no-deps --format-version 1");
+        command.current_dir(workspace_root()).json()
+    });
+    list(&METADATA["packages"])
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Returns true if `path` is in this folder of the workspace.
+fn is_in(path: &Value, folder: &str) -> bool {
+    Path::new(text(path)).starts_with(workspace_root().join(folder))
+}
+
+fn normal_dependencies(package: &Value) -> impl Iterator<Item = &Value> {
+    let all = list(&package["dependencies"]).iter();
+    all.filter(|dependency| dependency["kind"].is_null())
 }
 
 /// Returns the normal dependencies of every crate in the workspace.
 fn dependencies_by_crate() -> BTreeMap<String, BTreeSet<String>> {
-    let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
-    let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-    list(&cargo_metadata()["packages"])
-        .iter()
-        .map(|package| {
-            let normal = list(&package["dependencies"])
-                .iter()
-                .filter(|d| d["kind"].is_null())
-                .map(|d| text(&d["name"]))
-                .collect();
-            (text(&package["name"]), normal)
-        })
-        .collect()
+    let name = |package: &Value| text(&package["name"]).to_owned();
+    let entry = |package| {
+        (
+            name(package),
+            normal_dependencies(package).map(name).collect(),
+        )
+    };
+    packages().iter().map(entry).collect()
 }
 
 /// Returns the crate and everything that it depends on, directly or not.
@@ -88,28 +98,14 @@ fn crates_depend_only_on_what_the_architecture_allows() {
 /// The product must not contain code that simulates clusters or injects faults.
 #[test]
 fn product_links_no_test_crates() {
-    let folders = ["loadtest", "tests"].map(|name| workspace_root().join(name));
-    let packages = cargo_metadata()["packages"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    let text = |package: &serde_json::Value, key: &str| {
-        package[key].as_str().unwrap_or_default().to_owned()
-    };
-    let is_outside = |package: &&serde_json::Value| {
-        folders
-            .iter()
-            .any(|folder| Path::new(&text(package, "manifest_path")).starts_with(folder))
-    };
-    let outside: BTreeSet<String> = packages
-        .iter()
-        .filter(is_outside)
-        .map(|package| text(package, "name"))
-        .collect();
-    assert!(
-        outside.contains("picket-lab") && outside.contains("picket-loadtest"),
-        "{outside:?}"
-    );
+    let mut outside = BTreeSet::new();
+    for package in packages() {
+        let manifest = &package["manifest_path"];
+        if is_in(manifest, "loadtest") || is_in(manifest, "tests") {
+            outside.insert(text(&package["name"]).to_owned());
+        }
+    }
+    assert!(outside.contains("picket-lab") && outside.contains("picket-loadtest"));
     let linked = linked_crates("picket");
     assert!(linked.contains("picket-core"), "{linked:?}");
     let wrong: Vec<_> = linked.intersection(&outside).collect();
@@ -144,40 +140,22 @@ fn pure_crates_have_only_pure_dependencies() {
 /// default feature and no dependency may enable them.
 #[test]
 fn no_crate_turns_planted_faults_on() {
-    let is_planted = |feature: &serde_json::Value| {
-        feature
-            .as_str()
-            .is_some_and(|f| f.contains("planted-faults"))
-    };
-    let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-    let mut declared = 0;
-    for package in list(&cargo_metadata()["packages"]) {
-        let features = package["features"].as_object().cloned().unwrap_or_default();
-        declared += features
-            .keys()
-            .filter(|name| *name == "planted-faults")
-            .count();
-        assert!(
-            !features
-                .get("default")
-                .is_some_and(|on| list(on).iter().any(is_planted)),
-            "{} enables `planted-faults` by default",
-            package["name"]
-        );
-        for dependency in list(&package["dependencies"])
-            .iter()
-            .filter(|d| d["kind"].is_null())
-        {
+    let plants = |features: &Value| features.to_string().contains("planted-faults");
+    for package in packages() {
+        let name = &package["name"];
+        let by_default = plants(&package["features"]["default"]);
+        assert!(!by_default, "{name} enables `planted-faults` by default");
+        for dependency in normal_dependencies(package) {
+            let used = &dependency["name"];
             assert!(
-                !list(&dependency["features"]).iter().any(is_planted),
-                "{} enables `planted-faults` in its dependency {}",
-                package["name"],
-                dependency["name"]
+                !plants(&dependency["features"]),
+                "{name} enables `planted-faults` in its dependency {used}"
             );
         }
     }
+    let declares = |package: &Value| package["features"]["planted-faults"].is_array();
     assert!(
-        declared > 0,
+        packages().iter().any(declares),
         "no crate declares `planted-faults`; if it was renamed, update this test"
     );
 }
@@ -185,22 +163,12 @@ fn no_crate_turns_planted_faults_on() {
 /// Returns every Rust file of the repository without build output.
 fn rust_files() -> Vec<PathBuf> {
     fn collect_rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
-        for entry in std::fs::read_dir(folder)
-            .expect("readable")
-            .filter_map(Result::ok)
-        {
-            let (path, name) = (
-                entry.path(),
-                entry.file_name().to_string_lossy().into_owned(),
-            );
-            if path.is_dir() {
-                if !name.starts_with('.')
-                    && name != "target"
-                    && name != "node_modules"
-                    && name != "dist"
-                {
-                    collect_rust_files(&path, found);
-                }
+        for entry in std::fs::read_dir(folder).expect("readable").flatten() {
+            let (path, name) = (entry.path(), entry.file_name());
+            let name = name.to_string_lossy();
+            let is_generated = ["target", "node_modules", "dist"].contains(&&*name);
+            if path.is_dir() && !name.starts_with('.') && !is_generated {
+                collect_rust_files(&path, found);
             } else if name.ends_with(".rs") {
                 found.push(path);
             }
@@ -236,23 +204,10 @@ fn files_respect_line_limit() {
 #[test]
 fn no_banned_names() {
     for path in rust_files() {
-        let stem = path
-            .file_stem()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        let folder = path
-            .parent()
-            .and_then(Path::file_name)
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        for name in [&stem, &folder] {
-            assert!(
-                !BANNED_NAMES.contains(&name.as_str()),
-                "{}: `{name}` says nothing",
-                path.display()
-            );
+        let folder = path.parent().and_then(Path::file_name);
+        for name in path.file_stem().into_iter().chain(folder) {
+            let is_banned = BANNED_NAMES.iter().any(|banned| name == *banned);
+            assert!(!is_banned, "{}: {name:?} says nothing", path.display());
         }
         let text = std::fs::read_to_string(&path).expect("UTF-8");
         let manager = text
@@ -266,15 +221,11 @@ fn no_banned_names() {
 fn cluster_write_clients_are_confined_to_the_shared_cluster_folder() {
     let dependencies = dependencies_by_crate();
     let mut writers = 0;
-    for package in cargo_metadata()["packages"].as_array().expect("a list") {
-        let name = package["name"].as_str().expect("a name");
-        if ["kube", "aws-sigv4"]
-            .iter()
-            .any(|client| dependencies[name].contains(*client))
-        {
-            let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
+    for package in packages() {
+        let name = text(&package["name"]);
+        if dependencies[name].contains("kube") || dependencies[name].contains("aws-sigv4") {
             assert!(
-                manifest.starts_with(workspace_root().join("shared/cluster")),
+                is_in(&package["manifest_path"], "shared/cluster"),
                 "{name} depends on a Kubernetes or cloud client but is outside shared/cluster"
             );
             writers += 1;
@@ -286,15 +237,9 @@ fn cluster_write_clients_are_confined_to_the_shared_cluster_folder() {
 /// A crate's own `clippy.toml` replaces the workspace's, so each pure crate needs the bans.
 #[test]
 fn pure_crates_ban_clocks() {
-    let metadata = cargo_metadata();
     for name in PURE_CRATES {
-        let package = metadata["packages"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .find(|package| package["name"] == *name)
-            .expect("a member");
-        let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
+        let package = packages().iter().find(|package| package["name"] == *name);
+        let manifest = Path::new(text(&package.expect("a member")["manifest_path"]));
         let bans = std::fs::read_to_string(manifest.with_file_name("clippy.toml")).expect(name);
         for clock in ["SystemTime::now", "Instant::now"] {
             assert!(bans.contains(clock), "{name} allows {clock}");

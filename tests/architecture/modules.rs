@@ -1,6 +1,6 @@
 //! Checks that no file is unused.
 
-use super::{cargo_metadata, rust_files, workspace_root};
+use super::{list, packages, rust_files, text};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -56,17 +56,11 @@ fn modules_of(file: &Path, is_root: bool) -> Vec<PathBuf> {
 /// A file that no crate declares as a module is never compiled.
 #[test]
 fn every_file_belongs_to_a_module() {
-    let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-    let mut open: Vec<(PathBuf, bool)> = list(&cargo_metadata()["packages"])
+    let targets = packages()
         .iter()
-        .flat_map(|package| list(&package["targets"]))
-        .map(|target| {
-            (
-                PathBuf::from(target["src_path"].as_str().expect("a path")),
-                true,
-            )
-        })
-        .collect();
+        .flat_map(|package| list(&package["targets"]));
+    let roots = targets.map(|target| (PathBuf::from(text(&target["src_path"])), true));
+    let mut open: Vec<_> = roots.collect();
     let mut reached = BTreeSet::new();
     while let Some((file, is_root)) = open.pop() {
         // A module is in one of two places, so some of these paths do not exist.
@@ -74,26 +68,14 @@ fn every_file_belongs_to_a_module() {
             continue;
         };
         if reached.insert(file.clone()) {
-            open.extend(
-                modules_of(&file, is_root)
-                    .into_iter()
-                    .map(|module| (module, false)),
-            );
+            let modules = modules_of(&file, is_root).into_iter();
+            open.extend(modules.map(|module| (module, false)));
         }
     }
-    let root = workspace_root()
-        .canonicalize()
-        .expect("the repository exists");
-    let dead: Vec<_> = rust_files()
-        .iter()
-        .filter_map(|f| f.canonicalize().ok())
-        .filter(|f| !reached.contains(f))
-        .collect();
-    assert!(
-        dead.is_empty(),
-        "no crate compiles these files: {:?}",
-        dead.iter()
-            .map(|f| f.strip_prefix(&root))
-            .collect::<Vec<_>>()
-    );
+    let mut dead = rust_files();
+    dead.retain(|file| {
+        file.canonicalize()
+            .is_ok_and(|file| !reached.contains(&file))
+    });
+    assert!(dead.is_empty(), "no crate compiles these files: {dead:?}");
 }
