@@ -172,10 +172,7 @@ async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
     let router = api::router(node.clone());
     let corpus = Arc::new(fuzz::sample_requests());
     let answers: Arc<[AtomicU64; 600]> = Arc::new(std::array::from_fn(|_| AtomicU64::new(0)));
-    let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
-        .ok()
-        .and_then(|text| text.parse().ok())
-        .unwrap_or(INPUT_COUNT);
+    let count = fuzz::input_count(INPUT_COUNT);
     let seeds = fuzz::seeds();
     println!("seeds {seeds:?}, {count} inputs");
     let begun = Instant::now();

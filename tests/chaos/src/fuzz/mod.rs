@@ -23,3 +23,10 @@ pub fn seeds() -> Vec<u64> {
     let chosen = chosen.and_then(|text| text.parse().ok());
     SEEDS.into_iter().chain([chosen.unwrap_or(4)]).collect()
 }
+
+/// Returns the number of inputs in `PICKET_FUZZ_INPUTS`, or else `default`.
+#[must_use]
+pub fn input_count(default: u64) -> u64 {
+    let chosen = std::env::var("PICKET_FUZZ_INPUTS").ok();
+    chosen.and_then(|text| text.parse().ok()).unwrap_or(default)
+}

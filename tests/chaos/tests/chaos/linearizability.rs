@@ -1,5 +1,7 @@
 //! Checks that the search finds an order if there is one, and none otherwise.
 
+use picket_coordinator_chaos::history::LockRequest::{ReadHolder, Release, Renew, Take};
+use picket_coordinator_chaos::history::LockResponse::{Done, Leased, Refused, Seen, Unknown};
 use picket_coordinator_chaos::history::{LockRequest, LockResponse, Operation};
 use picket_coordinator_chaos::linearize::{SearchResult, find_linearization};
 use picket_coordinator_chaos::lock_model::Lock;
@@ -16,7 +18,7 @@ fn call(
     ended_us: u64,
     holds_until_us: u64,
 ) -> Operation {
-    let ended_us = if response == LockResponse::Unknown {
+    let ended_us = if response == Unknown {
         u64::MAX
     } else {
         ended_us
@@ -31,34 +33,16 @@ fn call(
     }
 }
 
-fn take_call(token: u64, began_us: u64, ended_us: u64) -> Operation {
-    call(
-        LockRequest::Take,
-        LockResponse::Leased(token),
-        began_us,
-        ended_us,
-        began_us + 1_000,
-    )
+fn take(token: u64, began_us: u64, ended_us: u64) -> Operation {
+    call(Take, Leased(token), began_us, ended_us, began_us + 1_000)
 }
 
-fn release_call(token: u64, began_us: u64, ended_us: u64) -> Operation {
-    call(
-        LockRequest::Release(token),
-        LockResponse::Done,
-        began_us,
-        ended_us,
-        0,
-    )
+fn release(token: u64, began_us: u64, ended_us: u64) -> Operation {
+    call(Release(token), Done, began_us, ended_us, 0)
 }
 
 fn read_holder(seen: Option<u64>, began_us: u64, ended_us: u64) -> Operation {
-    call(
-        LockRequest::ReadHolder,
-        LockResponse::Seen(seen),
-        began_us,
-        ended_us,
-        0,
-    )
+    call(ReadHolder, Seen(seen), began_us, ended_us, 0)
 }
 
 fn is_linearizable(operations: &[Operation]) -> bool {
@@ -71,23 +55,23 @@ fn is_linearizable(operations: &[Operation]) -> bool {
 
 #[test]
 fn accepts_linearizable_histories() {
-    let refused = |began, ended| call(LockRequest::Take, LockResponse::Refused, began, ended, 0);
-    let unknown = |asked, began, until| call(asked, LockResponse::Unknown, began, 0, until);
+    let refused = |began, ended| call(Take, Refused, began, ended, 0);
+    let unknown = |asked, began, until| call(asked, Unknown, began, 0, until);
     for (why, history) in [
         ("nothing happened", vec![]),
         (
             "one after the other",
             vec![
-                take_call(1, 0, 10),
-                release_call(1, 20, 30),
-                take_call(2, 40, 50),
+                take(1, 0, 10),
+                release(1, 20, 30),
+                take(2, 40, 50),
                 read_holder(Some(2), 60, 70),
             ],
         ),
         (
             "refused while another has it",
             vec![
-                take_call(1, 0, 10),
+                take(1, 0, 10),
                 refused(5, 8),
                 read_holder(Some(1), 20, 30),
                 refused(40, 50),
@@ -96,53 +80,41 @@ fn accepts_linearizable_histories() {
         (
             "concurrent calls",
             vec![
-                take_call(1, 0, 100),
-                release_call(1, 110, 200),
-                take_call(2, 0, 300),
+                take(1, 0, 100),
+                release(1, 110, 200),
+                take(2, 0, 300),
                 read_holder(None, 105, 290),
             ],
         ),
         (
             "the lease expired",
             vec![
-                take_call(1, 0, 10),
-                take_call(2, 990, 1_001),
-                call(
-                    LockRequest::Renew(1),
-                    LockResponse::Refused,
-                    1_002,
-                    1_003,
-                    0,
-                ),
+                take(1, 0, 10),
+                take(2, 990, 1_001),
+                call(Renew(1), Refused, 1_002, 1_003, 0),
             ],
         ),
         (
             "a renewal held it longer",
             vec![
-                take_call(1, 0, 10),
-                call(
-                    LockRequest::Renew(1),
-                    LockResponse::Leased(1),
-                    900,
-                    910,
-                    1_900,
-                ),
+                take(1, 0, 10),
+                call(Renew(1), Leased(1), 900, 910, 1_900),
                 refused(1_500, 1_510),
-                take_call(2, 1_890, 1_901),
+                take(2, 1_890, 1_901),
             ],
         ),
         (
             "a take without an answer explains the refusal",
             vec![
-                unknown(LockRequest::Take, 0, 1_000),
+                unknown(Take, 0, 1_000),
                 refused(50, 60),
-                take_call(7, 990, 1_010),
+                take(7, 990, 1_010),
             ],
         ),
         (
             "an unanswered take explains a read",
             vec![
-                unknown(LockRequest::Take, 0, 1_000),
+                unknown(Take, 0, 1_000),
                 read_holder(Some(3), 50, 60),
                 read_holder(None, 1_000, 1_010),
             ],
@@ -150,17 +122,17 @@ fn accepts_linearizable_histories() {
         (
             "a release without an answer came late",
             vec![
-                take_call(1, 0, 10),
-                unknown(LockRequest::Release(1), 20, 0),
+                take(1, 0, 10),
+                unknown(Release(1), 20, 0),
                 read_holder(Some(1), 100, 110),
-                take_call(2, 200, 210),
+                take(2, 200, 210),
             ],
         ),
         (
             "an unanswered release never arrived",
             vec![
-                take_call(1, 0, 10),
-                unknown(LockRequest::Release(1), 20, 0),
+                take(1, 0, 10),
+                unknown(Release(1), 20, 0),
                 read_holder(Some(1), 100, 110),
                 read_holder(Some(1), 900, 910),
             ],
@@ -177,112 +149,86 @@ fn accepts_linearizable_histories() {
 #[test]
 fn rejects_invalid_histories() {
     for (why, history) in [
-        (
-            "two holders at once",
-            vec![take_call(1, 0, 10), take_call(2, 20, 30)],
-        ),
+        ("two holders at once", vec![take(1, 0, 10), take(2, 20, 30)]),
         (
             "a duplicate token",
-            vec![
-                take_call(1, 0, 10),
-                release_call(1, 20, 30),
-                take_call(1, 40, 50),
-            ],
+            vec![take(1, 0, 10), release(1, 20, 30), take(1, 40, 50)],
         ),
         (
             "a decreasing token",
-            vec![
-                take_call(2, 0, 10),
-                release_call(2, 20, 30),
-                take_call(1, 40, 50),
-            ],
+            vec![take(2, 0, 10), release(2, 20, 30), take(1, 40, 50)],
         ),
         (
             "a lease was cut short",
-            vec![take_call(1, 0, 10), read_holder(None, 500, 510)],
+            vec![take(1, 0, 10), read_holder(None, 500, 510)],
         ),
         (
             "a renewal was forgotten",
             vec![
-                take_call(1, 0, 10),
-                call(
-                    LockRequest::Renew(1),
-                    LockResponse::Leased(1),
-                    900,
-                    910,
-                    1_900,
-                ),
-                take_call(2, 1_500, 1_510),
+                take(1, 0, 10),
+                call(Renew(1), Leased(1), 900, 910, 1_900),
+                take(2, 1_500, 1_510),
             ],
         ),
         (
             "a release was forgotten",
             vec![
-                take_call(1, 0, 10),
-                release_call(1, 20, 30),
+                take(1, 0, 10),
+                release(1, 20, 30),
                 read_holder(Some(1), 40, 50),
             ],
         ),
         (
             "an acknowledged grant was lost",
-            vec![
-                take_call(1, 0, 10),
-                call(LockRequest::Release(1), LockResponse::Refused, 20, 30, 0),
-            ],
+            vec![take(1, 0, 10), call(Release(1), Refused, 20, 30, 0)],
         ),
         (
             "a lease that was over was released",
             vec![
-                take_call(1, 0, 10),
-                take_call(2, 1_000, 1_010),
-                release_call(1, 1_020, 1_030),
+                take(1, 0, 10),
+                take(2, 1_000, 1_010),
+                release(1, 1_020, 1_030),
             ],
         ),
         (
             "a stale read",
             vec![
-                take_call(1, 0, 10),
-                release_call(1, 20, 30),
-                take_call(2, 40, 50),
+                take(1, 0, 10),
+                release(1, 20, 30),
+                take(2, 40, 50),
                 read_holder(Some(1), 60, 70),
             ],
         ),
         (
             "a stale read of the initial state",
-            vec![take_call(1, 0, 10), read_holder(None, 20, 30)],
+            vec![take(1, 0, 10), read_holder(None, 20, 30)],
         ),
         (
             "refused although never leased",
-            vec![call(LockRequest::Take, LockResponse::Refused, 0, 10, 0)],
+            vec![call(Take, Refused, 0, 10, 0)],
         ),
         (
             "refused although released",
             vec![
-                take_call(1, 0, 10),
-                release_call(1, 20, 30),
-                call(LockRequest::Take, LockResponse::Refused, 40, 50, 0),
+                take(1, 0, 10),
+                release(1, 20, 30),
+                call(Take, Refused, 40, 50, 0),
             ],
         ),
         (
             "an unanswered call took effect before it began",
             vec![
                 read_holder(Some(3), 0, 10),
-                call(LockRequest::Take, LockResponse::Unknown, 20, 0, 1_000),
+                call(Take, Unknown, 20, 0, 1_000),
             ],
         ),
         (
             "renewed after another had it",
             vec![
-                take_call(1, 0, 10),
-                release_call(1, 20, 30),
-                take_call(2, 40, 50),
-                call(
-                    LockRequest::Renew(1),
-                    LockResponse::Leased(1),
-                    60,
-                    70,
-                    1_000,
-                ),
+                take(1, 0, 10),
+                release(1, 20, 30),
+                take(2, 40, 50),
+                call(Renew(1), Leased(1), 60, 70, 1_000),
             ],
         ),
     ] {
@@ -312,35 +258,23 @@ fn valid_history(seed: u64, length: u64) -> Vec<Operation> {
             holds_until_us,
         };
         let choices = [
-            at(
-                LockRequest::Take,
-                LockResponse::Leased(lock.last + rng.random_range(1..3)),
-            ),
-            at(LockRequest::Take, LockResponse::Refused),
-            at(
-                LockRequest::Renew(token_of(lock)),
-                LockResponse::Leased(token_of(lock)),
-            ),
-            at(
-                LockRequest::Renew(lock.last.saturating_sub(1)),
-                LockResponse::Refused,
-            ),
-            at(LockRequest::Release(token_of(lock)), LockResponse::Done),
-            at(
-                LockRequest::Release(lock.last.saturating_sub(1)),
-                LockResponse::Refused,
-            ),
+            at(Take, Leased(lock.last + rng.random_range(1..3))),
+            at(Take, Refused),
+            at(Renew(token_of(lock)), Leased(token_of(lock))),
+            at(Renew(lock.last.saturating_sub(1)), Refused),
+            at(Release(token_of(lock)), Done),
+            at(Release(lock.last.saturating_sub(1)), Refused),
             // A status read reveals the token of a lease whose answer was lost.
             at(
-                LockRequest::ReadHolder,
-                LockResponse::Seen(lock.holder.map(|h| h.token.unwrap_or(lock.last + 1))),
+                ReadHolder,
+                Seen(lock.holder.map(|h| h.token.unwrap_or(lock.last + 1))),
             ),
         ];
         let operation = choices[rng.random_range(0..choices.len())];
-        let lost = rng.random_bool(0.1) && operation.asked != LockRequest::ReadHolder;
+        let lost = rng.random_bool(0.1) && operation.asked != ReadHolder;
         let went = if lost {
             Operation {
-                response: LockResponse::Unknown,
+                response: Unknown,
                 ..operation
             }
         } else {
@@ -378,31 +312,17 @@ fn accepts_long_valid_histories_quickly() {
 /// A read that saw an expired lease comes after every call that had ended before the lease expired.
 #[test]
 fn observed_expiry_constrains_the_order() {
-    let take_call = |token, began, ended, until| {
-        call(
-            LockRequest::Take,
-            LockResponse::Leased(token),
-            began,
-            ended,
-            until,
-        )
-    };
-    let look = call(
-        LockRequest::ReadHolder,
-        LockResponse::Seen(None),
-        12,
-        40,
-        12,
-    );
+    let take = |token, began, ended, until| call(Take, Leased(token), began, ended, until);
+    let look = call(ReadHolder, Seen(None), 12, 40, 12);
     assert!(!is_linearizable(&[
-        take_call(1, 27, 39, 40),
+        take(1, 27, 39, 40),
         look,
-        take_call(2, 11, 27, 11)
+        take(2, 11, 27, 11)
     ]));
     assert!(is_linearizable(&[
-        take_call(1, 27, 39, 40),
+        take(1, 27, 39, 40),
         look,
-        take_call(2, 11, 40, 41)
+        take(2, 11, 40, 41)
     ]));
 }
 
@@ -435,28 +355,16 @@ fn is_linearizable_by_brute_force(
 fn any_call() -> impl Strategy<Value = Operation> {
     let token = 1..4_u64;
     let what = prop_oneof![
-        token
-            .clone()
-            .prop_map(|t| (LockRequest::Take, LockResponse::Leased(t))),
-        Just((LockRequest::Take, LockResponse::Refused)),
-        Just((LockRequest::Take, LockResponse::Unknown)),
-        token
-            .clone()
-            .prop_map(|t| (LockRequest::Renew(t), LockResponse::Leased(t))),
-        token
-            .clone()
-            .prop_map(|t| (LockRequest::Renew(t), LockResponse::Refused)),
-        token
-            .clone()
-            .prop_map(|t| (LockRequest::Release(t), LockResponse::Done)),
-        token
-            .clone()
-            .prop_map(|t| (LockRequest::Release(t), LockResponse::Unknown)),
-        token
-            .clone()
-            .prop_map(|t| (LockRequest::Release(t), LockResponse::Refused)),
-        token.prop_map(|t| (LockRequest::ReadHolder, LockResponse::Seen(Some(t)))),
-        Just((LockRequest::ReadHolder, LockResponse::Seen(None))),
+        token.clone().prop_map(|t| (Take, Leased(t))),
+        Just((Take, Refused)),
+        Just((Take, Unknown)),
+        token.clone().prop_map(|t| (Renew(t), Leased(t))),
+        token.clone().prop_map(|t| (Renew(t), Refused)),
+        token.clone().prop_map(|t| (Release(t), Done)),
+        token.clone().prop_map(|t| (Release(t), Unknown)),
+        token.clone().prop_map(|t| (Release(t), Refused)),
+        token.prop_map(|t| (ReadHolder, Seen(Some(t)))),
+        Just((ReadHolder, Seen(None))),
     ];
     (what, 0..60_u64, 0..30_u64, 0..40_u64).prop_map(|((asked, response), began, took, holds)| {
         call(asked, response, began, began + took, began + holds)

@@ -183,30 +183,24 @@ struct Fuzzer {
 
 impl Fuzzer {
     fn new(group: &NodeGroup, node: u64, identities: &[Principal]) -> Self {
+        let config = |principal: &Principal, protocols: &[&[u8]]| {
+            let identity = TlsIdentity::read(&group.pki_dir(), principal).unwrap();
+            let mut config = identity.client_config().unwrap();
+            config.alpn_protocols = protocols.iter().map(|p| p.to_vec()).collect();
+            Arc::new(config)
+        };
         let mut callers = Vec::new();
         for principal in identities {
-            for protocols in ALPN_PROTOCOL_LISTS {
-                let mut config = TlsIdentity::read(&group.pki_dir(), principal)
-                    .unwrap()
-                    .client_config()
-                    .unwrap();
-                config.alpn_protocols = protocols.iter().map(|p| p.to_vec()).collect();
-                callers.push(Arc::new(config));
-            }
+            let lists = ALPN_PROTOCOL_LISTS.iter();
+            callers.extend(lists.map(|protocols| config(principal, protocols)));
         }
-        let mut config = TlsIdentity::read(&group.pki_dir(), &Principal::Node(SENDER_NODE_ID))
-            .unwrap()
-            .client_config()
-            .unwrap();
-        config.alpn_protocols = vec![ALPN.to_vec()];
-        let (as_node, settings) = (Arc::new(config), settings_digest());
         Self {
             address: group.address(node).to_owned(),
             callers,
             corpus: fuzz::sample_requests(),
             node,
-            as_node,
-            settings,
+            as_node: config(&Principal::Node(SENDER_NODE_ID), &[ALPN]),
+            settings: settings_digest(),
         }
     }
 
@@ -275,25 +269,15 @@ impl Fuzzer {
 /// Sends valid requests during the test. Returns how many were served and the longest response
 /// time.
 async fn send_valid_requests(group: &NodeGroup, until: &AtomicBool) -> (u64, Duration) {
-    let client = group
-        .client(
-            &operator_principal(),
-            &group.ids(),
-            ANSWER_DEADLINE.as_millis() as u64,
-        )
-        .unwrap();
+    let timeout_ms = ANSWER_DEADLINE.as_millis() as u64;
+    let client = group.client(&operator_principal(), &group.ids(), timeout_ms);
+    let client = client.unwrap();
     let (mut served, mut longest) = (0, Duration::ZERO);
     while !until.load(Ordering::Relaxed) {
         let begun = Instant::now();
-        client
-            .submit(
-                format!("good-{served}").into(),
-                Command::ForgetAnswers {
-                    requests: Vec::new(),
-                },
-            )
-            .await
-            .unwrap();
+        let (id, requests) = (format!("good-{served}").into(), Vec::new());
+        let answer = client.submit(id, Command::ForgetAnswers { requests });
+        answer.await.unwrap();
         client.status().await.unwrap();
         longest = longest.max(begun.elapsed());
         served += 1;
@@ -322,10 +306,7 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let mut group = NodeGroup::start(program, &callers, None).unwrap();
     wait_until_serving(&group).await.unwrap();
     let seeds = fuzz::seeds();
-    let count: u64 = std::env::var("PICKET_FUZZ_INPUTS")
-        .ok()
-        .and_then(|text| text.parse().ok())
-        .unwrap_or(INPUT_COUNT);
+    let count = fuzz::input_count(INPUT_COUNT);
     println!("seeds {seeds:?}, {count} inputs");
     let per_caller = count / seeds.len() as u64 / CONCURRENT_CALLERS;
     let fuzzers: Vec<_> = [1, 3]
@@ -386,11 +367,6 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     drop(silent);
     wait_until_serving(&group).await.unwrap();
     group.heal_all_faults().unwrap();
-    assert_eq!(
-        group.unexpected_exits,
-        Vec::<String>::new(),
-        "{}",
-        group.log_tails()
-    );
+    assert_eq!(group.unexpected_exits, Vec::<String>::new());
     assert_eq!(group.panics(), Vec::<String>::new());
 }
