@@ -101,7 +101,8 @@ def upgrade(fleet: Fleet) -> None:
     hub.wait_until_ready()
     eventually(lambda: before <= records(), 120, "all earlier records")
     fleet.say(f"the hub is upgraded, and has its {len(before)} records")
-    eventually(lambda: hub.kubectl("get", "serviceaccount", f"{NAME}-actuator-fence"), 120, "the earlier STOP's fence")
+    # The earlier actuator has made the fence for its STOP, and the upgrade must keep it.
+    hub.kubectl("get", "serviceaccount", f"{NAME}-actuator-fence")
     check_other_tools(fleet, hub, "before")
     repair(fleet, "after", hub, joined)
     fleet.check_invariants(hub, joined)
